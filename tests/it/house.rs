@@ -81,7 +81,8 @@ fn dependencies_point_one_way() {
     assert_eq!(ours("peat-gateway-state"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-proto"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-mesh"), BTreeSet::new());
-    assert_eq!(ours("peat-gateway-identity"), BTreeSet::new());
+    assert_eq!(ours("peat-gateway-identity-types"), BTreeSet::new());
+    assert_eq!(ours("peat-gateway-identity"), set(&["peat-gateway-identity-types"]));
     assert_eq!(ours("peat-gateway-materialized"), set(&["peat-gateway-mesh"]));
     // The chaos suite judges the product from outside, by a model of its own.
     assert_eq!(ours("peat-gateway-jepsen"), set(&["peat-gateway-harness"]));
@@ -92,7 +93,7 @@ fn dependencies_point_one_way() {
     assert_eq!(ours("peat-gateway-client"), set(&["peat-gateway-api-types"]));
     assert_eq!(
         ours("peat-gateway-api-types"),
-        set(&["peat-gateway-identity", "peat-gateway-state"])
+        set(&["peat-gateway-identity-types", "peat-gateway-state"])
     );
     assert_eq!(ours("peat-gateway-trace"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-host"), BTreeSet::new());

@@ -4,29 +4,11 @@
 
 use reqwest::Url;
 
-use crate::Finding;
-use crate::oidc::{Settings, parse_secure_url};
-use crate::rules::{Condition, RuleCondition};
+use crate::oidc::parse_secure_url;
 
 /// Replaced by [`parse_secure_url`].
 pub fn check_url(text: &str) -> Result<Url, String> {
     parse_secure_url(text).map_err(|error| error.to_string())
-}
-
-impl Settings {
-    /// Replaced by [`Settings::normalize`].
-    #[doc(hidden)]
-    pub fn tidy(&mut self) -> Result<(), (&'static str, String)> {
-        self.normalize().map_err(|error| (error.field(), error.to_string()))
-    }
-}
-
-impl RuleCondition {
-    /// Replaced by [`RuleCondition::compile`].
-    #[doc(hidden)]
-    pub fn checked(&self) -> Result<Condition, String> {
-        self.compile().map_err(|error| error.to_string())
-    }
 }
 
 pub(crate) mod root {
@@ -45,20 +27,5 @@ pub(crate) mod probe {
     /// Replaced by [`check_saml`].
     pub async fn saml(settings: &crate::saml::Settings, fetcher: Fetcher) -> Result<(), Error> {
         check_saml(settings, fetcher).await.map_err(|failure| failure.error)
-    }
-}
-
-pub(crate) mod rules {
-    pub use crate::rules::RuleCondition as Written;
-}
-
-#[doc(hidden)]
-impl Finding {
-    pub fn good(text: impl Into<String>) -> Self {
-        Self::passed(text)
-    }
-
-    pub fn bad(text: impl Into<String>) -> Self {
-        Self::failed(text)
     }
 }

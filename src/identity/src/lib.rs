@@ -6,22 +6,17 @@
 
 pub mod certificate;
 mod compat;
-mod device_code;
 mod error;
 mod fetch;
-mod finding;
 pub mod oidc;
 pub mod probe;
-pub mod rules;
 pub mod saml;
 mod verified;
-pub mod withheld;
 
-pub use device_code::{DeviceCode, PollResult};
 pub use error::Error;
 pub use fetch::{Fetcher, Guard};
-pub use finding::Finding;
-pub use verified::{Claims, Identity};
+pub use peat_gateway_identity_types::{Claims, DeviceCode, Finding, PollResult, rules, withheld};
+pub use verified::Identity;
 
 #[doc(hidden)]
 pub use crate::compat::root::*;

@@ -1,7 +1,6 @@
 //! The contents of a verified credential.
 
-/// A provider's statements about a subject: a token's claims, an assertion's attributes, or a certificate's fields.
-pub type Claims = serde_json::Map<String, serde_json::Value>;
+use crate::Claims;
 
 /// A user or machine that a provider has authenticated.
 #[derive(Clone, Debug, PartialEq)]

@@ -88,14 +88,14 @@ pub use validation::*;
 pub use vitals::*;
 pub use watch::*;
 
-pub use peat_gateway_identity::certificate::{
+pub use peat_gateway_identity_types::certificate::{
     CrlStatus, NameFrom as CertificateNameFrom, Revocation as CertificateRevocation,
     Settings as CertificateSettings,
 };
-pub use peat_gateway_identity::oidc::Settings as OidcSettings;
-pub use peat_gateway_identity::rules::RuleCondition;
-pub use peat_gateway_identity::saml::Settings as SamlSettings;
-pub use peat_gateway_identity::{Claims, DeviceCode, Finding};
+pub use peat_gateway_identity_types::oidc::Settings as OidcSettings;
+pub use peat_gateway_identity_types::rules::RuleCondition;
+pub use peat_gateway_identity_types::saml::Settings as SamlSettings;
+pub use peat_gateway_identity_types::{Claims, DeviceCode, Finding};
 
 pub use crate::audit::entry::{ActorView, AuditDecision, AuditDetailView, AuditEntryView};
 pub use crate::audit::export::ExportFormat;

@@ -12,7 +12,7 @@ use peat_gateway_api_types::query::SignInMethodsQuery;
 use peat_gateway_api_types::{ProviderKind, RedeemBody, Redeemed, SignOutBody, SignedOutView};
 use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_config::{Environment, Process};
-use peat_gateway_identity::oidc::parse_secure_url;
+use peat_gateway_identity_types::oidc::parse_secure_url;
 use serde_json::json;
 pub(super) use stored::StoredSessions;
 

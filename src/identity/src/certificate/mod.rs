@@ -19,7 +19,6 @@ mod policies;
 mod possession;
 mod report;
 mod revocation;
-mod settings;
 mod store;
 mod x509;
 
@@ -27,10 +26,9 @@ use std::sync::Arc;
 
 pub use crl::CrlBudget;
 pub use names::claimed_subject;
+pub use peat_gateway_identity_types::certificate::{CrlStatus, NameFrom, Revocation, Settings};
 pub use possession::{any_client, check_possession, prove_possession};
-pub use report::CrlStatus;
 use rustls::pki_types::CertificateDer;
-pub use settings::{NameFrom, Revocation, Settings};
 use sha2::{Digest, Sha256};
 pub use store::{CrlStore, ImportedCrl, Ledger};
 use tokio::sync::mpsc;

@@ -3,54 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
-use utoipa::ToSchema;
 use x509_cert::der::DateTime;
 
 use super::crl::Crl;
 use super::revocation::Sources;
 use super::store::SourceState;
-use super::{Revocation, ocsp};
+use super::{CrlStatus, Revocation, ocsp};
 use crate::Finding;
 
 /// How long `idp check` waits for downloads.
 const CHECK_WAIT: Duration = Duration::from_secs(12);
 /// How long after a sign-in needed it a URL from a certificate counts as in use, if it has never worked.
 const IN_USE_MS: u64 = 3_600_000;
-
-/// The state of one CRL on one node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct CrlStatus {
-    /// The CRL's URL, `import` or `crls_pem`.
-    pub source: String,
-    /// The ID of an imported CRL.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub crl_id: Option<String>,
-    /// The subject of the CA that issues the CRL, if known.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub issuer: Option<String>,
-    /// The number of entries; absent if the node doesn't have the CRL.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub entries: Option<u64>,
-    /// The CRL's `nextUpdate` as Unix time in ms; absent if the node doesn't have the CRL.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next_update_at: Option<u64>,
-    /// Whether the node has this CRL and it is current, or doesn't need it.
-    pub ok: bool,
-    /// The state in words and, if there is a problem, what to do.
-    pub detail: String,
-}
-
-impl CrlStatus {
-    /// Describes the CRL and its state in one sentence.
-    pub fn text(&self) -> String {
-        let issuer = self.issuer.as_ref().map(|issuer| format!(" of {issuer}")).unwrap_or_default();
-        let source = if self.crl_id.is_some() { "an imported file" } else { &self.source };
-        format!("the revocation list{issuer} in {source} {}", self.detail)
-    }
-}
 
 impl Sources {
     /// Returns the state of each CRL, with the finding for it. Contacts no server.
@@ -136,15 +101,11 @@ impl Sources {
         } else {
             format!("is out of date since {until}: get a newer one")
         };
-        CrlStatus {
-            source: source.to_owned(),
-            crl_id: None,
-            issuer: Some(list.issuer.fields.subject.to_string()),
-            entries: Some(list.header.entries),
-            next_update_at: Some(dated.next_update_ms),
-            ok,
-            detail,
-        }
+        let mut status = missing(source, Some(list.issuer.fields.subject.to_string()), &detail);
+        status.entries = Some(list.header.entries);
+        status.next_update_at = Some(dated.next_update_ms);
+        status.ok = ok;
+        status
     }
 
     /// Queries each known source again, and reports the results.
@@ -187,8 +148,9 @@ const NOT_COPIED: &str =
     "is missing: it is copied from a node that has it; if none does, import the file again";
 
 fn missing(source: &str, issuer: Option<String>, detail: &str) -> CrlStatus {
-    let (source, detail) = (source.to_owned(), detail.to_owned());
-    CrlStatus { source, issuer, detail, ..CrlStatus::default() }
+    let mut status = CrlStatus::default();
+    (status.source, status.issuer, status.detail) = (source.to_owned(), issuer, detail.to_owned());
+    status
 }
 
 fn date(unix_ms: u64) -> String {

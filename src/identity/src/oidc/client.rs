@@ -61,15 +61,13 @@ pub(super) enum Method {
     Assertion,
 }
 
-impl Settings {
-    /// Returns a client without credentials or endpoints. Each flow adds the one endpoint that it uses, so that a
-    /// missing or malformed one doesn't affect the others.
-    pub(super) fn client(&self) -> Result<Client, Error> {
-        let issuer = typed_url(IssuerUrl::new, &self.issuer_url)?;
-        let id = ClientId::new(self.client_id.clone());
-        // The flows add `openid` together with the configured scopes.
-        Ok(Client::new(id, issuer, JsonWebKeySet::default()).disable_openid_scope())
-    }
+/// Returns a client without credentials or endpoints. Each flow adds the one endpoint that it uses, so that a missing
+/// or malformed one doesn't affect the others.
+pub(super) fn bare_client(settings: &Settings) -> Result<Client, Error> {
+    let issuer = typed_url(IssuerUrl::new, &settings.issuer_url)?;
+    let id = ClientId::new(settings.client_id.clone());
+    // The flows add `openid` together with the configured scopes.
+    Ok(Client::new(id, issuer, JsonWebKeySet::default()).disable_openid_scope())
 }
 
 impl Checker {
@@ -112,7 +110,7 @@ impl Checker {
         expected: Expected,
     ) -> Result<(Client, Transport), Error> {
         let secret = || ClientSecret::new(self.secret.as_deref().cloned().unwrap_or_default());
-        let client = self.settings.client()?;
+        let client = bare_client(&self.settings)?;
         let client = match method {
             // With an assertion, the secret is a private key, which must not be sent.
             Method::Public | Method::Assertion => client,

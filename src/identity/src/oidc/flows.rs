@@ -10,7 +10,7 @@ use reqwest::Url;
 use reqwest::header::HeaderValue;
 
 use super::claims::{VerifiedClaims, quoted};
-use super::client::typed_url;
+use super::client::{bare_client, typed_url};
 use super::discovery::{Metadata, endpoint};
 use super::responses::{Expected, Extension, TokenResponse};
 use super::token::text;
@@ -169,7 +169,8 @@ impl Checker {
             let why = "the provider's access token contains control characters, so it can't be sent to UserInfo";
             return Err(Error::Misconfigured(why.to_owned()));
         }
-        let client = self.settings.client()?.set_user_info_url(typed_url(UserInfoUrl::new, url)?);
+        let client =
+            bare_client(&self.settings)?.set_user_info_url(typed_url(UserInfoUrl::new, url)?);
         let transport = Transport::new(&self.fetcher, url, Expected::UserInfo);
         // Callers compare the subject, because Okta's access tokens have two.
         let request = client.user_info(AccessToken::new(access_token.to_owned()), None);
@@ -185,7 +186,7 @@ impl Checker {
 /// Builds an authentication request (OpenID Connect Core §3.1.2.1) with a PKCE challenge (RFC 7636 §4.2). Any
 /// query that the endpoint already has is preserved.
 fn authorization_url(endpoint: &str, settings: &Settings, attempt: &Attempt) -> Result<Url, Error> {
-    let client = (settings.client()?)
+    let client = bare_client(settings)?
         .set_auth_uri(typed_url(AuthUrl::new, endpoint)?)
         .set_redirect_uri(typed_url(RedirectUrl::new, &attempt.redirect_uri)?);
     let (state, nonce) = (CsrfToken::new(attempt.state.clone()), Nonce::new(attempt.nonce.clone()));

@@ -10,6 +10,7 @@ use openidconnect::{ClaimsVerificationError, Nonce};
 use serde_json::json;
 
 use super::claims::{Audience, VerifiedClaims, wrong_audience};
+use super::client::bare_client;
 use super::token::{text, texts};
 use super::{Checker, Token};
 use crate::Error;
@@ -29,7 +30,7 @@ impl Checker {
             Error::Refused("the provider's token is missing or is not a signed JWT".to_owned())
         })?;
         let checked = self.checked(token, Audience::Client, now_ms).await?;
-        let client = self.settings.client()?;
+        let client = bare_client(&self.settings)?;
         // `checked` has verified the signature and the issuer, as it does for access tokens.
         let verifier = (client.id_token_verifier())
             .insecure_disable_signature_check()

@@ -38,7 +38,6 @@ mod keys;
 mod refresh;
 #[cfg(feature = "oidc")]
 mod responses;
-mod settings;
 mod token;
 #[cfg(feature = "oidc")]
 mod transport;
@@ -49,9 +48,11 @@ pub use checker::Checker;
 pub use client_key::{ClientKey, ClientKeyError};
 #[cfg(feature = "oidc")]
 pub(crate) use discovery::fetch_token_endpoint;
+pub use peat_gateway_identity_types::oidc::{
+    ClientAuth, Settings, SettingsError, UrlError, parse_secure_url,
+};
 #[cfg(feature = "oidc")]
 pub use refresh::Refreshed;
-pub use settings::{ClientAuth, Settings, SettingsError, UrlError, parse_secure_url};
 pub use token::{Logout, Token};
 
 #[doc(hidden)]

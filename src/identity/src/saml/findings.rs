@@ -1,7 +1,6 @@
 //! Reports what prevents sign-in through a SAML provider now, and what will later.
 
 use super::assertion::{OBJECT_ID, PRIMARY_SID};
-use super::settings::default_groups_attribute;
 use super::xml::timestamp;
 use super::{Checker, Metadata};
 use crate::Finding;
@@ -106,7 +105,7 @@ impl Checker {
                 "AD FS sends no NameID unless a claim rule creates one: add such a rule, or set name_attribute",
             ));
         }
-        if self.settings.groups_attribute == default_groups_attribute() {
+        if self.settings.has_default_groups_attribute() {
             let usual = match is_entra {
                 true => "http://schemas.microsoft.com/ws/2008/06/identity/claims/groups",
                 false => "http://schemas.xmlsoap.org/claims/Group",

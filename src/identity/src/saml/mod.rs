@@ -26,7 +26,6 @@ mod metadata;
 mod request;
 #[cfg(feature = "saml")]
 mod response;
-mod settings;
 #[cfg(feature = "saml")]
 mod signature;
 #[cfg(feature = "saml")]
@@ -38,9 +37,9 @@ pub use checker::Checker;
 pub use keys::update_keys;
 #[cfg(feature = "saml")]
 pub use metadata::Metadata;
+pub use peat_gateway_identity_types::saml::{Binding, Encryption, Settings};
 #[cfg(feature = "saml")]
 pub use response::Rejection;
-pub use settings::{Binding, Encryption, Settings};
 
 /// A request for the HTTP-POST binding, which the browser submits as a form.
 #[derive(Clone, Debug)]

@@ -81,6 +81,11 @@ impl Encryption {
 }
 
 impl Settings {
+    /// Whether `groups_attribute` has its default, which suggests that nobody chose it.
+    pub fn has_default_groups_attribute(&self) -> bool {
+        self.groups_attribute == default_groups_attribute()
+    }
+
     /// Returns the names of the keys that the gateway needs: none if it neither signs nor decrypts.
     pub fn keys_in_use(&self) -> &[String] {
         match self.sign_requests || !self.assertion_encryption.is_off() {
@@ -90,7 +95,7 @@ impl Settings {
     }
 }
 
-pub(super) fn default_groups_attribute() -> String {
+fn default_groups_attribute() -> String {
     "groups".to_owned()
 }
 

@@ -1,10 +1,12 @@
 //! The settings of an OpenID provider, and their validation.
 
+mod vendors;
+
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use reqwest::Url;
 use serde::{Deserialize, Serialize};
+use url::Url;
 use utoipa::ToSchema;
 
 /// The default clock skew tolerance.

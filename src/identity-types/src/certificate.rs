@@ -1,4 +1,4 @@
-//! The settings of a client certificate provider.
+//! The settings of a client certificate provider, and the state of its CRLs.
 
 use std::collections::BTreeMap;
 
@@ -83,4 +83,37 @@ pub enum Revocation {
     BestEffort,
     /// Revocation is not checked.
     Off,
+}
+
+/// The state of one CRL on one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CrlStatus {
+    /// The CRL's URL, `import` or `crls_pem`.
+    pub source: String,
+    /// The ID of an imported CRL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crl_id: Option<String>,
+    /// The subject of the CA that issues the CRL, if known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<String>,
+    /// The number of entries; absent if the node doesn't have the CRL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entries: Option<u64>,
+    /// The CRL's `nextUpdate` as Unix time in ms; absent if the node doesn't have the CRL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_update_at: Option<u64>,
+    /// Whether the node has this CRL and it is current, or doesn't need it.
+    pub ok: bool,
+    /// The state in words and, if there is a problem, what to do.
+    pub detail: String,
+}
+
+impl CrlStatus {
+    /// Describes the CRL and its state in one sentence.
+    pub fn text(&self) -> String {
+        let issuer = self.issuer.as_ref().map(|issuer| format!(" of {issuer}")).unwrap_or_default();
+        let source = if self.crl_id.is_some() { "an imported file" } else { &self.source };
+        format!("the revocation list{issuer} in {source} {}", self.detail)
+    }
 }
