@@ -80,9 +80,10 @@ impl Node {
             if is_orchestrated {
                 removed::move_aside(&data_dir)?;
             }
-            Store::open(&data_dir)
+            let opened = Store::open(&data_dir)?;
+            opened.store.peer_acks().map(|acks| (opened, acks))
         };
-        let opened =
+        let (opened, (acks_file, stored_acks)) =
             blocking(open).await.map_err(|error| StartError::Consensus(error.to_string()))??;
         tracing::info!(
             node_id = opened.store.identity().node_id,
@@ -126,6 +127,8 @@ impl Node {
         let network = Network::new(peers.clone());
         let sent_commit = network.sent_commit();
         let peer_acks = network.peer_acks();
+        // Before serving: a node that responded without its records would confirm a disk that was rolled back.
+        peer_acks.load(stored_acks.acks);
         let disk = ConfirmedDisk::default();
         let raft = Raft::build(known.node_id, raft_config, network, store.log(), store.machine())
             .await
@@ -196,7 +199,7 @@ impl Node {
             }
             bootstrap_mode => tasks.bootstrap(bootstrap_mode, failure),
         }
-        tasks.confirm_disk(initialized).await?;
+        tasks.confirm_disk(acks_file, stored_acks.is_copy, initialized);
         if initialized {
             tasks.probe_quorum();
         }

@@ -17,10 +17,9 @@ use super::monitor::{clock, consistency, corruption, log_bound, space, watchdog}
 use super::parts::Parts;
 use super::readiness::watch_recovery;
 use super::{leadership, quorum_probe, raise, ticks, versions};
-use crate::blocking::blocking;
 use crate::config::StorageLimits;
-use crate::error::StartError;
 use crate::status::Leadership;
+use crate::store::PeerAcksFile;
 
 /// Spawns tasks that keep the node's parts alive and stop on `shutdown`.
 pub(super) struct Tasks<'a> {
@@ -42,21 +41,12 @@ impl Tasks<'_> {
 
     /// Starts the tasks that confirm this node's disk and persist the other nodes' votes and acks. A node that
     /// isn't in a cluster has sent no votes or acks, so it needs no confirmation.
-    ///
-    /// # Errors
-    /// The `promises` file can't be opened.
-    pub(super) async fn confirm_disk(&self, initialized: bool) -> Result<(), StartError> {
+    pub(super) fn confirm_disk(&self, file: PeerAcksFile, is_copy: bool, initialized: bool) {
         let parts = self.parts;
-        let store = parts.core.store.clone();
-        let (file, found) = blocking(move || store.peer_acks())
-            .await
-            .map_err(|error| StartError::Consensus(error.to_string()))??;
-        parts.peer_acks.load(found.acks);
         self.spawn(|parts, shutdown| async move {
             disk_confirmation::write(&parts.core.disk, &parts.peer_acks, file, shutdown).await;
         });
         if initialized {
-            let is_copy = found.is_copy;
             self.spawn(|parts, shutdown| async move {
                 let core = &parts.shared_core();
                 let confirmation =
@@ -67,7 +57,6 @@ impl Tasks<'_> {
             parts.core.disk.set(DiskConfirmation::Confirmed);
             parts.core.update_election_eligibility();
         }
-        Ok(())
     }
 
     /// Starts probing the members that a restarted node is waiting for.

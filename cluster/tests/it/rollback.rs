@@ -2,9 +2,15 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::pin::pin;
+use std::time::Duration;
 
 use crate::support::{Cluster, TIMEOUT, closed, copy_directory, has, wait, write};
+use futures_util::FutureExt;
 use peat_gateway_cluster::{Consistency, MembershipCommand, Role};
+
+/// Longer than the interval at which a starting node queries the members.
+const STARTUP_PAUSE: Duration = Duration::from_millis(300);
 
 /// A cluster whose second follower has stopped, and a copy of the first follower's data directory from before
 /// the last writes.
@@ -44,6 +50,15 @@ impl Prepared {
         closed(data_dir).await;
         fs::remove_dir_all(data_dir).unwrap();
         fs::rename(&self.copy, data_dir).unwrap();
+    }
+
+    /// Starts the former leader with a pause at every step, during which the other nodes query it. It must not
+    /// respond before it has read what they acknowledged.
+    async fn start_leader_slowly(&mut self) {
+        let mut start = pin!(self.cluster.start(self.leader));
+        while start.as_mut().now_or_never().is_none() {
+            tokio::time::sleep(STARTUP_PAUSE).await;
+        }
     }
 
     /// Waits until the node reports that it is out of service, and checks the reason.
@@ -124,7 +139,7 @@ async fn node_with_a_copied_disk_does_not_vote_until_all_members_confirm_it() {
     let early = write(&prepared.cluster.handle(prepared.away), "early").await;
     assert!(early.is_err(), "two nodes missing acknowledged writes accepted a write: {early:?}");
 
-    prepared.cluster.start(prepared.leader).await;
+    prepared.start_leader_slowly().await;
     prepared.wait_out_of_service().await;
     prepared.assert_nothing_lost().await;
 }
