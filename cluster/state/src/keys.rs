@@ -175,6 +175,24 @@ pub fn peer(org: &OrgId, app: &AppId, peer_id: &str) -> Vec<u8> {
     of_formation(org, app).text(peer_id).into_bytes()
 }
 
+/// The component after the formation in the keys of links. It sorts after every peer ID, which is hexadecimal.
+const LINKS: &str = "links";
+
+/// Returns the range of a formation's mesh nodes.
+pub fn peer_range(org: &OrgId, app: &AppId) -> KeyRange {
+    (formation(org, app), link_settings(org, app))
+}
+
+/// Returns the key of a formation's [`crate::record::LinkSettings`].
+pub fn link_settings(org: &OrgId, app: &AppId) -> Vec<u8> {
+    of_formation(org, app).text(LINKS).into_bytes()
+}
+
+/// Returns the key of a device's [`crate::record::LinkReport`].
+pub fn link_report(org: &OrgId, app: &AppId, device: &PublicKey) -> Vec<u8> {
+    of_formation(org, app).text(LINKS).fixed(&device.0).into_bytes()
+}
+
 /// Returns the key of a mesh node's certificate, and of the revoked key recorded for its node ID.
 pub fn certificate(org: &OrgId, app: &AppId, node: &MeshNodeId) -> Vec<u8> {
     of_formation(org, app).text(node.as_str()).into_bytes()

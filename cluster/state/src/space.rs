@@ -81,7 +81,8 @@ spaces! {
     Genesis = 0x13 in Records, "genesis";
     /// key: mesh ID (8 ASCII bytes); value: [`crate::record::MeshIdOwner`]. Mesh IDs are unique in the cluster.
     MeshId = 0x14 in Records, "mesh_id";
-    /// key: `org app` + peer ID; value: [`crate::record::Peer`]: where a mesh node was last seen.
+    /// key: `org app` + peer ID; value: [`crate::record::Peer`]: where a mesh node was last seen. Since version 9,
+    /// [`crate::keys::link_report`] and [`crate::keys::link_settings`] follow a formation's peers.
     Peer = 0x15 in Records, "peer";
     /// key: `org app node`; value: [`crate::record::Certificate`]: the newest one of that mesh node.
     Certificate = 0x16 in Records, "certificate";

@@ -88,37 +88,11 @@ impl Presence {
     ) -> Result<Reply<Page<KnownPeer>>, Error> {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
-        let FormationRef { org, app, .. } = FormationRef::parse(org, app)?;
-        self.store
-            .read_blocking(call, move |reader, _| {
-                let formation = query::formation(reader, &org, &app)?
-                    .ok_or_else(|| Error::not_found("formation", app.as_str()))?;
-                let links = Links::of(reader, &formation)?;
-                let last = keys::peer(&org, &app, &after.unwrap_or_default());
-                let mut found = Vec::new();
-                query::scan_records(
-                    reader,
-                    Space::Peer,
-                    &keys::after(keys::formation_range(&org, &app), &last),
-                    false,
-                    &mut |_, peer: Peer| {
-                        found.push(KnownPeer {
-                            connected_since: links.since(&peer),
-                            peer,
-                            node_id: None,
-                        });
-                        found.len() <= limit
-                    },
-                )?;
-                for met in &mut found {
-                    if let Some(key) = PublicKey::from_hex(&met.peer.peer_id).filter(|_| sees_names)
-                    {
-                        met.node_id = query::node_of_key(reader, &org, &app, &key)?;
-                    }
-                }
-                Ok(Page::cut(found, limit))
-            })
-            .await
+        let scope = FormationRef::parse(org, app)?;
+        let list = move |reader: &dyn Reader, _: &_| {
+            Ok(Page::cut(known_peers(reader, &scope, after, limit + 1, sees_names)?, limit))
+        };
+        self.store.read_blocking(call, list).await
     }
 
     /// Lists certified devices, ordered by organization, formation and node ID, starting after `after`.
@@ -165,6 +139,31 @@ impl Presence {
             })
             .await
     }
+}
+
+/// Returns up to `limit` of a formation's peers whose endpoint IDs sort after `after`.
+pub(super) fn known_peers(
+    reader: &dyn Reader,
+    FormationRef { org, app, .. }: &FormationRef,
+    after: Option<String>,
+    limit: usize,
+    with_names: bool,
+) -> Result<Vec<KnownPeer>, Error> {
+    let formation = query::formation(reader, org, app)?
+        .ok_or_else(|| Error::not_found("formation", app.as_str()))?;
+    let links = Links::of(reader, &formation)?;
+    let last = keys::peer(org, app, &after.unwrap_or_default());
+    let (range, mut found) = (keys::after(keys::peer_range(org, app), &last), Vec::new());
+    query::scan_records(reader, Space::Peer, &range, false, &mut |_, peer: Peer| {
+        found.push(KnownPeer { connected_since: links.since(&peer), peer, node_id: None });
+        found.len() < limit
+    })?;
+    for known in &mut found {
+        if let Some(key) = PublicKey::from_hex(&known.peer.peer_id).filter(|_| with_names) {
+            known.node_id = query::node_of_key(reader, org, app, &key)?;
+        }
+    }
+    Ok(found)
 }
 
 impl DeviceFilter {

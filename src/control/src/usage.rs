@@ -108,7 +108,7 @@ fn connected(reader: &dyn Reader, formation: &Formation) -> Result<u64, Error> {
     query::scan_records(
         reader,
         Space::Peer,
-        &keys::formation_range(org_id, app_id),
+        &keys::peer_range(org_id, app_id),
         false,
         &mut |_, peer: Peer| {
             connected += u64::from(links.since(&peer).is_some());

@@ -63,6 +63,7 @@ pub(crate) fn organization(command: &Command) -> Option<OrgId> {
         Command::DiscardLetters(c) => &c.org_id,
         Command::SeekSink(c) => &c.org_id,
         Command::ChangeIngress(c) => &c.org_id,
+        Command::Extension(c) => c.organization()?,
         Command::UpdateSettings(_)
         | Command::RecordRefusals(_)
         | Command::RecordAccesses(_)

@@ -7,7 +7,7 @@ use super::work::{Entry, truncated};
 use crate::audit::{chain_name, chain_target, entry_hash};
 use crate::codec;
 use crate::command::{
-    Actor, ChangeIngress, Command, IngressChange, Origin, RuleChange, SeekTarget,
+    Actor, ChangeIngress, Command, Extension, IngressChange, Origin, RuleChange, SeekTarget,
 };
 use crate::ids::{AppId, Hash32, OrgId, TokenId};
 use crate::keys;
@@ -161,6 +161,9 @@ impl Subject {
                 let (action, target) = ingress_subject(c);
                 (action, Some(c.org_id.clone()), target)
             }
+            Command::Extension(Extension::ChangeLinks(c)) => {
+                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
+            }
             Command::StartJob(c) => jobs(c.owner()),
             Command::CancelJob(c) => jobs(c.org_id.as_ref()),
             Command::ReportKeys(c) => (Action::ReportKeys, None, format!("node/{}", c.node)),
@@ -203,6 +206,7 @@ impl Subject {
             | Command::CommitCursors(_)
             | Command::TrimJournal(_)
             | Command::RememberPeers(_)
+            | Command::Extension(Extension::ReportLinks(_))
             | Command::RaiseVersion(_)
             | Command::RecordMembership(_)
             | Command::SettleLetters(_)

@@ -31,6 +31,7 @@ mod import;
 mod ingress;
 mod jobs;
 mod journal;
+mod links;
 mod membership;
 mod organization;
 mod overlay;
@@ -56,7 +57,9 @@ use thiserror::Error;
 use self::idempotency::IdempotencyLookup;
 use self::work::{ApplyContext, Decided, Entry, attempt};
 use crate::codec;
-use crate::command::{Actor, Command, Envelope, FIRST_VERSION, Fence, Idempotency, Origin};
+use crate::command::{
+    Actor, Command, Envelope, Extension, FIRST_VERSION, Fence, Idempotency, Origin,
+};
 use crate::outcome::{Outcome, RejectionKind};
 use crate::query;
 use crate::rejection::{Message, Verdict};
@@ -339,5 +342,7 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
         Command::ReportIngress(command) => ingress::report(work, command),
         Command::ChangeIngress(command) => ingress::change(work, actor, command),
         Command::ReportJob(command) => jobs::report(work, command),
+        Command::Extension(Extension::ChangeLinks(command)) => links::change(work, &command),
+        Command::Extension(Extension::ReportLinks(command)) => links::report(work, &command),
     }
 }

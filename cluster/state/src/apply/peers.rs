@@ -1,8 +1,9 @@
 //! Records where mesh nodes were last seen, so that the next leader can dial them immediately.
 
+use super::links;
 use super::work::{ApplyContext, Decided, reject};
 use crate::command::{PEERS_PER_COMMAND_MAX, RecordPeers};
-use crate::ids::{AppId, OrgId};
+use crate::ids::{AppId, OrgId, PublicKey};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
@@ -40,7 +41,7 @@ fn evict_oldest(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decide
     let mut seen: Vec<(u64, String)> = Vec::new();
     let epoch = query::epoch(&work.rows)?.map(|current| current.epoch);
     let mut connected = 0;
-    let range = keys::formation_range(org, app);
+    let range = keys::peer_range(org, app);
     query::scan_records(&work.rows, Space::Peer, &range, false, &mut |_, peer: Peer| {
         match peer.connected_since(epoch, work.entry.now) {
             Some(_) => connected += 1,
@@ -52,6 +53,9 @@ fn evict_oldest(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decide
     seen.sort_unstable();
     for (_, peer_id) in seen.iter().take(surplus) {
         work.rows.delete(Space::Peer, keys::peer(org, app, peer_id))?;
+        if let Some(device) = PublicKey::from_hex(peer_id) {
+            links::forget(work, org, app, &device)?;
+        }
     }
     Ok(())
 }

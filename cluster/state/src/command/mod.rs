@@ -12,6 +12,7 @@ mod certificate;
 mod dead_letter;
 mod delivery;
 mod enrollment;
+mod extension;
 mod formation;
 mod history;
 mod import;
@@ -20,6 +21,7 @@ mod job;
 mod journal;
 mod leader;
 mod lifecycle;
+mod link;
 mod membership;
 mod organization;
 mod origin;
@@ -47,6 +49,7 @@ pub use delivery::{RepairFrom, ReportSink, SinkUpdate};
 pub use enrollment::{
     CreateToken, DeleteToken, DenyEnrollment, ReopenEnrollment, RequestEnrollment, RevokeToken,
 };
+pub use extension::Extension;
 pub use formation::{CreateFormation, DeleteFormation, UpdateFormation};
 pub use history::{
     CheckpointDocument, ForgetChanges, HISTORY_ROWS_MAX, PurgeReplacedChanges, ReportHistoryUsage,
@@ -64,6 +67,7 @@ pub use leader::{
     RecordPeers, TrimJournal,
 };
 pub use lifecycle::{ChangeLifecycle, PutEntry};
+pub use link::{ChangeLinks, LinkChange, ReportLinks};
 pub use membership::{MemberRecord, MembershipChange, RecordMembership};
 pub use organization::{CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization};
 pub use origin::{Guard, Origin};
@@ -79,8 +83,8 @@ pub use settings::{
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 pub use version::{
     ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION,
-    IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, LIFECYCLE_FROM, MESSAGE_IDS_FROM, ORIGIN_FROM,
-    PEAT_NODE_FROM, RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
+    IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, LIFECYCLE_FROM, LINKS_FROM, MESSAGE_IDS_FROM,
+    ORIGIN_FROM, PEAT_NODE_FROM, RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
 };
 
 use crate::ids::Hash32;
@@ -314,6 +318,9 @@ pub enum Command {
     ReportHistoryUsage(#[n(0)] ReportHistoryUsage),
     #[n(141)]
     ReportIngress(#[n(0)] ReportIngress),
+    // Either kind.
+    #[n(200)]
+    Extension(#[n(0)] Extension),
 }
 
 impl Command {
@@ -343,6 +350,7 @@ impl Command {
             Command::PurgeReplacedChanges(c) => Some(c.fence),
             Command::ReportHistoryUsage(c) => Some(c.fence),
             Command::ReportIngress(c) => Some(c.fence),
+            Command::Extension(c) => c.fence(),
             _ => None,
         }
     }

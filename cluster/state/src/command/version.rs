@@ -19,14 +19,14 @@
 //!               records, document images, redaction, checkpoints, repairs and verification of sinks,
 //!               the shared port, adopted certificates, unsigned enrollment, checkpoints of documents,
 //!               history retention, stable identities of callers
+//!   version 9   measurements of links, their budgets, requests for checks
 //! ```
 //!
 //! # Adding a command or a new form of one
 //!
-//! 1. A new variant of [`Command`] gets the next free number and an arm in
-//!    [`Command::minimum_version`] with the version of the release that introduces it, currently 8. The
-//!    match has no `_` arm, so the compiler enforces this. A new variant that claims the first release's
-//!    version fails the test `commands_unknown_to_the_first_release_need_a_newer_version`.
+//! 1. A new command is a variant of [`super::Extension`]. It gets the next free number, and an arm in that
+//!    type's `minimum_version` with the version of the release that introduces it, currently 9. The match has
+//!    no `_` arm, so the compiler enforces this.
 //! 2. A new *form* of a variant (an optional field that is set, a new variant of a nested enum such as
 //!    [`crate::record::SinkKind`], or a value that triggers new behavior in `apply`) requires the new
 //!    version only in that form. Its arm inspects the command, as the arm for `RememberPeers` does. Older
@@ -90,6 +90,8 @@ pub const ADOPTION_FROM: u16 = 8;
 /// The first cluster version in which requests carry the caller's stable identity, and the two-person rule covers
 /// deletions of formations and sinks and changes to access.
 pub const ORIGIN_FROM: u16 = 8;
+/// The first cluster version that stores the measurements and settings of links to devices.
+pub const LINKS_FROM: u16 = 9;
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.
@@ -278,6 +280,7 @@ impl Command {
             | Command::ForgetChanges(_)
             | Command::PurgeReplacedChanges(_)
             | Command::ReportHistoryUsage(_) => CHECKPOINTS_FROM,
+            Command::Extension(c) => c.minimum_version(),
             Command::InitializeCluster(c) => c.settings.version.max(FIRST_VERSION),
             Command::RaiseVersion(c) => c.version.max(FIRST_VERSION),
         }

@@ -1,10 +1,11 @@
 //! Reads of formations and their known mesh nodes.
 
 use super::{record, records, scan_records};
-use crate::ids::{AppId, OrgId};
+use crate::ids::{AppId, OrgId, PublicKey};
 use crate::keys;
 use crate::record::{
-    Formation, FormationStatus, MeshIdOwner, PEERS_PER_FORMATION_MAX, Peer, SealedSecret,
+    Formation, FormationStatus, LinkReport, LinkSettings, MeshIdOwner, PEERS_PER_FORMATION_MAX,
+    Peer, SealedSecret,
 };
 use crate::space::{ReadError, Reader, Space};
 
@@ -51,7 +52,7 @@ pub fn active_formations(reader: &dyn Reader) -> Result<Vec<Formation>, ReadErro
 pub fn formations_in_slot_order(reader: &dyn Reader) -> Result<Vec<(OrgId, AppId)>, ReadError> {
     let mut ranked = Vec::new();
     for one in records::<Formation>(reader, Space::Formation, &keys::full_range(), usize::MAX)? {
-        let range = keys::formation_range(&one.org_id, &one.app_id);
+        let range = keys::peer_range(&one.org_id, &one.app_id);
         let is_unused = records::<Peer>(reader, Space::Peer, &range, 1)?.is_empty();
         let rank = (one.status != FormationStatus::Active, is_unused, one.created_at);
         ranked.push((rank, (one.org_id, one.app_id)));
@@ -91,5 +92,24 @@ pub fn peer(
 
 /// Returns the mesh nodes of a formation by ID, at most [`PEERS_PER_FORMATION_MAX`].
 pub fn peers(reader: &dyn Reader, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError> {
-    records(reader, Space::Peer, &keys::formation_range(org, app), PEERS_PER_FORMATION_MAX)
+    records(reader, Space::Peer, &keys::peer_range(org, app), PEERS_PER_FORMATION_MAX)
+}
+
+/// Returns the measurements of the links to a device, which are empty before its first report.
+pub fn link_report(
+    reader: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+    device: &PublicKey,
+) -> Result<LinkReport, ReadError> {
+    Ok(record(reader, Space::Peer, &keys::link_report(org, app, device))?.unwrap_or_default())
+}
+
+/// Returns the settings of a formation's links.
+pub fn link_settings(
+    reader: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+) -> Result<LinkSettings, ReadError> {
+    Ok(record(reader, Space::Peer, &keys::link_settings(org, app))?.unwrap_or_default())
 }

@@ -54,8 +54,8 @@ pub use evidence::{
     marked_entry,
 };
 pub use formation::{
-    active_formations, formation, formations, formations_in_slot_order, genesis, mesh_id_owner,
-    peer, peers, shared_port_key,
+    active_formations, formation, formations, formations_in_slot_order, genesis, link_report,
+    link_settings, mesh_id_owner, peer, peers, shared_port_key,
 };
 pub use history::{
     IndexedChange, change_sequence, document_base, document_checkpoint, document_content,

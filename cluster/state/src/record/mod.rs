@@ -24,6 +24,7 @@ mod ingress;
 mod job;
 mod journal;
 mod last_change;
+mod link;
 mod membership;
 mod organization;
 mod payload;
@@ -98,6 +99,7 @@ pub use journal::{
     EventKind, EventRun, JournalEvent, JournalRow, Provenance, RunEvent, Wrapping, event_id,
 };
 pub use last_change::LastChange;
+pub use link::{DeviceLinkSettings, LinkReport, LinkSettings};
 pub use membership::RemovedNode;
 pub use organization::{Organization, OrganizationCounters, OrganizationQuotas, OrganizationRow};
 pub use payload::{Payload, Redaction};

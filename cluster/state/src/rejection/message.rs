@@ -227,6 +227,9 @@ messages! {
     // NATS ingress
     180 IngressCommandSettled => Conflict, IDEMPOTENCY_KEY_REUSED;
     181 IngressDeadLetterNotFound { 0 id: u64 } => NotFound, NOT_FOUND;
+
+    // Links
+    250 PeerNotFound { 0 key: PublicKey } => NotFound, NOT_FOUND;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

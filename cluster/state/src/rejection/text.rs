@@ -308,6 +308,8 @@ pub(super) fn render(message: &Message) -> String {
         IngressCommandSettled => "this ingress command has already taken effect or failed";
         IngressDeadLetterNotFound { id } =>
             "there is no ingress dead letter {id}; it may have been replayed or discarded";
+        PeerNotFound { key } =>
+            "no device with endpoint ID {key} has connected; `formation links` lists those that have";
         StagedRowMalformed { id } => "could not decode staged payload {id} as a journal row";
     }
 }

@@ -1,12 +1,13 @@
-//! Fields that version 7 adds to older records: peer links, sink names, and who last changed a record.
+//! Links to peers, with their reports and settings, and the other fields that version 7 adds to older records.
 
-use peat_gateway_state::command::UpdateSink;
+use peat_gateway_state::command::{ChangeLinks, Extension, LinkChange, ReportLinks, UpdateSink};
+use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::{PEERS_PER_FORMATION_MAX, Peer, PeerLink};
+use peat_gateway_state::record::{LinkReport, PEERS_PER_FORMATION_MAX, Peer, PeerLink};
 use peat_gateway_state::{Command, Space, query};
 
 use crate::support::Cluster;
-use crate::support::make::{self, org};
+use crate::support::make::{self, app, org};
 
 fn connect(cluster: &Cluster, numbers: std::ops::Range<u32>) -> Command {
     let link = cluster.fence().epoch.map(|epoch| PeerLink { since: cluster.now, epoch });
@@ -43,4 +44,72 @@ fn a_cluster_of_version_six_stores_no_link_no_name_and_no_author() {
     let named = UpdateSink { name: Some("orders".into()), ..make::sink_change("acme", "S1") };
     assert_eq!(cluster.rejected(Command::UpdateSink(named)), code::VERSION_NOT_ENABLED);
     assert_eq!(query::organization(&cluster.rows, &org("acme")).unwrap().unwrap().changed, None);
+}
+
+fn key(number: u32) -> PublicKey {
+    PublicKey::from_hex(&make::peer(number, 0).peer_id).expect("the ID is hexadecimal")
+}
+
+fn change(device: Option<PublicKey>, change: LinkChange) -> Command {
+    Extension::ChangeLinks(ChangeLinks::new((org("acme"), app("alpha")), device, change)).into()
+}
+
+fn report(cluster: &Cluster, device: PublicKey) -> Command {
+    let mut report = LinkReport::default();
+    report.connections = 1;
+    let formation = (org("acme"), app("alpha"));
+    Extension::ReportLinks(ReportLinks::new(cluster.fence(), formation, vec![(device, report)]))
+        .into()
+}
+
+#[test]
+fn reports_and_settings_of_links_need_version_9() {
+    let mut cluster = Cluster::with_acme_at(8);
+    cluster.done(connect(&cluster, 0..1));
+    assert_eq!(cluster.rejected(report(&cluster, key(0))), code::VERSION_NOT_ENABLED);
+    assert_eq!(cluster.rejected(change(None, LinkChange::Check)), code::VERSION_NOT_ENABLED);
+}
+
+#[test]
+fn budget_of_a_device_overrides_that_of_its_formation() {
+    let mut cluster = Cluster::with_acme_at(9);
+    cluster.done(connect(&cluster, 0..2));
+    cluster.done(change(None, LinkChange::SetBudget(Some(100))));
+    cluster.done(change(Some(key(1)), LinkChange::SetBudget(Some(7))));
+    assert_eq!(cluster.rejected(change(Some(key(2)), LinkChange::Check)), code::NOT_FOUND);
+    let settings = query::link_settings(&cluster.rows, &org("acme"), &app("alpha")).unwrap();
+    assert_eq!([0, 1].map(|one| settings.of(&key(one)).hourly_budget_bytes), [Some(100), Some(7)]);
+    assert_eq!(query::peers(&cluster.rows, &org("acme"), &app("alpha")).unwrap().len(), 2);
+}
+
+#[test]
+fn only_known_peers_have_a_report_or_settings() {
+    let mut cluster = Cluster::with_acme_at(9);
+    cluster.done(report(&cluster, key(0)));
+    assert!(cluster.rows.of(Space::Peer).is_empty());
+    cluster.done(make::remember(cluster.fence(), "acme", "alpha", vec![make::peer(0, 1)]));
+    cluster.done(report(&cluster, key(0)));
+    cluster.done(change(Some(key(0)), LinkChange::Check));
+    assert_eq!(cluster.rows.of(Space::Peer).len(), 3);
+
+    for first in (1..=PEERS_PER_FORMATION_MAX as u32).step_by(64) {
+        cluster.done(connect(&cluster, first..first + 64));
+    }
+    let settings = query::link_settings(&cluster.rows, &org("acme"), &app("alpha")).unwrap();
+    assert!(settings.devices.is_empty());
+    assert_eq!(cluster.rows.of(Space::Peer).len(), PEERS_PER_FORMATION_MAX + 1);
+}
+
+#[test]
+fn dismissal_clears_the_outstanding_documents_of_disconnected_peers() {
+    let mut cluster = Cluster::with_acme_at(9);
+    let link = cluster.fence().epoch.map(|epoch| PeerLink { since: cluster.now, epoch });
+    let behind =
+        |number, link| Peer { documents_behind: Some(5), link, ..make::peer(number, cluster.now) };
+    let peers = vec![behind(0, None), behind(1, link)];
+    cluster.done(make::remember(cluster.fence(), "acme", "alpha", peers));
+    cluster.done(change(None, LinkChange::Dismiss));
+    let peers = query::peers(&cluster.rows, &org("acme"), &app("alpha")).unwrap();
+    let counts: Vec<_> = peers.iter().map(|peer| peer.documents_behind).collect();
+    assert_eq!(counts, [Some(0), Some(5)]);
 }

@@ -12,7 +12,8 @@ use super::overlay::Overlay;
 use super::version;
 use super::work::truncated;
 use crate::command::{
-    ChangeAccess, ChangeLifecycle, Command, Entitlement, IDENTITY_FROM, Origin, StartJob,
+    ChangeAccess, ChangeLifecycle, Command, Entitlement, Extension, IDENTITY_FROM, LinkChange,
+    Origin, StartJob,
 };
 use crate::outcome::Outcome;
 use crate::record::{AuditDetail, AuditMark};
@@ -136,6 +137,17 @@ fn given(command: &Command) -> Vec<AuditDetail> {
             AuditDetail::new("sink", sink_id.as_str()),
             AuditDetail::new("repair", if *repair { "true" } else { "false" }),
         ],
+        Command::Extension(Extension::ChangeLinks(c)) => {
+            let change = match c.change {
+                LinkChange::SetBudget(Some(bytes)) => {
+                    AuditDetail::new("hourly_budget_bytes", bytes)
+                }
+                LinkChange::SetBudget(None) => AuditDetail::new("hourly_budget_bytes", "none"),
+                LinkChange::Check => AuditDetail::new("started", "check"),
+                LinkChange::Dismiss => AuditDetail::new("dismissed", "outstanding documents"),
+            };
+            c.device.map(key).into_iter().chain([change]).collect()
+        }
         Command::ImportAudit(c) => vec![AuditDetail::new("entries", c.entries.len())],
         Command::ChangeAccess(change) => match &**change {
             ChangeAccess::Lifecycle(ChangeLifecycle::PutEntry(c)) => vec![

@@ -16,6 +16,7 @@ mod images;
 mod import;
 mod ingress;
 mod lifecycle;
+mod links;
 mod peat_node;
 mod rejections;
 mod repairs;
@@ -286,6 +287,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
     samples.add("full", &fence);
     history::add(samples, fence);
     ingress::add(samples, fence);
+    links::add(samples, fence);
     samples.add("full", &change());
     let bodies = [
         change(),

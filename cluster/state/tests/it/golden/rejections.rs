@@ -232,5 +232,6 @@ fn messages() -> Vec<Message> {
         ImportedOrganizationNotFound { org: "acme".into() },
         IngressCommandSettled,
         IngressDeadLetterNotFound { id: 1 },
+        PeerNotFound { key: PublicKey([1; 32]) },
     ]
 }

@@ -1,0 +1,34 @@
+//! Golden bytes of the records and commands of links.
+
+use peat_gateway_state::Command;
+use peat_gateway_state::command::{ChangeLinks, Extension, Fence, LinkChange, ReportLinks};
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::record::{DeviceLinkSettings, LinkReport, LinkSettings};
+
+use super::Samples;
+use crate::support::make::{app, org};
+
+pub(super) fn add(samples: &mut Samples, fence: Fence) {
+    let device = PublicKey([1; 32]);
+    let mut report = LinkReport::default();
+    (report.received_bytes, report.sent_bytes, report.sent_packets) = (1, 2, 3);
+    (report.lost_packets, report.connections, report.round_trip_ms) = (4, 5, Some(6));
+    (report.capacity_bytes_per_second, report.checked_at) = (Some(7), Some(8));
+    (report.is_checking, report.budget_hour, report.budget_spent_bytes) = (true, 9, 10);
+    samples.add("full", &report);
+    let mut own = DeviceLinkSettings::default();
+    (own.hourly_budget_bytes, own.check_requested_at, own.dismissed_at) =
+        (Some(1), Some(2), Some(3));
+    samples.add("full", &own);
+    let mut settings = LinkSettings::default();
+    (settings.formation, settings.devices) = (own, [(device, own)].into());
+    samples.add("full", &settings);
+    samples.add_variants(&[LinkChange::SetBudget(Some(1)), LinkChange::Check, LinkChange::Dismiss]);
+    let change = ChangeLinks::new((org("acme"), app("alpha")), Some(device), LinkChange::Check);
+    samples.add("full", &change);
+    let reports = ReportLinks::new(fence, (org("acme"), app("alpha")), vec![(device, report)]);
+    samples.add("full", &reports);
+    let change = Extension::ChangeLinks(change);
+    samples.add_variants(&[change.clone(), Extension::ReportLinks(reports)]);
+    samples.add_variants(&[Command::Extension(change)]);
+}
