@@ -16,7 +16,7 @@ pub(super) struct EmulationOptions {
     #[arg(long, value_enum)]
     dialect: Option<DialectOption>,
     /// Consecutive failures after which the node permanently gives up on a peer, like
-    /// CIRCUIT_FAILURE_THRESHOLD; only with `--like peat-mesh-0.6` [default: 5]
+    /// CIRCUIT_FAILURE_THRESHOLD; only with `--like peat-mesh-0.6` or `peat-node` [default: 5]
     #[arg(long, value_name = "N")]
     failures: Option<u32>,
     /// What a write does to a document's history [default: depends on --like]
@@ -43,6 +43,8 @@ enum Like {
     PeatMesh,
     /// Devices with peat-protocol 0.9.0-rc.1, such as ATAK plugins, which dial the gateway but can't be dialed by it
     PeatProtocol,
+    /// peat-node, which pushes each change and never offers a document again
+    PeatNode,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -83,6 +85,12 @@ impl EmulationOptions {
                 failures_max,
                 ..published
             })),
+            Like::PeatNode if self.dialect.is_none() => {
+                Ok(PeerProfile::PeatMesh(PeatMesh { failures_max, ..PeatMesh::peat_node() }))
+            }
+            Like::PeatNode => {
+                Err(Failure::new(Exit::Usage, "--dialect requires --like peat-mesh-0.6"))
+            }
             _ if self.dialect.is_some() || self.failures.is_some() => {
                 let alone = "--dialect and --failures require --like peat-mesh-0.6";
                 Err(Failure::new(Exit::Usage, alone))
@@ -116,6 +124,10 @@ mod tests {
         assert_eq!(habits("--like gentle").unwrap(), PeerProfile::Gentle);
         let device = PeerProfile::PeatProtocol(PeatProtocol::default());
         assert_eq!(habits("--like peat-protocol").unwrap(), device);
+        assert_eq!(
+            habits("--like peat-node").unwrap(),
+            PeerProfile::PeatMesh(PeatMesh::peat_node())
+        );
         let keyless = PeatMesh { dialect: Dialect::Keyless, pushes: true, ..PeatMesh::default() };
         let line = "--like peat-mesh-0.6 --dialect keyless";
         assert_eq!(habits(line).unwrap(), PeerProfile::PeatMesh(keyless));

@@ -1,11 +1,12 @@
 //! Accepts one formation's incoming connections, from its own endpoint or from a shared one.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use iroh::endpoint::{Connection, Incoming};
 use iroh::{Endpoint, EndpointId};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::admission::{self, ENROLLMENTS_MAX, Enroll};
 use crate::bundle::CertificateBundle;
@@ -21,6 +22,24 @@ use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX, Handsha
 use crate::link::{Link, remote_address};
 use crate::link_error::{AUTHENTICATION_TIMEOUT, CLOSE_CERTIFICATE_REQUIRED, LinkError};
 use crate::shared_endpoint::{Route, Routed, close_for_retry};
+use crate::silence::unless_silent;
+
+/// Why a [`Screen`] closes a connection.
+const ALREADY_CONNECTED: &str = "already connected";
+
+/// Decides whether an incoming connection may authenticate. By then, TLS has proved the peer's endpoint ID.
+pub trait Screen: std::fmt::Debug + Send + Sync {
+    /// Returns `None` to close the connection, or else a guard that is held until the handshake has ended.
+    fn admit(&self, peer: EndpointId, address: Option<SocketAddr>) -> Option<Box<dyn Send>>;
+}
+
+/// What an incoming peer has to pass.
+#[derive(Clone, Debug)]
+struct Checks {
+    key: FormationKey,
+    certified: Option<Arc<CertificateBundle>>,
+    screen: Option<Arc<dyn Screen>>,
+}
 
 /// Accepts peers, with up to [`HANDSHAKES_MAX`] concurrent handshakes so that a slow peer doesn't delay
 /// others. Dropping the acceptor aborts in-flight handshakes and enrollments.
@@ -28,8 +47,7 @@ use crate::shared_endpoint::{Route, Routed, close_for_retry};
 pub struct Acceptor {
     endpoint: Endpoint,
     route: Option<Arc<Route>>,
-    key: FormationKey,
-    certified: Option<Arc<CertificateBundle>>,
+    checks: Checks,
     enroll: Option<Arc<dyn Enroll>>,
     handshakes: JoinSet<Result<HandshakeOutcome, LinkError>>,
     slots: HandshakeSlots,
@@ -51,8 +69,7 @@ impl Acceptor {
         Self {
             endpoint,
             route,
-            key,
-            certified: None,
+            checks: Checks { key, certified: None, screen: None },
             enroll: None,
             handshakes: JoinSet::new(),
             slots: HandshakeSlots::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX),
@@ -73,7 +90,14 @@ impl Acceptor {
     /// a certificate.
     #[must_use]
     pub fn require_certificates(mut self, certified: Arc<CertificateBundle>) -> Self {
-        self.certified = Some(certified);
+        self.checks.certified = Some(certified);
+        self
+    }
+
+    /// Lets only those connections authenticate that `screen` admits.
+    #[must_use]
+    pub fn with_screen(mut self, screen: Arc<dyn Screen>) -> Self {
+        self.checks.screen = Some(screen);
         self
     }
 
@@ -121,7 +145,7 @@ impl Acceptor {
                 routed = routed, if has_room && route.is_some() => self.take_routed(routed?),
                 incoming = self.endpoint.accept(), if has_room && route.is_none() => {
                     let Some((incoming, address)) = self.slots.admit(incoming?) else { continue };
-                    let outcome = authenticate(incoming, self.key.clone(), self.certified.clone());
+                    let outcome = authenticate(incoming, self.checks.clone());
                     self.start_handshake(address, outcome);
                 }
             }
@@ -152,7 +176,7 @@ impl Acceptor {
                 if !self.slots.has_capacity_for(Source::Key(peer)) {
                     return close_for_retry(&connection);
                 }
-                let outcome = challenge(connection, self.key.clone(), self.certified.clone());
+                let outcome = challenge(connection, self.checks.clone());
                 let route = self.route.clone();
                 self.start_handshake(Source::Key(peer), async move {
                     match (outcome.await?, route) {
@@ -180,11 +204,7 @@ impl Acceptor {
 }
 
 /// Authenticates one incoming peer.
-async fn authenticate(
-    incoming: Incoming,
-    key: FormationKey,
-    certified: Option<Arc<CertificateBundle>>,
-) -> Result<HandshakeOutcome, LinkError> {
+async fn authenticate(incoming: Incoming, checks: Checks) -> Result<HandshakeOutcome, LinkError> {
     let timed_out = |step| LinkError::Handshake(HandshakeError::Timeout { step });
     let connection = timeout(HANDSHAKE_STEP_TIMEOUT, incoming.into_future())
         .await
@@ -193,29 +213,33 @@ async fn authenticate(
     if connection.alpn() == ENROLL_ALPN {
         return Ok(HandshakeOutcome::Applicant(connection));
     }
-    challenge(connection, key, certified).await
+    challenge(connection, checks).await
 }
 
 /// Runs the formation handshake on an established sync connection.
 async fn challenge(
     connection: Connection,
-    key: FormationKey,
-    certified: Option<Arc<CertificateBundle>>,
+    Checks { key, certified, screen }: Checks,
 ) -> Result<HandshakeOutcome, LinkError> {
     let peer = connection.remote_id();
     if certified.is_some_and(|bundle| bundle.validate_peer(peer.as_bytes(), now_ms()).is_none()) {
         connection.close(CLOSE_CERTIFICATE_REQUIRED.into(), CERTIFICATE_REQUIRED_REASON);
         return Err(LinkError::NotCertified { peer });
     }
-    let mut dialect = Dialect::default();
+    let admitted = screen.map(|screen| screen.admit(peer, remote_address(&connection)));
+    if matches!(admitted, Some(None)) {
+        connection.close(0_u32.into(), ALREADY_CONNECTED.as_bytes());
+        return Err(LinkError::Connection(ALREADY_CONNECTED.into()));
+    }
+    let (mut dialect, started) = (Dialect::default(), Instant::now());
     let authenticated = async {
         let mute = || {
             let address = remote_address(&connection);
             let address = address.map_or_else(|| "nowhere".to_owned(), |found| found.to_string());
             LinkError::Mute { peer, address }
         };
-        let (mut send, mut receive) =
-            timeout(FIRST_MESSAGE_TIMEOUT, connection.accept_bi()).await.map_err(|_| mute())??;
+        let stream = unless_silent(&connection, FIRST_MESSAGE_TIMEOUT, connection.accept_bi());
+        let (mut send, mut receive) = stream.await.ok_or_else(mute)??;
         dialect = match handshake::accept(&mut send, &mut receive, &key).await {
             Err(HandshakeError::Malformed { step: "preamble", .. }) => return Err(mute()),
             result => result?,
@@ -225,7 +249,7 @@ async fn challenge(
         Ok(())
     };
     let authenticated = authenticated.await;
-    Ok(match close_on_error(connection, authenticated) {
+    Ok(match close_on_error(connection, started, authenticated) {
         Ok(connection) => HandshakeOutcome::Member(connection, dialect),
         Err(error) => HandshakeOutcome::Failed(peer, error),
     })

@@ -16,16 +16,18 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use iroh::endpoint::{Connection, ConnectionError, QuicTransportConfig, presets};
+use iroh::endpoint::{
+    Connection, ConnectionError, QuicTransportConfig, QuicTransportConfigBuilder, presets,
+};
 use iroh::{Endpoint, EndpointAddr, EndpointId, RelayMode, SecretKey, TransportAddr};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-pub use crate::acceptor::Acceptor;
+pub use crate::acceptor::{Acceptor, Screen};
 use crate::admission::{self, NoResponse};
 use crate::dialect::Dialect;
 use crate::enrollment::{ENROLL_ALPN, EnrollmentRequest, EnrollmentResponse};
 use crate::formation_key::FormationKey;
-use crate::handshake;
+use crate::handshake::{self, HandshakeError};
 pub use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
 use crate::link::Link;
 pub use crate::link_error::{
@@ -33,14 +35,16 @@ pub use crate::link_error::{
     LinkError,
 };
 use crate::shared_endpoint::Route;
+use crate::silence::unless_silent;
 
 #[doc(hidden)]
 pub use crate::compat::endpoint::*;
 
 /// The application protocol of sync connections.
 pub const SYNC_ALPN: &[u8] = b"cap/automerge/1";
-/// Keep-alive interval. Some devices drop a connection after 5 s of inactivity.
-pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
+/// Keep-alive interval. Just below the 5 s of devices, whose timers each keep-alive resets, so that only one side sends
+/// them.
+pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(4);
 /// Maximum number of attempts in [`MeshEndpoint::connect`]. Devices that are starting up reject the first.
 pub const CONNECT_ATTEMPTS_MAX: u32 = 3;
 /// Delay between connection attempts.
@@ -62,6 +66,10 @@ const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// The receive window of an unauthenticated connection. Small, so that outsiders can't exhaust memory.
 pub const UNAUTHENTICATED_WINDOW_BYTES: u32 = 128 << 10;
+
+/// A peer that closes a handshake after this long has given up on it. Released versions use the same close code for
+/// their timeout of 30 s as for a wrong secret, and start their clock earlier on a slow link.
+const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(20);
 
 const AUTH_FAILED_REASON: &[u8] = b"formation auth failed";
 pub(crate) const CERTIFICATE_REQUIRED_REASON: &[u8] = b"certificate required";
@@ -94,6 +102,18 @@ pub struct MeshEndpoint {
     route: Option<Arc<Route>>,
 }
 
+/// Returns the transport limits of a member.
+pub(crate) fn transport() -> QuicTransportConfigBuilder {
+    QuicTransportConfig::builder()
+        .keep_alive_interval(KEEP_ALIVE_INTERVAL)
+        .default_path_keep_alive_interval(KEEP_ALIVE_INTERVAL)
+        .max_concurrent_bidi_streams(PEER_STREAMS_MAX.into())
+        .max_concurrent_uni_streams(PEER_UNI_STREAMS_MAX.into())
+        .stream_receive_window(STREAM_WINDOW_BYTES.into())
+        .receive_window(UNAUTHENTICATED_WINDOW_BYTES.into())
+        .send_window(u64::from(CONNECTION_WINDOW_BYTES))
+}
+
 impl MeshEndpoint {
     /// Binds an endpoint to a UDP address. Port 0 selects a free port. An unspecified address, `0.0.0.0` or
     /// `[::]`, binds all local IPv4 and IPv6 addresses.
@@ -101,16 +121,8 @@ impl MeshEndpoint {
     /// # Errors
     /// The address is in use or not local.
     pub async fn bind(secret: SecretKey, bind: SocketAddr) -> Result<Self, BindError> {
-        let transport = QuicTransportConfig::builder()
-            .keep_alive_interval(KEEP_ALIVE_INTERVAL)
-            .default_path_keep_alive_interval(KEEP_ALIVE_INTERVAL)
-            .max_concurrent_bidi_streams(PEER_STREAMS_MAX.into())
-            .max_concurrent_uni_streams(PEER_UNI_STREAMS_MAX.into())
-            .stream_receive_window(STREAM_WINDOW_BYTES.into())
-            .receive_window(UNAUTHENTICATED_WINDOW_BYTES.into())
-            .send_window(u64::from(CONNECTION_WINDOW_BYTES))
-            .build();
-        Self::bind_with(secret, bind, transport).await
+        // The gateway sends only small frames, and MTU probes would take 5 s of a 9.6 kbit/s link per connection.
+        Self::bind_with(secret, bind, transport().mtu_discovery_config(None).build()).await
     }
 
     /// Like [`MeshEndpoint::bind`], with custom transport limits.
@@ -169,9 +181,21 @@ impl MeshEndpoint {
         key: &FormationKey,
         dialect: Dialect,
     ) -> Result<Link, LinkError> {
+        self.connect_with(peer, key, dialect, None).await
+    }
+
+    /// Like [`MeshEndpoint::connect`]. If the peer is reachable but doesn't finish the handshake within `patience`,
+    /// fails with [`HandshakeError::Timeout`]. Any other timeout is then [`LinkError::TooSlow`].
+    pub(crate) async fn connect_with(
+        &self,
+        peer: &PeerAddress,
+        key: &FormationKey,
+        dialect: Dialect,
+        patience: Option<Duration>,
+    ) -> Result<Link, LinkError> {
         let mut attempt = 1;
         loop {
-            match self.connect_once(peer, key, dialect).await {
+            match self.attempt(peer, key, dialect, patience).await {
                 Err(error) if attempt < CONNECT_ATTEMPTS_MAX && error.is_worth_retrying() => {
                     tracing::debug!(%error, attempt, "connection attempt failed; retrying");
                     attempt += 1;
@@ -189,16 +213,37 @@ impl MeshEndpoint {
         key: &FormationKey,
         dialect: Dialect,
     ) -> Result<Connection, LinkError> {
+        self.attempt(peer, key, dialect, None).await
+    }
+
+    async fn attempt(
+        &self,
+        peer: &PeerAddress,
+        key: &FormationKey,
+        dialect: Dialect,
+        patience: Option<Duration>,
+    ) -> Result<Connection, LinkError> {
         let connection = self.dial(peer, SYNC_ALPN).await?;
+        let started = Instant::now();
         if dialect == Dialect::Keyless {
             // The peer would treat the first stream as a document stream.
-            return close_on_error(connection, Ok(()));
+            return close_on_error(connection, started, Ok(()));
         }
-        let authenticated = async {
+        let handshake = async {
             let (mut send, mut receive) = connection.open_bi().await.map_err(LinkError::from)?;
             handshake::connect(&mut send, &mut receive, key, dialect).await.map_err(LinkError::from)
         };
-        close_on_error(connection.clone(), authenticated.await)
+        let authenticated = match patience {
+            None => handshake.await,
+            Some(patience) => match unless_silent(&connection, patience, handshake).await {
+                None => Err(HandshakeError::Timeout { step: "challenge" }.into()),
+                Some(Err(LinkError::Handshake(HandshakeError::Timeout { .. }))) => {
+                    Err(LinkError::TooSlow)
+                }
+                Some(authenticated) => authenticated,
+            },
+        };
+        close_on_error(connection, started, authenticated)
     }
 
     async fn dial(&self, peer: &PeerAddress, alpn: &[u8]) -> Result<Connection, LinkError> {
@@ -256,6 +301,7 @@ fn sockets(bind: SocketAddr) -> Vec<SocketAddr> {
 /// Returns the connection if the handshake succeeded, and closes it otherwise.
 pub(crate) fn close_on_error(
     connection: Connection,
+    started: Instant,
     authenticated: Result<(), LinkError>,
 ) -> Result<Connection, LinkError> {
     let Err(error) = authenticated else {
@@ -265,12 +311,20 @@ pub(crate) fn close_on_error(
     // A peer that rejects the handshake closes immediately, which can overtake its verdict. The close reason
     // is more informative than the read error.
     if let Some(ConnectionError::ApplicationClosed(close)) = connection.close_reason() {
+        if started.elapsed() >= PEER_TIMEOUT_MIN {
+            return Err(LinkError::TooSlow);
+        }
         return Err(LinkError::Refused {
             code: close.error_code.into_inner(),
             reason: String::from_utf8_lossy(&close.reason).into_owned(),
         });
     }
-    connection.close(CLOSE_AUTH_FAILED.into(), AUTH_FAILED_REASON);
+    match error {
+        LinkError::TooSlow | LinkError::Handshake(HandshakeError::Timeout { .. }) => {
+            connection.close(0_u32.into(), b"handshake timed out");
+        }
+        _ => connection.close(CLOSE_AUTH_FAILED.into(), AUTH_FAILED_REASON),
+    }
     Err(error)
 }
 

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use tokio::time::timeout;
-
 use crate::dialect::Dialect;
 use crate::endpoint::{CLOSE_AUTH_FAILED, LinkError, MeshEndpoint, PeerAddress};
 use crate::formation_key::FormationKey;
 use crate::handshake::HandshakeError;
 use crate::link::Link;
 
-/// Timeout for each guessed dialect before the next one is tried.
+/// How long a reachable peer may ignore a guessed dialect before the next one is tried.
 pub const GUESS_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl MeshEndpoint {
@@ -58,8 +56,6 @@ impl MeshEndpoint {
         key: &FormationKey,
         dialect: Dialect,
     ) -> Result<Link, LinkError> {
-        timeout(GUESS_TIMEOUT, self.connect(peer, key, dialect))
-            .await
-            .unwrap_or(Err(LinkError::Handshake(HandshakeError::Timeout { step: "challenge" })))
+        self.connect_with(peer, key, dialect, Some(GUESS_TIMEOUT)).await
     }
 }

@@ -17,12 +17,13 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use iroh::endpoint::{Connection, ConnectionError, RecvStream, SendStream, WriteError};
 use iroh::{EndpointId, TransportAddr};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::batch;
@@ -30,6 +31,8 @@ use crate::dialect::Dialect;
 use crate::frame::{
     Frame, FrameError, FrameHeader, FrameKind, FrameLimits, read_header, read_payload,
 };
+pub use crate::link_stats::LinkStats;
+use crate::link_stats::{Expected, Traffic};
 
 /// Maximum number of events queued for the receiver. At the limit, readers block and QUIC applies backpressure.
 pub const INBOUND_EVENTS_MAX: usize = 64;
@@ -94,6 +97,7 @@ struct Queued {
 pub struct Link {
     sender: LinkSender,
     events: mpsc::Receiver<Queued>,
+    events_received: u64,
     dialect: Dialect,
 }
 
@@ -109,14 +113,7 @@ pub struct LinkSender {
     connection: Connection,
     readers: Readers,
     outbound: Arc<Semaphore>,
-    listed: Arc<Listed>,
-}
-
-/// Counters of batch entries. A device responds to a full sync request with batches.
-#[derive(Debug, Default)]
-struct Listed {
-    announced: AtomicU64,
-    taken: AtomicU64,
+    traffic: Arc<Traffic>,
 }
 
 impl Link {
@@ -124,21 +121,22 @@ impl Link {
     pub(crate) fn start(connection: Connection, dialect: Dialect) -> Self {
         let (events_in, events) = mpsc::channel(INBOUND_EVENTS_MAX);
         let (streams, own_streams) = mpsc::channel(OUTBOUND_STREAMS_MAX);
-        let listed = Arc::new(Listed::default());
+        let traffic = Arc::new(Traffic::default());
         let inbound = Inbound {
-            limits: FrameLimits::default(),
+            // On a slow link, a stream may wait minutes for its turn. Only the link as a whole can stall.
+            limits: FrameLimits { stall_max: Duration::MAX, ..FrameLimits::default() },
             large: Arc::new(Semaphore::new(1)),
             events: events_in,
-            listed: Arc::clone(&listed),
+            traffic: Arc::clone(&traffic),
         };
         tokio::spawn(read_all(connection.clone(), inbound, own_streams));
         let sender = LinkSender {
             connection,
             readers: Readers { streams },
             outbound: Arc::new(Semaphore::new(OUTBOUND_STREAMS_MAX)),
-            listed,
+            traffic,
         };
-        Self { sender, events, dialect }
+        Self { sender, events, events_received: 0, dialect }
     }
 
     /// Returns how the peer authenticated.
@@ -164,7 +162,14 @@ impl Link {
     pub async fn recv(&mut self) -> Option<LinkEvent> {
         let Queued { event, large } = self.events.recv().await?;
         drop(large);
+        self.events_received += 1;
         Some(event)
+    }
+
+    /// Returns the number of events that [`Link::recv`] has returned.
+    #[must_use]
+    pub fn events_received(&self) -> u64 {
+        self.events_received
     }
 
     pub(crate) fn connection(&self) -> &Connection {
@@ -212,13 +217,33 @@ impl LinkSender {
     /// Returns the total number of entries that the peer's batches have declared so far.
     #[must_use]
     pub fn entries_announced(&self) -> u64 {
-        self.listed.announced.load(Ordering::Relaxed)
+        self.traffic.entries_announced.load(Ordering::Relaxed)
     }
 
     /// Returns how many announced batch entries are still to be received.
     #[must_use]
     pub fn entries_left(&self) -> u64 {
-        self.entries_announced().saturating_sub(self.listed.taken.load(Ordering::Relaxed))
+        self.entries_announced().saturating_sub(self.traffic.entries_ended.load(Ordering::Relaxed))
+    }
+
+    /// Returns the link's counters.
+    #[must_use]
+    pub fn stats(&self) -> LinkStats {
+        let open_requests = OUTBOUND_STREAMS_MAX - self.outbound.available_permits();
+        LinkStats::read(&self.connection, &self.traffic, open_requests)
+    }
+
+    /// Returns the link's load: the sent frames that the peer is still processing, plus the frames and batches that
+    /// it has begun to send.
+    #[must_use]
+    pub fn load(&self) -> watch::Receiver<usize> {
+        self.traffic.load.subscribe()
+    }
+
+    /// Sets how many streams the peer may have open. A lower limit takes effect as the streams that it was already
+    /// granted are used up.
+    pub fn limit_peer_streams(&self, count: u32) {
+        self.connection.set_max_concurrent_bi_streams(count.into());
     }
 
     /// Returns whether the peer is still processing a sent frame, meaning that its side of the stream is open.
@@ -234,11 +259,13 @@ impl LinkSender {
     /// # Errors
     /// See [`SendError`]. Unless the frame was invalid, the peer may or may not have received it.
     pub async fn send(&self, frame: Frame) -> Result<(), SendError> {
+        let kind = frame.kind;
         let (header, payload) = split(frame)?;
         let permit = tokio::select! {
             permit = Arc::clone(&self.outbound).acquire_owned() => permit.map_err(|_| SendError::Closed)?,
             _ = self.connection.closed() => return Err(SendError::Closed),
         };
+        let load = self.traffic.send(kind);
         let (mut send, receive) = self.connection.open_bi().await.map_err(|_| SendError::Closed)?;
         for part in [header, payload] {
             send.write_chunk(part).await.map_err(|error| match error {
@@ -248,7 +275,7 @@ impl LinkSender {
         }
         // A peer that has the whole frame may already have stopped the stream, which isn't an error.
         drop(send.finish());
-        self.readers.read(Stream { send, receive, permit: Some(permit) }).await
+        self.readers.read(Stream { send, receive, permit: Some((permit, load)) }).await
     }
 
     /// Closes the connection. Data that is still in flight may be lost.
@@ -281,7 +308,7 @@ fn split(frame: Frame) -> Result<(Bytes, Bytes), SendError> {
 struct Stream {
     send: SendStream,
     receive: RecvStream,
-    permit: Option<OwnedSemaphorePermit>,
+    permit: Option<(OwnedSemaphorePermit, Expected)>,
 }
 
 /// Passes locally opened streams to the readers.
@@ -309,7 +336,7 @@ struct Inbound {
     limits: FrameLimits,
     large: Arc<Semaphore>,
     events: mpsc::Sender<Queued>,
-    listed: Arc<Listed>,
+    traffic: Arc<Traffic>,
 }
 
 /// Reads every stream of a connection until it closes. The number of readers is bounded, by QUIC for the
@@ -378,37 +405,41 @@ impl Inbound {
 
     async fn read_frames(&self, receive: &mut RecvStream) -> Result<(), Ended> {
         while let Some(header) = read_header(receive, &self.limits).await? {
-            if header.kind == FrameKind::SyncBatch {
-                self.read_batch(receive, header.payload_bytes).await?;
-            } else {
-                let (frame, large) = self.read_frame(receive, header).await?;
-                self.forward(LinkEvent::Frame(frame), large).await?;
+            let mut expected = self.traffic.expect(1);
+            let read = self.read_body(receive, header, &mut expected).await;
+            if matches!(read, Err(Ended::Quietly)) {
+                expected.abandon();
             }
+            read?;
         }
         Ok(())
     }
 
-    /// Reads a batch entry by entry, because a whole batch may not fit in memory.
-    async fn read_batch(&self, receive: &mut RecvStream, bytes: usize) -> Result<(), Ended> {
-        let entries = u64::from(batch::read_start(receive, &self.limits).await?);
-        self.listed.announced.fetch_add(entries, Ordering::Relaxed);
-        let mut taken = 0;
-        let read = self.read_entries(receive, bytes, entries, &mut taken).await;
-        // The missing entries will never arrive, so they no longer count as outstanding.
-        self.listed.taken.fetch_add(entries - taken, Ordering::Relaxed);
-        read
+    async fn read_body(
+        &self,
+        receive: &mut RecvStream,
+        header: FrameHeader,
+        expected: &mut Expected,
+    ) -> Result<(), Ended> {
+        if header.kind == FrameKind::SyncBatch {
+            return self.read_batch(receive, header.payload_bytes, expected).await;
+        }
+        let (frame, large) = self.read_frame(receive, header).await?;
+        self.forward(LinkEvent::Frame(frame), large).await
     }
 
-    async fn read_entries(
+    /// Reads a batch entry by entry, because a whole batch may not fit in memory.
+    async fn read_batch(
         &self,
         receive: &mut RecvStream,
         bytes: usize,
-        entries: u64,
-        taken: &mut u64,
+        expected: &mut Expected,
     ) -> Result<(), Ended> {
+        let entries = batch::read_start(receive, &self.limits).await?;
+        expected.announce_entries(entries.into());
         let truncated = || FrameError::Truncated { field: "batch" };
         let mut left = bytes.checked_sub(batch::START_BYTES).ok_or_else(truncated)?;
-        while *taken < entries {
+        for _ in 0..entries {
             let header = read_header(receive, &self.limits).await?.ok_or_else(truncated)?;
             left = left.checked_sub(header.frame_bytes()).ok_or_else(truncated)?;
             if batch::takes(header.kind) {
@@ -421,8 +452,7 @@ impl Inbound {
             } else {
                 read_payload(receive, header, &self.limits).await?;
             }
-            *taken += 1;
-            self.listed.taken.fetch_add(1, Ordering::Relaxed);
+            expected.end(1);
         }
         if left > 0 { Err(FrameError::Trailing { bytes: left }.into()) } else { Ok(()) }
     }
@@ -446,7 +476,10 @@ impl Inbound {
         event: LinkEvent,
         large: Option<OwnedSemaphorePermit>,
     ) -> Result<(), Ended> {
-        self.events.send(Queued { event, large }).await.map_err(|_| Ended::Quietly)
+        let slot = self.events.reserve().await.map_err(|_| Ended::Quietly)?;
+        self.traffic.events.fetch_add(1, Ordering::Relaxed);
+        slot.send(Queued { event, large });
+        Ok(())
     }
 }
 

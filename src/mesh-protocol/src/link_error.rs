@@ -62,8 +62,8 @@ pub enum LinkError {
         /// The peer's endpoint ID, which is the key that needs a certificate.
         peer: EndpointId,
     },
-    /// The handshake as a whole timed out.
-    #[error("failed to accept device: handshake timed out after {} s", AUTHENTICATION_TIMEOUT.as_secs())]
+    /// The handshake timed out, on either side.
+    #[error("failed to authenticate: the handshake timed out; the link is too slow or was lost")]
     TooSlow,
     /// The handshake task panicked.
     #[error("failed to accept device: the handshake task failed")]

@@ -1,9 +1,9 @@
-//! The subset of set reconciliation (negentropy version 1) that the mesh uses.
+//! The messages of set reconciliation (negentropy version 1), as the mesh uses them.
 //!
-//! An observer sends one message, [`EMPTY_INIT`], which means "I have nothing". The device responds with a
-//! batch of all its documents, bypassing its rate limit. Real reconciliation doesn't work between released
-//! peat-mesh versions, because each side timestamps its items with its own clock. This module therefore
-//! supports only ID lists, not fingerprints.
+//! A device stamps every document with its current second, and handles each request as a new session in the
+//! initiator's role. If a fingerprint differs, it responds with its own IDs or fingerprints for that range. Otherwise
+//! it sends a batch of the documents that the ID lists lack, bypassing its rate limit. So [`EMPTY_INIT`], which means
+//! "I have nothing", requests all documents. No message compares versions.
 //!
 //! ```text
 //!   0x61 │ range …      range: varint timestamp bound (0: infinity) │ varint + id prefix │ varint mode │ …
@@ -23,6 +23,11 @@ pub const EMPTY_INIT: &[u8] = &[PROTOCOL_VERSION, 0, 0, MODE_ID_LIST, 0];
 /// Maximum number of IDs in one message. A message with more is rejected.
 pub const IDS_MAX: usize = 1 << 20;
 
+/// The number of positions at which a [`Bound`] can divide the IDs of one second.
+pub const POSITIONS: u64 = 1 << (8 * POSITION_BYTES);
+
+/// The length of the ID prefix that determines a position.
+const POSITION_BYTES: usize = 7;
 const PROTOCOL_VERSION: u8 = 0x61;
 const MODE_SKIP: u8 = 0;
 const MODE_FINGERPRINT: u8 = 1;
@@ -38,6 +43,74 @@ pub type ItemId = [u8; 32];
 #[must_use]
 pub fn item_id(document_key: &str) -> ItemId {
     Sha256::digest(document_key.as_bytes()).into()
+}
+
+/// A hash of a set of IDs.
+pub type Fingerprint = [u8; FINGERPRINT_BYTES];
+
+/// Returns an ID's position, which is below [`POSITIONS`]. Missing bytes count as zeros.
+#[must_use]
+pub fn position(id: &[u8]) -> u64 {
+    (0..POSITION_BYTES).fold(0, |sum, at| sum << 8 | u64::from(*id.get(at).unwrap_or(&0)))
+}
+
+/// Returns the fingerprint of a set: a hash of the sum of its IDs, as little-endian numbers, and of their count.
+pub fn fingerprint<'a>(ids: impl IntoIterator<Item = &'a ItemId>) -> Fingerprint {
+    let (mut sum, mut count) = ([0_u128; 2], 0);
+    for id in ids {
+        let (halves, _) = id.as_chunks::<16>();
+        let (low, carry) = sum[0].overflowing_add(u128::from_le_bytes(halves[0]));
+        sum = [low, sum[1].wrapping_add(u128::from_le_bytes(halves[1])).wrapping_add(carry.into())];
+        count += 1;
+    }
+    let mut input = sum.map(u128::to_le_bytes).concat();
+    put_varint(&mut input, count);
+    let hash = Sha256::digest(input);
+    std::array::from_fn(|at| hash[at])
+}
+
+/// A point in the order of a device's items, which is by timestamp and then by ID.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub struct Bound {
+    second: u64,
+    position: u64,
+}
+
+impl Bound {
+    /// The bound before all items.
+    pub const ZERO: Self = Self { second: 0, position: 0 };
+    /// The bound after all items.
+    pub const INFINITY: Self = Self { second: u64::MAX, position: 0 };
+
+    /// Returns the bound before a position. [`POSITIONS`] stands for the start of the next second.
+    #[must_use]
+    pub fn new(second: u64, position: u64) -> Self {
+        Self { second: second.saturating_add(position / POSITIONS), position: position % POSITIONS }
+    }
+
+    /// Returns the timestamp, in Unix seconds on the device's clock.
+    #[must_use]
+    pub fn second(self) -> u64 {
+        self.second
+    }
+
+    /// Returns the position within the second.
+    #[must_use]
+    pub fn position(self) -> u64 {
+        self.position
+    }
+}
+
+/// What a message says about the items in a range.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum Mode {
+    /// Nothing. In a response, the range is equal on both sides or wasn't compared.
+    Skip,
+    /// The sender's items have this fingerprint.
+    Fingerprint(Fingerprint),
+    /// The sender has exactly these items.
+    IdList(Vec<ItemId>),
 }
 
 /// A negentropy message could not be decoded.
@@ -83,53 +156,102 @@ impl From<Missing> for NegentropyError {
 /// # Errors
 /// The message is not negentropy version 1.
 pub fn listed_ids(message: &[u8]) -> Result<Vec<ItemId>, NegentropyError> {
+    let lists = decode(message)?.into_iter().filter_map(|(_, mode)| match mode {
+        Mode::IdList(ids) => Some(ids),
+        Mode::Skip | Mode::Fingerprint(_) => None,
+    });
+    Ok(lists.flatten().collect())
+}
+
+/// Returns a message's ranges, each with its upper bound. A range starts where the previous one ends.
+///
+/// # Errors
+/// The message is not negentropy version 1, or has more than [`IDS_MAX`] IDs or ranges.
+pub fn decode(message: &[u8]) -> Result<Vec<(Bound, Mode)>, NegentropyError> {
     let mut reader = Reader::new(message);
     match reader.u8("version")? {
         PROTOCOL_VERSION => {}
         byte => return Err(NegentropyError::UnknownVersion { byte }),
     }
-    let mut ids = Vec::new();
+    let (mut ranges, mut second, mut ids_left) = (Vec::new(), 0_u64, IDS_MAX);
     while !reader.is_empty() {
-        varint(&mut reader, "timestamp bound")?;
+        let elapsed = varint(&mut reader, "timestamp bound")?.checked_sub(1);
+        second = second.saturating_add(elapsed.unwrap_or(u64::MAX));
         let prefix_bytes = length(&mut reader, "id prefix length")?;
-        reader.take(prefix_bytes, "id prefix")?;
-        match varint(&mut reader, "mode")? {
-            mode if mode == u64::from(MODE_SKIP) => {}
+        let position = position(reader.take(prefix_bytes, "id prefix")?);
+        let mode = match varint(&mut reader, "mode")? {
+            mode if mode == u64::from(MODE_SKIP) => Mode::Skip,
             mode if mode == u64::from(MODE_FINGERPRINT) => {
-                reader.take(FINGERPRINT_BYTES, "fingerprint")?;
+                Mode::Fingerprint(reader.array("fingerprint")?)
             }
             mode if mode == u64::from(MODE_ID_LIST) => {
                 let count = length(&mut reader, "id count")?;
-                if count > IDS_MAX - ids.len() {
-                    return Err(NegentropyError::TooManyIds);
-                }
-                for _ in 0..count {
-                    ids.push(reader.array("id")?);
-                }
+                ids_left = ids_left.checked_sub(count).ok_or(NegentropyError::TooManyIds)?;
+                Mode::IdList((0..count).map(|_| reader.array("id")).collect::<Result<_, _>>()?)
             }
             mode => return Err(NegentropyError::UnknownMode { mode }),
+        };
+        if ranges.len() == IDS_MAX {
+            return Err(NegentropyError::TooManyIds);
+        }
+        ranges.push((Bound { second, position }, mode));
+    }
+    Ok(ranges)
+}
+
+/// Returns the message with these ranges, whose upper bounds must ascend.
+#[must_use]
+pub fn encode(ranges: &[(Bound, Mode)]) -> Bytes {
+    let (mut message, mut second) = (vec![PROTOCOL_VERSION], 0);
+    for (bound, mode) in ranges {
+        let is_infinite = bound.second == u64::MAX;
+        put_varint(
+            &mut message,
+            if is_infinite { 0 } else { bound.second.saturating_sub(second) + 1 },
+        );
+        second = bound.second;
+        let prefix = &bound.position.to_be_bytes()[size_of::<u64>() - POSITION_BYTES..];
+        let prefix_bytes = prefix.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        put_varint(&mut message, prefix_bytes as u64);
+        message.extend(&prefix[..prefix_bytes]);
+        match mode {
+            Mode::Skip => message.push(MODE_SKIP),
+            Mode::Fingerprint(fingerprint) => {
+                message.push(MODE_FINGERPRINT);
+                message.extend(fingerprint);
+            }
+            Mode::IdList(ids) => {
+                message.push(MODE_ID_LIST);
+                put_varint(&mut message, ids.len() as u64);
+                message.extend(ids.iter().flatten());
+            }
         }
     }
-    Ok(ids)
+    message.into()
 }
 
 /// Returns the message that lists these IDs, in this order, in one range up to infinity.
 #[must_use]
 pub fn id_list(ids: &[ItemId]) -> Bytes {
-    let mut message = vec![PROTOCOL_VERSION, 0, 0, MODE_ID_LIST];
-    put_varint(&mut message, ids.len());
-    message.extend(ids.iter().flatten());
-    message.into()
+    encode(&[(Bound::INFINITY, Mode::IdList(ids.to_vec()))])
+}
+
+/// Returns the frame that sends a message as a request.
+#[must_use]
+pub fn init(payload: Bytes) -> Frame {
+    Frame { key: NEGENTROPY_KEY.to_owned(), kind: FrameKind::NegentropyInit, payload }
+}
+
+/// Returns the frame that sends a message as a response.
+#[must_use]
+pub fn response(payload: Bytes) -> Frame {
+    Frame { kind: FrameKind::NegentropyResponse, ..init(payload) }
 }
 
 /// Returns the frame that requests all of a device's documents.
 #[must_use]
 pub fn empty_init() -> Frame {
-    Frame {
-        key: NEGENTROPY_KEY.to_owned(),
-        kind: FrameKind::NegentropyInit,
-        payload: Bytes::from_static(EMPTY_INIT),
-    }
+    init(Bytes::from_static(EMPTY_INIT))
 }
 
 /// Reads a number in base 128, most significant digit first.
@@ -152,8 +274,8 @@ fn length(reader: &mut Reader<'_>, field: &'static str) -> Result<usize, Negentr
     usize::try_from(varint(reader, field)?).map_err(|_| NegentropyError::Overflow { field })
 }
 
-fn put_varint(message: &mut Vec<u8>, number: usize) {
-    let digits = (usize::BITS - number.leading_zeros()).div_ceil(7).max(1);
+fn put_varint(message: &mut Vec<u8>, number: u64) {
+    let digits = (u64::BITS - number.leading_zeros()).div_ceil(7).max(1);
     for position in (0..digits).rev() {
         let digit = u8::try_from(number >> (7 * position) & 0x7f).expect("seven bits fit");
         message.push(if position == 0 { digit } else { digit | 0x80 });
@@ -171,6 +293,27 @@ mod tests {
             assert_eq!(listed_ids(&id_list(&ids)), Ok(ids));
         }
         assert_eq!(id_list(&[]).as_ref(), EMPTY_INIT);
+    }
+
+    #[test]
+    fn ranges_round_trip_and_fingerprints_match_the_library() {
+        let ids: Vec<ItemId> = (0..500).map(|number| item_id(&number.to_string())).collect();
+        let mut storage = ::negentropy::NegentropyStorageVector::new();
+        for id in &ids {
+            storage.insert(1_700_000_000, ::negentropy::Id::from_byte_array(*id)).unwrap();
+        }
+        storage.seal().unwrap();
+        let message = ::negentropy::Negentropy::owned(storage, 0).unwrap().initiate().unwrap();
+        let ranges = decode(&message).unwrap();
+        assert_eq!(decode(&encode(&ranges)).as_ref(), Ok(&ranges));
+        assert_eq!(ranges.len(), 16);
+        let mut start = Bound::ZERO;
+        for (end, mode) in ranges {
+            let at = |id: &ItemId| Bound::new(1_700_000_000, position(id));
+            let inside = ids.iter().filter(|id| (start..end).contains(&at(id)));
+            assert_eq!(mode, Mode::Fingerprint(fingerprint(inside)));
+            start = end;
+        }
     }
 
     #[test]

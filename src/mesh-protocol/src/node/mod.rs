@@ -23,6 +23,7 @@ mod handle;
 mod limiter;
 mod negotiate;
 pub mod profile;
+mod reconcile;
 mod released;
 mod replica;
 mod saved;
@@ -90,6 +91,7 @@ pub struct MeshNode {
     /// The address on which the device listens, or last listened.
     address: SocketAddr,
     online: Option<Online>,
+    has_been_online: bool,
     writing: Option<JoinHandle<()>>,
     saving: Option<JoinHandle<()>>,
     shutdown: CancellationToken,
@@ -140,6 +142,7 @@ impl MeshNode {
             key,
             secret,
             online: None,
+            has_been_online: false,
             writing: None,
             saving: None,
             shutdown,
@@ -224,6 +227,7 @@ impl MeshNode {
 
     async fn go_online(&mut self) -> Result<(), NodeError> {
         let endpoint = self.bind().await?;
+        self.has_been_online = true;
         self.address = endpoint.local_addrs().first().copied().unwrap_or(self.address);
         let shutdown = self.shutdown.child_token();
         let running = keep_links(
@@ -242,17 +246,15 @@ impl MeshNode {
 
     /// Binds the endpoint. After an offline period, retries until the previous port is free.
     async fn bind(&self) -> Result<MeshEndpoint, NodeError> {
-        let is_chosen_by_us = self.address != self.config.bind;
         let mut attempt = 1;
         loop {
-            let bound = match self.config.habits.transport() {
-                None => MeshEndpoint::bind(self.secret.clone(), self.address).await,
-                Some(limits) => {
-                    MeshEndpoint::bind_with(self.secret.clone(), self.address, limits).await
-                }
-            };
-            match bound {
-                Err(_) if is_chosen_by_us && attempt < REBIND_ATTEMPTS_MAX => {
+            let limits = self
+                .config
+                .habits
+                .transport()
+                .unwrap_or_else(|| crate::endpoint::transport().build());
+            match MeshEndpoint::bind_with(self.secret.clone(), self.address, limits).await {
+                Err(_) if self.has_been_online && attempt < REBIND_ATTEMPTS_MAX => {
                     attempt += 1;
                     tokio::time::sleep(REBIND_DELAY).await;
                 }

@@ -10,12 +10,12 @@ use iroh::EndpointId;
 use super::collections::SyncMode;
 use super::document::take_snapshot;
 use super::frame_bytes;
+use super::reconcile::Reconciled;
 use super::replica::{Replica, SessionId};
 use super::session::{Next, Outgoing};
 use crate::batch::{BATCH_ENTRIES_MAX, BATCH_TTL, SyncBatch};
 use crate::clock::now_ms;
 use crate::frame::{FRAME_BYTES_MAX, Frame, FrameKind};
-use crate::negentropy::{self, NEGENTROPY_KEY};
 use crate::tombstone::Tombstone;
 
 /// A batch's overhead in bytes, rounded up.
@@ -62,10 +62,17 @@ impl Replica {
                 }),
                 Err(error) => self.malformed(&frame.key, &error),
             },
-            FrameKind::NegentropyInit => match negentropy::listed_ids(&frame.payload) {
-                Ok(_) => self.reply_with_full_sync(from),
-                Err(error) => self.malformed(&frame.key, &error),
-            },
+            FrameKind::NegentropyInit => {
+                let frames = match self.reconcile(&frame) {
+                    Some(Reconciled::Documents(keys)) => self.batches(from, &keys),
+                    Some(Reconciled::Response(response)) => vec![response],
+                    None => return,
+                };
+                let Some(session) = self.sessions.get_mut(&from) else { return };
+                for frame in frames {
+                    self.counts.dropped += u64::from(!session.push(frame));
+                }
+            }
             FrameKind::NegentropyResponse
             | FrameKind::NegentropyRequest
             | FrameKind::TombstoneAck
@@ -126,16 +133,17 @@ impl Replica {
         }
     }
 
-    /// Sends every document in as few batches as possible, bypassing the rate limiter. As in released peat-mesh
-    /// versions, this resets the sync states of all peers.
-    fn reply_with_full_sync(&mut self, to: SessionId) {
+    /// Returns these documents in as few batches as possible, which bypass the rate limiter. As in released peat-mesh
+    /// versions, this resets their sync states for all peers.
+    fn batches(&mut self, to: SessionId, keys: &[String]) -> Vec<Frame> {
         for session in self.sessions.values_mut() {
-            session.states.clear();
+            keys.iter().for_each(|key| drop(session.states.remove(key)));
         }
-        let Some(session) = self.sessions.get_mut(&to) else { return };
+        let Some(session) = self.sessions.get_mut(&to) else { return Vec::new() };
         let mut batches = vec![Vec::new()];
         let mut batch_bytes = BATCH_FIXED_BYTES;
-        for (key, document) in &mut self.documents {
+        for key in keys {
+            let Some(document) = self.documents.get_mut(key) else { continue };
             let state = session.states.entry(key.clone()).or_default();
             let Some(entry) = initial_frame(key, document, state, self.collections.mode(key))
             else {
@@ -152,22 +160,9 @@ impl Replica {
                 batch.push(entry);
             }
         }
-        let ids: Vec<_> = self.documents.keys().map(|key| negentropy::item_id(key)).collect();
-        let response = Frame {
-            key: NEGENTROPY_KEY.to_owned(),
-            kind: FrameKind::NegentropyResponse,
-            payload: negentropy::id_list(&ids),
-        };
-        let frames = batches
-            .into_iter()
-            .filter(|entries| !entries.is_empty())
-            .map(|entries| batch(entries).into_frame().ok())
-            .chain([Some(response)]);
-        for frame in frames {
-            if !frame.is_some_and(|frame| session.push(frame)) {
-                self.counts.dropped += 1;
-            }
-        }
+        let batches = batches.into_iter().filter(|entries| !entries.is_empty());
+        let frames = batches.map(|entries| batch(entries).into_frame());
+        frames.filter_map(|frame| frame.inspect_err(|_| self.counts.dropped += 1).ok()).collect()
     }
 
     /// Returns the next frame for a peer, or `None` if there is nothing to send.

@@ -13,6 +13,8 @@
 //! | idle timeout | 30 s | 30 s | 5 s |
 //! | history of latest-only documents | one change | grows | grows |
 //! | a snapshot of a deleted document | is rejected | restores it | restores it |
+//!
+//! peat-node is peat-mesh 0.6 without the poll; see [`PeatMesh::peat_node`].
 
 use std::time::Duration;
 
@@ -77,6 +79,19 @@ impl Default for PeatMesh {
             streams_max: RELEASED_STREAMS_MAX,
             idle_timeout: PEAT_MESH_IDLE_TIMEOUT,
         }
+    }
+}
+
+impl PeatMesh {
+    /// Imitates peat-node, which never polls. It pushes all documents to a new peer, as far as its rate limit allows,
+    /// and each change to every peer but the one that it came from. It redials a lost peer every 5 s.
+    #[must_use]
+    pub fn peat_node() -> Self {
+        Self { pushes: true, polls: false, ..Self::default() }
+    }
+
+    pub(super) fn is_peat_node(self) -> bool {
+        self.pushes && !self.polls
     }
 }
 

@@ -190,6 +190,9 @@ fn tombstones_survive_hostile_input() {
 fn negentropy_survives_hostile_input() {
     let seeds = recorded(&vector_file("sync")["negentropy"], "messages", "payload");
     fuzz("negentropy", seeds, |input| {
+        if let Ok(ranges) = negentropy::decode(input) {
+            assert_eq!(negentropy::decode(&negentropy::encode(&ranges)), Ok(ranges));
+        }
         if let Ok(ids) = negentropy::listed_ids(input) {
             assert!(ids.len() <= input.len() / 32);
         }

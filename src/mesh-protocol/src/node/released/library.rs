@@ -1,4 +1,4 @@
-//! Imitates peat-mesh 0.6.
+//! Imitates peat-mesh 0.6, and peat-node on top of it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +19,8 @@ use crate::node::profile::PeatMesh;
 
 /// Delay before redialing a peer.
 const REDIAL_DELAY: Duration = Duration::from_secs(1);
+/// How often peat-node looks for peers that it has lost.
+const WATCHDOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A device that imitates peat-mesh 0.6. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -48,9 +50,13 @@ impl Library {
         tokio::join!(self.accept(), self.poll(), self.follow_changes());
     }
 
-    /// Keeps redialing a peer, even if that peer also dials this device.
+    /// Keeps redialing a peer. Only peat-node waits while that peer has dialed this device.
     async fn dial(self, peer: PeerAddress) {
+        let is_peat_node = self.profile.is_peat_node();
         loop {
+            while is_peat_node && self.published.node.connected_peers().contains(&peer.id) {
+                sleep(WATCHDOG_INTERVAL).await;
+            }
             match self.connect(&peer).await {
                 Ok(connection) => {
                     self.keep(connection.clone()).await;
@@ -61,7 +67,7 @@ impl Library {
                     tracing::debug!(%error, "failed to connect to peer");
                 }
             }
-            sleep(REDIAL_DELAY).await;
+            sleep(if is_peat_node { WATCHDOG_INTERVAL } else { REDIAL_DELAY }).await;
         }
     }
 

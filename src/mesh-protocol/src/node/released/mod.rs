@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use iroh::EndpointId;
-use iroh::endpoint::{Connection, RecvStream};
+use iroh::endpoint::{Connection, RecvStream, SendStream};
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
@@ -47,7 +47,8 @@ pub(super) async fn run_library(
     config: Arc<NodeConfig>,
     profile: PeatMesh,
 ) {
-    let published = ReleasedPeer { node, has_channels: false, offline: CancellationToken::new() };
+    let (relays, offline) = (profile.is_peat_node(), CancellationToken::new());
+    let published = ReleasedPeer { node, has_channels: false, relays, offline };
     let _offline = Offline(published.clone());
     Library { published, endpoint, key, config, profile }.run().await;
 }
@@ -60,7 +61,8 @@ pub(super) async fn run_device(
     config: Arc<NodeConfig>,
     profile: PeatProtocol,
 ) {
-    let published = ReleasedPeer { node, has_channels: true, offline: CancellationToken::new() };
+    let published =
+        ReleasedPeer { node, has_channels: true, relays: false, offline: CancellationToken::new() };
     let _offline = Offline(published.clone());
     Device { published, endpoint, key, profile, ended: Arc::default() }.run(&config.peers).await;
 }
@@ -71,6 +73,8 @@ struct ReleasedPeer {
     node: NodeHandle,
     /// Whether documents are sent in batches, on one stream per peer.
     has_channels: bool,
+    /// Whether a peer's change is pushed to all other peers, but not back to it.
+    relays: bool,
     offline: CancellationToken,
 }
 
@@ -98,10 +102,10 @@ impl ReleasedPeer {
     /// Reads the peer's streams, each in its own task, until the connection closes.
     async fn read_streams(&self, connection: &Connection) {
         let peer = connection.remote_id();
-        while let Ok((send, receive)) = connection.accept_bi().await {
+        while let Ok((mut send, receive)) = connection.accept_bi().await {
             let node = self.clone();
             self.spawn(async move {
-                node.take_one_frame(peer, receive).await;
+                node.take_one_frame(peer, &mut send, receive).await;
                 // Until here the stream counts against the peer's limit of open streams.
                 drop(send);
             });
@@ -109,7 +113,12 @@ impl ReleasedPeer {
     }
 
     /// Reads and handles one frame, ignoring the rest of the stream.
-    async fn take_one_frame(&self, peer: EndpointId, mut receive: RecvStream) {
+    async fn take_one_frame(
+        &self,
+        peer: EndpointId,
+        send: &mut SendStream,
+        mut receive: RecvStream,
+    ) {
         let frame = match read_frame(&mut receive, &FrameLimits::default()).await {
             Ok(Some(frame)) => frame,
             Ok(None) | Err(FrameError::Io(_)) => return,
@@ -118,20 +127,33 @@ impl ReleasedPeer {
         drop(receive);
         self.node.lock().count_received(frame_bytes(&frame));
         if frame.kind != FrameKind::SyncBatch {
-            return self.process(&peer, &frame).await;
+            return self.process(&peer, send, &frame).await;
         }
         match SyncBatch::decode(&frame.payload) {
             Ok(batch) => {
                 for entry in &batch.entries {
-                    self.process(&peer, entry).await;
+                    self.process(&peer, send, entry).await;
                 }
             }
             Err(error) => self.node.lock().malformed(&frame.key, &error),
         }
     }
 
-    async fn process(&self, peer: &EndpointId, frame: &Frame) {
-        let reply = self.node.lock().take(peer, frame);
+    async fn process(&self, peer: &EndpointId, stream: &mut SendStream, frame: &Frame) {
+        let (reply, has_changed) = {
+            let mut node = self.node.lock();
+            let before = node.heads_of(&frame.key);
+            (node.take(peer, frame), node.heads_of(&frame.key) != before)
+        };
+        if has_changed && self.relays {
+            let (node, key, source) = (self.clone(), frame.key.clone(), *peer);
+            self.spawn(async move {
+                for other in node.node.connected_peers().iter().filter(|other| **other != source) {
+                    node.node.lock().peers.peer(other).states.remove(&key);
+                    node.offer(other, &key).await;
+                }
+            });
+        }
         match reply {
             Reaction::Nothing => {}
             Reaction::Frame(frame) => {
@@ -140,7 +162,14 @@ impl ReleasedPeer {
                     self.node.lock().counts.dropped += 1;
                 }
             }
-            Reaction::Everything => self.send_everything(peer).await,
+            Reaction::Response(frame) => {
+                if let Ok(bytes) = frame.encode()
+                    && stream.write_all(&bytes).await.is_ok()
+                {
+                    self.node.lock().count_sent(bytes.len());
+                }
+            }
+            Reaction::Documents(keys) => self.send_batch(peer, &keys).await,
             Reaction::PassOn(tombstone) => self.propagate(&tombstone, Some(peer)).await,
         }
     }
@@ -222,10 +251,10 @@ impl ReleasedPeer {
         }
     }
 
-    /// Sends all documents in one batch.
-    async fn send_everything(&self, peer: &EndpointId) {
-        let everything = self.node.lock().everything(peer);
-        if let Some(batch) = everything {
+    /// Sends documents in one batch.
+    async fn send_batch(&self, peer: &EndpointId, keys: &[String]) {
+        let batch = self.node.lock().batch_for(peer, keys);
+        if let Some(batch) = batch {
             let is_sent = self.send_alone(peer, batch).await;
             let mut node = self.node.lock();
             let breaker = &mut node.peers.peer(peer).breaker;

@@ -1,7 +1,7 @@
 //! How an imitated library version handles received frames and builds document frames. No IO or blocking.
 
-use automerge::AutoCommit;
 use automerge::sync::{Message, State, SyncDoc as _};
+use automerge::{AutoCommit, ChangeHash};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use iroh::EndpointId;
 
@@ -10,6 +10,7 @@ use crate::batch::{BATCH_KEY, BATCH_TTL, START_BYTES};
 use crate::clock::now_ms;
 use crate::frame::{Frame, FrameKind};
 use crate::node::negotiate::initial_frame;
+use crate::node::reconcile::Reconciled;
 use crate::node::replica::Replica;
 use crate::tombstone::Tombstone;
 
@@ -20,8 +21,10 @@ pub(super) enum Reaction {
     Nothing,
     /// A reply about the same document.
     Frame(Frame),
-    /// An offer of every document that the device has.
-    Everything,
+    /// A reply on the request's own stream.
+    Response(Frame),
+    /// A batch of these documents.
+    Documents(Vec<String>),
     /// No reply, but the tombstone is relayed to the other peers.
     PassOn(Tombstone),
 }
@@ -80,8 +83,11 @@ impl Replica {
                 }),
                 Err(error) => self.malformed(&frame.key, &error),
             },
-            // Gateways send only the empty list.
-            FrameKind::NegentropyInit => return Reaction::Everything,
+            FrameKind::NegentropyInit => match self.reconcile(frame) {
+                Some(Reconciled::Response(response)) => return Reaction::Response(response),
+                Some(Reconciled::Documents(keys)) => return Reaction::Documents(keys),
+                None => {}
+            },
             FrameKind::NegentropyResponse | FrameKind::TombstoneAck => {}
             FrameKind::WindowedHistory | FrameKind::NegentropyRequest | FrameKind::SyncBatch => {
                 self.counts.malformed += 1;
@@ -156,15 +162,19 @@ impl Replica {
         keys.into_iter().filter_map(frame).collect()
     }
 
-    /// Returns all documents in one batch of unbounded size, and resets the sync states of all peers. Returns
-    /// `None` if there are no documents or the breaker is open.
-    pub(super) fn everything(&mut self, to: &EndpointId) -> Option<[Bytes; 2]> {
-        if self.documents.is_empty() || self.peers.peer(to).breaker.is_open() {
+    /// Returns these documents in one batch of unbounded size, and resets their sync states for all peers. Returns
+    /// `None` if there are none or the breaker is open.
+    pub(super) fn batch_for(&mut self, to: &EndpointId, keys: &[String]) -> Option<[Bytes; 2]> {
+        if keys.is_empty() || self.peers.peer(to).breaker.is_open() {
             return None;
         }
-        let keys: Vec<String> = self.documents.keys().cloned().collect();
         keys.iter().for_each(|key| self.peers.forget_document(key));
-        Some(batch(&self.fresh_frames(&keys)))
+        Some(batch(&self.fresh_frames(keys)))
+    }
+
+    /// Returns a document's heads, which are empty if the device doesn't have it.
+    pub(super) fn heads_of(&mut self, key: &str) -> Vec<ChangeHash> {
+        self.documents.get_mut(key).map(AutoCommit::get_heads).unwrap_or_default()
     }
 }
 
