@@ -5,6 +5,7 @@ use peat_gateway_mesh::batch::SyncBatch;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::tombstone::Tombstone;
 
+use super::device::Mention;
 use super::metrics::Metrics;
 
 /// A device's message about one document.
@@ -50,6 +51,17 @@ impl DocumentMessage {
             }
             Self::Malformed(reason) => Err(reason),
         }
+    }
+
+    /// Returns the shape of a snapshot or sync message.
+    pub(super) fn mention(&self) -> Option<Mention> {
+        let (Self::Sync { key, payload, is_listed } | Self::Snapshot { key, payload, is_listed }) =
+            self
+        else {
+            return None;
+        };
+        let is_snapshot = matches!(self, Self::Snapshot { .. });
+        Some(Mention { is_listed: *is_listed, is_snapshot, bytes: key.len() + payload.len() })
     }
 }
 

@@ -1,7 +1,6 @@
 //! Records all input that the observer skips, so that each formation has a completeness status.
 //!
-//! Gaps live in the leader's memory. A new leader requests everything from each device, and so
-//! finds them again.
+//! Gaps live in the leader's memory. A new leader checks every device, and so finds them again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,7 +30,7 @@ const CONNECTION_GAP_TTL: Duration = Duration::from_secs(300);
 /// How long a reconnected device's gaps are kept unless they recur. Dropping them immediately would
 /// report `complete` until the device has resent the offending documents.
 const RECHECK_TIME: Duration = Duration::from_secs(60);
-/// How long devices get to connect and list their documents before a formation counts as complete.
+/// How long devices get to connect, and a new link gets to be summarized, before a formation counts as complete.
 const LISTING_TIME: Duration = Duration::from_secs(3);
 
 /// The gaps of all formations that this node observes. Cheap to clone.
@@ -53,6 +52,10 @@ struct Tracked {
     id: u64,
     /// Until when devices may still be listing their documents; `None` until the endpoint is open.
     listing_until: Option<Instant>,
+    /// The documents that devices have announced and that aren't stored.
+    outstanding: u64,
+    /// Whether a connected device probably has updates that it hasn't announced.
+    is_checking: bool,
     gaps: BTreeMap<GapReason, BTreeMap<Subject, Entry>>,
 }
 
@@ -108,7 +111,13 @@ impl Gaps {
         let mut state = self.lock();
         state.last_id += 1;
         let id = state.last_id;
-        let tracked = Tracked { id, listing_until: None, gaps: BTreeMap::new() };
+        let tracked = Tracked {
+            id,
+            listing_until: None,
+            outstanding: 0,
+            is_checking: false,
+            gaps: BTreeMap::new(),
+        };
         state.formations.insert((org.clone(), app.clone()), tracked);
         Guard { gaps: self.clone(), org: org.clone(), app: Some(app.clone()), id }
     }
@@ -167,12 +176,15 @@ impl Gaps {
             });
             let gaps: Vec<_> =
                 stall.into_iter().chain(recorded).take(listed_max).map(gap).collect();
-            let documents_behind = peers.iter().map(|peer| peer.documents_behind).sum();
+            let documents_behind = tracked.outstanding;
             let status = if !gaps.is_empty() {
                 CompletenessStatus::Incomplete
             } else if tracked.listing_until.is_none() {
                 CompletenessStatus::Unknown
-            } else if documents_behind > 0 || Some(now) < tracked.listing_until {
+            } else if documents_behind > 0
+                || tracked.is_checking
+                || Some(now) < tracked.listing_until
+            {
                 CompletenessStatus::CatchingUp
             } else {
                 CompletenessStatus::Complete
@@ -308,6 +320,13 @@ impl FormationGaps {
         self.update(|tracked| tracked.gaps.get_mut(&reason)?.remove(&(None, device)));
     }
 
+    /// Records the devices' outstanding documents, and whether any device is owed a check.
+    pub(super) fn record_outstanding(&self, documents: u64, is_checking: bool) {
+        self.update(|tracked| {
+            (tracked.outstanding, tracked.is_checking) = (documents, is_checking)
+        });
+    }
+
     /// Records that the formation's endpoint is open.
     pub(super) fn opened(&self) {
         self.update(|tracked| {
@@ -316,7 +335,7 @@ impl FormationGaps {
         });
     }
 
-    /// Records that a device was admitted. It resends everything, so gaps that don't recur are fixed.
+    /// Records that a device was admitted. It is checked, so gaps that don't recur are fixed.
     pub(super) fn connected(&self, device: PublicKey) {
         let now = Instant::now();
         self.update(|tracked| {
@@ -445,16 +464,12 @@ mod tests {
         gaps.opened();
         assert_eq!(report_after(&all, Duration::ZERO).status, CompletenessStatus::CatchingUp);
         assert_eq!(report_after(&all, LISTING_TIME).status, CompletenessStatus::Complete);
-        let peer = ConnectedPeer {
-            peer_id: hex::encode(DEVICE.0),
-            address: None,
-            connected_since: 0,
-            dialect: Default::default(),
-            documents_behind: 7,
-        };
-        let report = all.report_at(Instant::now() + LISTING_TIME, |_, _| vec![peer.clone()]);
-        assert_eq!(report[0].status, CompletenessStatus::CatchingUp);
-        assert_eq!(report[0].documents_behind, 7);
+        for (documents, is_checking) in [(7, false), (0, true)] {
+            gaps.record_outstanding(documents, is_checking);
+            let report = report_after(&all, LISTING_TIME);
+            assert_eq!(report.status, CompletenessStatus::CatchingUp);
+            assert_eq!(report.documents_behind, documents);
+        }
         drop(tracked);
         assert!(all.report(&Peers::default()).is_empty());
     }

@@ -6,7 +6,8 @@
 //!                                       └─► formation ──► endpoint, dialing ──► connection per link
 //!                                              │
 //!                             frame ─► messages ─► observation ─┬─► events, in order ──► pipeline
-//!                                                               └─► reply, held until committed ──► link
+//!                                                               ├─► reply, held until committed ──► link
+//!                                                               └─► device: what is outstanding ──► requests
 //! ```
 //!
 //! Only the leader observes, fenced by its epoch. The observer never relays changes, tombstones or snapshots,
@@ -15,6 +16,7 @@
 //! resumes where this one stopped.
 
 mod compat;
+mod device;
 mod document;
 mod document_message;
 mod formation;

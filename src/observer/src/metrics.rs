@@ -32,7 +32,7 @@ pub struct Metrics {
     pub links: IntGauge,
     /// Connections that were closed because the device didn't respond.
     pub links_unanswered: IntCounter,
-    /// Documents that connected devices have and the cluster doesn't have yet. May be slightly stale.
+    /// Documents that devices have announced and the cluster doesn't have yet. May be slightly stale.
     pub documents_behind: IntGauge,
     /// Devices that are reachable but that the gateway can't connect to.
     pub nodes_refused: IntGauge,

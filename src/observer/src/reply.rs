@@ -19,8 +19,12 @@ pub(super) struct SyncReply {
 /// The priority with which a reply is sent.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Urgency {
-    /// The device has changes that the gateway needs, or is waiting for an ack.
-    Urgent,
+    /// The reply requests or acknowledges a live write. It never waits for the link.
+    Live,
+    /// Like `Backlog`, for a critical collection.
+    Critical,
+    /// The reply requests or acknowledges a document that the device listed, or pushed in bulk.
+    Backlog,
     /// The device has nothing new. The reply is an optional ack that the gateway is up to date.
     Optional,
 }

@@ -1,7 +1,6 @@
 //! Tests the observer against stock Automerge peers, recorded captures and real connections.
 #![expect(clippy::print_stdout, reason = "a failing test shows its seed or capture")]
 
-mod backlog;
 mod capture;
 mod commit_order;
 mod enrollment;
@@ -15,7 +14,7 @@ mod live;
 mod membership;
 mod observer;
 mod old_documents;
-mod random;
+pub(crate) mod random;
 mod released_versions;
 mod retention;
 mod snapshots;

@@ -28,7 +28,7 @@ catalog! { DATA:
         MESH_NODES_REFUSED = GAUGE "peat_mesh_nodes_refused" [] OBSERVER,
             "Reachable devices that the gateway cannot connect to. See the log or /health for the reason.";
         MESH_DOCUMENTS_BEHIND = GAUGE "peat_mesh_documents_behind" [] OBSERVER,
-            "Documents that connected devices have and the cluster does not have yet.";
+            "Documents that devices have announced and the cluster does not have yet.";
         MESH_DOCUMENTS_UNANSWERED = COUNTER "peat_mesh_documents_unanswered_total" [] OBSERVER,
             "Times a document was put on hold because it was over a quota, too large, or corrupt.";
         MESH_FRAMES = COUNTER "peat_mesh_frames_total" [] OBSERVER,

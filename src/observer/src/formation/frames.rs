@@ -38,30 +38,35 @@ pub(crate) fn observe<J: Journal>(
 ) -> Result<(), ReadError> {
     let now = Instant::now();
     observation.process_deferred(now)?;
-    while observation.has_room()
+    while observation.output.has_room()
         && let Some(arrival) = frames.pop_front()
     {
-        let (link, mut messages, permit) = match arrival {
-            Arrival::Frame { link, frame, is_listed, permit } => {
+        let (link, mut messages, receipt) = match arrival {
+            Arrival::Frame { link, frame, .. } if frame.kind == FrameKind::NegentropyResponse => {
+                metrics.frames.inc();
+                observation.take_response(link, &frame.payload, now)?;
+                continue;
+            }
+            Arrival::Frame { link, frame, is_listed, receipt } => {
                 if frame.kind == FrameKind::WindowedHistory {
                     observation.skip_windowed_history(link, &frame.key);
                 }
-                (link, VecDeque::from(split_frame(frame, is_listed, metrics)), permit)
+                (link, VecDeque::from(split_frame(frame, is_listed, metrics)), receipt)
             }
-            Arrival::Partial { link, messages, permit } => (link, messages, permit),
+            Arrival::Partial { link, messages, receipt } => (link, messages, receipt),
             Arrival::Malformed { link, reason } => {
                 observation.take(link, DocumentMessage::Malformed(reason), now)?;
                 continue;
             }
             Arrival::Connected { .. } | Arrival::Closed { .. } => continue,
         };
-        while observation.has_room()
+        while observation.output.has_room()
             && let Some(message) = messages.pop_front()
         {
             observation.take(link, message, now)?;
         }
         if !messages.is_empty() {
-            frames.push_front(Arrival::Partial { link, messages, permit });
+            frames.push_front(Arrival::Partial { link, messages, receipt });
         }
     }
     Ok(())

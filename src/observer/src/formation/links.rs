@@ -1,54 +1,47 @@
-//! A formation's open links. Dispatches the observation's replies and runs the link monitors' actions.
+//! A formation's open links. Carries out what the observation and its devices want sent or closed.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use peat_gateway_mesh::endpoint::PEER_STREAMS_MAX;
 use peat_gateway_mesh::frame::Frame;
-use peat_gateway_mesh::negentropy;
-use peat_gateway_state::ids::{AppId, OrgId};
-use peat_gateway_state::space::ReadError;
-use tokio::sync::{Notify, watch};
+use peat_gateway_mesh::link::LinkStats;
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
+use tokio::sync::watch;
 
+use crate::device::Action;
 use crate::journal::Journal;
 use crate::link::connection::{CloseReason, LinkHandle};
-use crate::link::monitor::{LinkAction, LinkActivity, LinkMonitor, PushCheck};
 use crate::link::peers::ConnectedPeer;
 use crate::node_state::NodeState;
 use crate::observation::Observation;
 use crate::reply::{LinkId, SyncReply};
 
-/// How often a formation's lag behind its devices is logged and written to the state.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-/// Minimum lag, in documents, that is logged.
-const LOGGED_LAG_MIN: u64 = 100;
-
-/// A device that still has this many documents to send isn't probed for suppressed writes.
-pub(crate) const CATCHING_UP_MIN: u64 = 100;
+/// How long a device with two links must be idle before they are closed.
+const DUPLICATE_IDLE_TIME: Duration = Duration::from_secs(60);
 
 /// The open links, as other tasks see them.
 pub(super) type Roster = HashMap<LinkId, LinkHandle>;
 
-/// The links whose devices are due for a probe or reminder about individual documents.
-#[derive(Default)]
-pub(crate) struct DueProbes {
-    to_probe: Vec<LinkId>,
-    to_remind: Vec<LinkId>,
-    /// Links whose device sent no list, with their activity at that time.
-    unlisted: Vec<(LinkId, LinkActivity)>,
-}
+/// The documents whose changes must be requested again, each with its link.
+pub(super) type Reminders = Vec<(LinkId, DocumentKey)>;
 
 struct OpenLink {
     handle: LinkHandle,
-    monitor: LinkMonitor,
-    /// Whether replies were dropped since the last full sync request.
-    has_dropped_replies: bool,
+    /// The link's counters at the last round.
+    stats: LinkStats,
+    /// The number of streams that the device may have open.
+    peer_streams: u32,
+    /// A newer link to the same socket.
+    successor: Option<LinkId>,
+    /// When a frame was last in transit.
+    active_at: Instant,
     /// The last announcement of the gateway's certificate that was sent to this device.
     sent_announcement: Option<Bytes>,
 }
 
-/// The open links of one formation. Dropping the value subtracts the links from the gauges.
+/// The open links of one formation. Dropping the value subtracts the links from the gauge.
 pub(crate) struct Links {
     observer: NodeState,
     org: OrgId,
@@ -57,12 +50,6 @@ pub(crate) struct Links {
     roster: watch::Sender<Roster>,
     /// The gateway's certificate, if devices require one.
     announcement: watch::Receiver<Option<Frame>>,
-    /// The number of documents that devices have and that aren't journaled yet.
-    behind: u64,
-    /// When `behind` was last reported.
-    lag_reported_at: Instant,
-    /// Wakes the task that writes the connected devices to the state.
-    peers_changed: Arc<Notify>,
 }
 
 impl Links {
@@ -71,19 +58,9 @@ impl Links {
         observer: NodeState,
         (org, app): (OrgId, AppId),
         announcement: watch::Receiver<Option<Frame>>,
-        peers_changed: Arc<Notify>,
     ) -> Self {
-        Self {
-            observer,
-            org,
-            app,
-            open: HashMap::new(),
-            roster: watch::Sender::default(),
-            announcement,
-            behind: 0,
-            lag_reported_at: Instant::now(),
-            peers_changed,
-        }
+        let (open, roster) = Default::default();
+        Self { observer, org, app, open, roster, announcement }
     }
 
     /// Returns a view of the open links that stays current.
@@ -91,54 +68,69 @@ impl Links {
         self.roster.subscribe()
     }
 
-    /// Whether [`Links::run_monitors`] has work: a link is open, or a closed link's lag is still reported.
-    pub(super) fn needs_monitoring(&self) -> bool {
-        !self.open.is_empty() || self.behind > 0
-    }
-
-    /// Adds an authenticated link.
-    pub(crate) fn add(
+    /// Adds an authenticated link, on which the device's documents are requested from now on: devices send on their
+    /// newest connection.
+    pub(crate) fn add<J: Journal>(
         &mut self,
-        link: LinkId,
-        peer: ConnectedPeer,
-        handle: LinkHandle,
-        monitor: LinkMonitor,
+        (link, peer, handle): (LinkId, ConnectedPeer, LinkHandle),
+        observation: &mut Observation<J>,
     ) {
+        // A link to another address stays, because the key may have been copied. It times out if it wasn't. Devices that
+        // use peat-protocol close one of two links themselves.
+        for open in self.open.values_mut().filter(|_| handle.traits.may_be_forgotten) {
+            if (open.handle.id, open.handle.address) == (handle.id, handle.address) {
+                open.successor = Some(link);
+            }
+        }
+        observation.connect(link, PublicKey(*handle.id.as_bytes()));
+        observation.devices.attach(link, handle.traits, handle.sample(), Instant::now());
+        handle.outbox.set_pace(observation.devices.pace(link));
         self.roster.send_modify(|roster| drop(roster.insert(link, handle.clone())));
-        self.open.insert(
-            link,
-            OpenLink { handle, monitor, has_dropped_replies: false, sent_announcement: None },
-        );
+        let open = OpenLink {
+            handle,
+            stats: LinkStats::default(),
+            peer_streams: PEER_STREAMS_MAX,
+            successor: None,
+            active_at: Instant::now(),
+            sent_announcement: None,
+        };
+        self.open.insert(link, open);
         self.observer.peers.add(&self.org, &self.app, link, peer);
         self.observer.metrics.links.inc();
-        self.peers_changed.notify_one();
     }
 
     /// Removes a closed link.
-    pub(super) fn remove(&mut self, link: LinkId) {
+    pub(super) fn remove<J: Journal>(&mut self, link: LinkId, observation: &mut Observation<J>) {
+        let Some(closed) = self.open.remove(&link) else { return };
         self.roster.send_modify(|roster| drop(roster.remove(&link)));
         self.observer.peers.remove(&self.org, &self.app, link);
-        if self.open.remove(&link).is_some() {
-            self.observer.metrics.links.dec();
-            self.peers_changed.notify_one();
+        self.observer.metrics.links.dec();
+        let sample = closed.handle.sample();
+        observation.devices.record_traffic(link, (&closed.stats, &sample.stats));
+        if let Some(successor) = observation.disconnect(link, &sample)
+            && let Some(OpenLink { handle, .. }) = self.open.get(&successor)
+        {
+            observation.devices.attach(successor, handle.traits, handle.sample(), Instant::now());
+            observation.devices.suspect(successor, Instant::now());
         }
     }
 
-    /// Sends the observation's replies, reports new changes to the link monitors, and closes the links that
-    /// the observation wants closed.
+    /// Sends the observation's replies and the next requests of its checks, and closes the links that it wants closed.
     pub(super) fn dispatch<J: Journal>(&mut self, observation: &mut Observation<J>) {
-        for SyncReply { link, document, payload, urgency } in observation.take_replies() {
+        for SyncReply { link, document, payload, urgency } in observation.output.take_replies() {
             if let Some(open) = self.open.get(&link) {
                 self.observer.metrics.answers.inc();
                 open.handle.outbox.reply(document, payload, urgency);
             }
         }
-        for (link, changes) in observation.take_change_counts() {
-            if let Some(open) = self.open.get_mut(&link) {
-                open.monitor.record_changes(changes);
+        for link in observation.devices.take_progressed() {
+            if let Some(OpenLink { handle, .. }) = self.open.get(&link) {
+                for action in observation.devices.advance(link, &handle.sample(), Instant::now()) {
+                    self.perform(link, action, observation);
+                }
             }
         }
-        for link in observation.take_closing() {
+        for link in observation.links.take_closing() {
             if let Some(open) = self.open.get(&link) {
                 tracing::info!(app = %self.app, "closing link to device");
                 open.handle.close.close(CloseReason::SyncError);
@@ -146,127 +138,93 @@ impl Links {
         }
     }
 
-    /// Sends the full sync requests that are due and closes unresponsive links. Returns work for
-    /// [`Links::send_probes`].
-    pub(crate) fn run_monitors<J: Journal>(
-        &mut self,
-        observation: &mut Observation<J>,
-    ) -> Option<DueProbes> {
-        observation.trim_exchanges(Instant::now());
-        let take_expired_holds = observation.take_expired_holds(Instant::now());
-        let mut due = DueProbes::default();
-        let now = tokio::time::Instant::now();
-        let announcement = self.announcement.borrow().clone();
-        let mut behind = 0;
+    /// Runs each link's periodic work. Returns the reminders, which have to read documents.
+    pub(crate) fn run_round<J: Journal>(&mut self, observation: &mut Observation<J>) -> Reminders {
+        let (now, announcement) = (Instant::now(), self.announcement.borrow().clone());
+        observation.links.trim_exchanges(observation.output.committed(), now);
+        let mut actions = Vec::new();
         for (link, open) in &mut self.open {
-            let LinkHandle { outbox, close, tracker, .. } = &open.handle;
             // Read first, because the device would still be working on this round's probes.
-            open.has_dropped_replies |= outbox.take_dropped_replies() || take_expired_holds;
-            let outstanding = observation.incomplete(*link);
-            let activity =
-                tracker.activity(open.has_dropped_replies, outstanding > 0, outbox.taken());
+            let sample = open.handle.sample();
+            let before = std::mem::replace(&mut open.stats, sample.stats);
+            if sample.stats.events != before.events || sample.stats.frames_expected > 0 {
+                open.active_at = now;
+            }
+            let (pace, due) = observation.devices.run_round(*link, (&before, &sample), now);
+            tracing::trace!(link, ?sample, ?pace, "sampled link");
+            actions.extend(due.into_iter().map(|action| (*link, action)));
+            let outbox = &open.handle.outbox;
+            outbox.set_pace(pace);
+            if std::mem::replace(&mut open.peer_streams, pace.peer_streams()) != open.peer_streams {
+                open.handle.limit_peer_streams(open.peer_streams);
+            }
             if let Some(frame) = &announcement
                 && open.sent_announcement.as_ref() != Some(&frame.payload)
             {
                 open.sent_announcement = Some(frame.payload.clone());
                 outbox.request(frame.clone());
             }
-            let remaining = tracker.entries_left() + outstanding;
             // Probes wait for the previous round's, so that they don't pile up for a stalled device.
-            if !outbox.has_requests() {
-                let probes =
-                    observation.due_probes(*link, now.into_std(), remaining >= CATCHING_UP_MIN);
+            let has_room = pace.window.is_none_or(|window| sample.stats.open_requests < window);
+            if !outbox.has_requests() && has_room {
+                let probes = observation.links.due_probes(*link, now, pace);
                 probes.into_iter().for_each(|probe| outbox.request(probe));
             }
-            match open.monitor.check_pushes(now, activity) {
-                None => {}
-                Some(PushCheck::Probe) => due.unlisted.push((*link, activity)),
-                Some(PushCheck::Stopped) => observation.record_pushing(*link, false),
-                Some(PushCheck::Working) => observation.record_pushing(*link, true),
+            if observation.links.take_unprobed(*link) {
+                observation.devices.record_unprobed(*link);
             }
-            match open.monitor.next_action(now, activity) {
-                None => {}
-                Some(LinkAction::FullSync) => {
-                    open.has_dropped_replies = false;
-                    tracker.expect_list();
-                    outbox.request(negentropy::empty_init());
-                }
-                Some(LinkAction::DocumentProbe) => due.to_probe.push(*link),
-                Some(LinkAction::LivenessProbe) => match observation.liveness_probe(*link) {
-                    Some(probe) => outbox.request(probe),
-                    None => open.monitor.cancel_probe(),
-                },
-                Some(LinkAction::Remind) => due.to_remind.push(*link),
-                Some(LinkAction::Silent) => close.close(CloseReason::Silent),
-                Some(LinkAction::Unresponsive) => {
-                    self.observer.metrics.links_unanswered.inc();
-                    close.close(CloseReason::Unresponsive);
-                }
-            }
-            // Each reply makes the device push that document again. During a backlog of replies, that exhausts
-            // its rate limit and it drops new writes, so it hasn't caught up yet.
-            let replies = outbox.urgent_replies();
-            let remaining =
-                if replies >= CATCHING_UP_MIN { remaining.max(replies) } else { remaining };
-            self.observer.peers.record_lag(&self.org, &self.app, *link, remaining);
-            behind += remaining;
         }
-        self.record_lag(behind);
-        (!due.to_probe.is_empty() || !due.to_remind.is_empty() || !due.unlisted.is_empty())
-            .then_some(due)
+        self.close_duplicates(now);
+        let performed =
+            actions.into_iter().map(|(link, action)| self.perform(link, action, observation));
+        performed.flatten().collect()
     }
 
-    /// Sends probes and reminders to devices. Blocks if documents have to be read.
-    ///
-    /// # Errors
-    /// The committed state can't be read.
-    pub(super) fn send_probes<J: Journal>(
-        &mut self,
-        due: DueProbes,
+    /// Closes both links of an idle device that has two, after which it reconnects once. Closing only one would make it
+    /// lose track of the other. A link that the device has already lost times out before this.
+    fn close_duplicates(&self, now: Instant) {
+        for older in self.open.values() {
+            let Some(newer) = older.successor.and_then(|link| self.open.get(&link)) else {
+                continue;
+            };
+            if now > older.active_at.max(newer.active_at) + DUPLICATE_IDLE_TIME {
+                [older, newer]
+                    .iter()
+                    .for_each(|open| open.handle.close.close(CloseReason::Duplicate));
+            }
+        }
+    }
+
+    /// Carries out an action, unless it is a reminder, which is returned.
+    fn perform<J: Journal>(
+        &self,
+        link: LinkId,
+        action: Action,
         observation: &mut Observation<J>,
-    ) -> Result<(), ReadError> {
-        for link in due.to_remind {
-            observation.remind(link)?;
-        }
-        for (link, activity) in due.unlisted {
-            if let Some(probe) = observation.any_probe(link)?
-                && let Some(open) = self.open.get_mut(&link)
-            {
-                open.handle.outbox.request(probe);
-                open.monitor.record_push_probe(tokio::time::Instant::now(), activity);
+    ) -> Option<(LinkId, DocumentKey)> {
+        let LinkHandle { outbox, close, id, .. } = &self.open.get(&link)?.handle;
+        match action {
+            Action::Remind(link, document) => return Some((link, document)),
+            Action::Request(frame) => outbox.request(frame),
+            Action::Probe => match observation.links.liveness_probe(link) {
+                Some(probe) => outbox.request(probe),
+                None => observation.devices.cancel_probe(link),
+            },
+            Action::RecordPushing(is_pushing) => observation.record_pushing(link, is_pushing),
+            Action::Redial => close.close(CloseReason::Silent),
+            Action::TimeOut => {
+                let (org, app) = (&self.org, &self.app);
+                tracing::info!(%org, %app, peer = %id, "timed out waiting for the device; reconnecting");
+                self.observer.metrics.links_unanswered.inc();
+                close.close(CloseReason::TimedOut);
             }
         }
-        for link in due.to_probe {
-            if !observation.probe_device(link)?
-                && let Some(open) = self.open.get_mut(&link)
-            {
-                open.monitor.fall_back_to_full_sync();
-            }
-        }
-        Ok(())
-    }
-
-    /// Reports the formation's lag behind its devices, in documents.
-    fn record_lag(&mut self, behind: u64) {
-        let before = std::mem::replace(&mut self.behind, behind);
-        self.observer.metrics.documents_behind.add(behind as i64 - before as i64);
-        let has_caught_up = behind == 0 && before > 0;
-        if !has_caught_up && (behind == 0 || self.lag_reported_at.elapsed() < PROGRESS_INTERVAL) {
-            return;
-        }
-        self.lag_reported_at = Instant::now();
-        // The lag is also written to the state, so that the other nodes of the cluster can report it.
-        self.peers_changed.notify_one();
-        if before.max(behind) >= LOGGED_LAG_MIN {
-            let (org, app) = (&self.org, &self.app);
-            tracing::info!(%org, %app, documents = behind, "documents left to sync from devices");
-        }
+        None
     }
 }
 
 impl Drop for Links {
     fn drop(&mut self) {
         self.observer.metrics.links.sub(self.open.len() as i64);
-        self.observer.metrics.documents_behind.sub(self.behind as i64);
     }
 }

@@ -14,43 +14,38 @@ mod links;
 mod membership;
 mod observation_task;
 mod opening;
+mod progress;
 mod rounds;
+mod stored_peers;
 mod work_queue;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_state::ids::{AppId, PublicKey};
-use peat_gateway_state::record::{Formation, Peer};
-use tokio::sync::{Notify, mpsc};
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
-use tokio_util::sync::CancellationToken;
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::record::Formation;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::journal::Journal;
-use crate::journal::proposer::{Proposer, RestartRequired, blocking};
+use crate::journal::proposer::{RestartRequired, blocking};
 use crate::link::access::Access;
 use crate::link::connection::{ARRIVALS_MAX, LinkServer};
 use crate::link::dialing::{self, DialContext};
 use crate::link::enrollment::EnrollmentHandler;
 use crate::link::own_certificate::OwnCertificate;
-use crate::link::peers::Peers;
-use crate::link::stored_peers;
 pub(crate) use admission::Admission;
 pub(crate) use context::FormationContext;
 #[cfg(test)]
 pub(crate) use frames::observe;
-#[cfg(test)]
-pub(crate) use links::CATCHING_UP_MIN;
-pub(crate) use links::Links;
+use links::Links;
 use membership::Membership;
 use observation_task::ObservationTask;
 use opening::open_with_retries;
+use progress::{Progress, Summaries};
+use stored_peers::PeerWriter;
 
-/// How often the connected devices are written to the state.
-const PERSIST_INTERVAL: Duration = Duration::from_secs(60);
-/// How long further connections are batched after one was written to the state.
-const PERSIST_DELAY: Duration = Duration::from_secs(1);
 /// Timeout for closing the endpoint.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -69,9 +64,14 @@ pub(crate) async fn run<J: Journal>(
     let (org, app) = (context.proposer.org.clone(), formation.app_id.clone());
     let metrics = context.proposer.metrics.clone();
     let _observed = metrics.count_formation();
-    let stored_peers = {
+    let (stored_peers, stored_summaries) = {
         let (journal, org, app) = (context.proposer.journal.clone(), org.clone(), app.clone());
-        blocking(move || journal.stored_peers(&org, &app)).await?
+        let read = move || {
+            let peers = journal.stored_peers(&org, &app)?;
+            let summaries = stored_peers::read_summaries(&journal, (&org, &app), &peers)?;
+            Ok((peers, summaries))
+        };
+        blocking(read).await?
     };
     // With the identity that all tenants share, only devices that have authenticated here are dialed.
     let static_peers = if formation.uses_shared_port() { &[] } else { &formation.static_peers[..] };
@@ -130,24 +130,24 @@ pub(crate) async fn run<J: Journal>(
         shutdown: links_shutdown.clone(),
     };
     let dialing = tokio::spawn(dialing::run(dial_context, targets, Arc::new(enrollment)));
-    let peers_changed = Arc::new(Notify::new());
-    let persisting = tokio::spawn(persist_peers(
-        context.proposer.clone(),
-        app.clone(),
-        access.clone(),
-        context.observer.peers.clone(),
-        stored_peers,
-        Arc::clone(&peers_changed),
-        links_shutdown.clone(),
-    ));
-    let formation_id = (org.clone(), app.clone());
-    let links =
-        Links::new(context.observer.clone(), formation_id.clone(), announcement, peers_changed);
+    let (formation_id, summaries) = ((org.clone(), app.clone()), Summaries::default());
+    let writer = PeerWriter {
+        proposer: context.proposer.clone(),
+        app: app.clone(),
+        access: access.clone(),
+        peers: context.observer.peers.clone(),
+        summaries: summaries.clone(),
+    };
+    let persisting =
+        tokio::spawn(links_shutdown.clone().run_until_cancelled_owned(writer.run(stored_peers)));
+    let links = Links::new(context.observer.clone(), formation_id.clone(), announcement);
+    let progress = Progress::new(context.observer.clone(), formation_id.clone(), summaries);
     let journal = context.proposer.journal.clone();
     let membership =
         Membership::new(journal, formation_id, access, peer_errors.clone(), links.roster());
     let task_context = FormationContext { shutdown: links_shutdown.clone(), ..context.clone() };
-    let observing = ObservationTask::new(task_context, app.clone(), links, inbox);
+    let observing =
+        ObservationTask::new(task_context, app.clone(), (links, progress), stored_summaries, inbox);
     let mut observing = AbortOnDropHandle::new(tokio::spawn(observing.run()));
     let outcome = tokio::select! {
         joined = &mut observing => joined.unwrap_or_else(|error| Err(RestartRequired(error.to_string()))),
@@ -173,35 +173,4 @@ pub(crate) async fn run<J: Journal>(
         tracing::debug!(%org, %app, "timed out closing connections");
     }
     outcome
-}
-
-/// Writes the connected devices to the state, periodically and shortly after one connects or disconnects.
-async fn persist_peers<J: Journal>(
-    proposer: Proposer<J>,
-    app: AppId,
-    access: Access,
-    peers: Peers,
-    stored_peers: Vec<Peer>,
-    peers_changed: Arc<Notify>,
-    shutdown: CancellationToken,
-) {
-    let linked = stored_peers.into_iter().filter(|peer| peer.link.is_some());
-    let mut linked = linked.map(|peer| (peer.peer_id.clone(), peer)).collect();
-    let mut ticks = interval(PERSIST_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let work = async {
-        loop {
-            let has_changed = tokio::select! {
-                _ = ticks.tick() => false,
-                () = peers_changed.notified() => true,
-            };
-            let connected = peers.connected(&proposer.org, &app);
-            stored_peers::persist_peers(&proposer, &app, &access, &connected, &mut linked).await;
-            // The first change is written immediately, so that a device is listed by the time its events arrive.
-            if has_changed {
-                sleep(PERSIST_DELAY).await;
-            }
-        }
-    };
-    shutdown.run_until_cancelled(work).await;
 }

@@ -7,14 +7,17 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use peat_gateway_state::ids::{AppId, PublicKey};
+use peat_gateway_state::query;
 use peat_gateway_state::space::ReadError;
 use tokio::sync::mpsc;
 
 use super::context::FormationContext;
 use super::frames::{drop_superseded_snapshots, observe};
-use super::links::{DueProbes, Links};
+use super::links::{Links, Reminders};
+use super::progress::Progress;
 use super::rounds::Rounds;
 use super::work_queue;
+use crate::device::DeviceSummary;
 use crate::journal::Journal;
 use crate::journal::compaction::Growth;
 use crate::journal::pipeline::{Job, NOTICES_MAX, Notice};
@@ -24,15 +27,15 @@ use crate::observation::Observation;
 
 /// Maximum number of frames per batch on a blocking thread.
 const BATCH_FRAMES_MAX: usize = 64;
-/// How often the link monitors run.
-const MONITOR_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the links are measured.
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Work that reads the disk or runs Automerge.
 enum Work {
     /// Process these frames, after any deferred snapshot that is due.
     Frames(VecDeque<Arrival>),
-    /// Build probes and reminders for devices.
-    Probes(DueProbes),
+    /// Build these reminders, and read the operators' settings if they have changed.
+    Round(Reminders),
 }
 
 /// An observation with its queues and links.
@@ -41,6 +44,9 @@ pub(super) struct ObservationTask<J> {
     app: AppId,
     observation: Observation<J>,
     links: Links,
+    progress: Progress,
+    /// The value of [`Journal::settings_counter`] at which the settings were read; `None` if they must be read again.
+    settings_counter: Option<u64>,
     arrivals: mpsc::Receiver<Arrival>,
     /// Arrivals that were delayed by backpressure. They are handled before new ones.
     backlog: VecDeque<Arrival>,
@@ -52,28 +58,34 @@ pub(super) struct ObservationTask<J> {
 }
 
 impl<J: Journal> ObservationTask<J> {
-    /// Creates the task's state. Boxed, because the whole value moves between threads.
+    /// Creates the task's state. `stored` holds the devices as earlier leaders left them. Boxed, because the whole value
+    /// moves between threads.
     pub(super) fn new(
         context: FormationContext<J>,
         app: AppId,
-        links: Links,
+        (links, mut progress): (Links, Progress),
+        stored: Vec<(PublicKey, DeviceSummary)>,
         arrivals: mpsc::Receiver<Arrival>,
     ) -> Box<Self> {
         let proposer = context.proposer.clone();
-        let observation =
+        let mut observation =
             Observation::new(proposer.org, app.clone(), proposer.journal, proposer.metrics);
+        stored.into_iter().for_each(|(key, summary)| observation.devices.restore(key, summary));
+        progress.publish(observation.devices.summarize(0, Instant::now()));
         let (notify, notices) = mpsc::channel(NOTICES_MAX);
         Box::new(Self {
             context,
             app,
             observation,
             links,
+            progress,
+            settings_counter: None,
             arrivals,
             backlog: VecDeque::new(),
             growth: Growth::default(),
             notify,
             notices,
-            rounds: Rounds::new(MONITOR_INTERVAL),
+            rounds: Rounds::new(ROUND_INTERVAL),
         })
     }
 
@@ -82,7 +94,11 @@ impl<J: Journal> ObservationTask<J> {
     /// # Errors
     /// The committed state can't be read.
     pub(super) async fn run(mut self: Box<Self>) -> Result<(), RestartRequired> {
-        self = work_queue::run(move || self.observation.restore_gaps().map(|()| self)).await?;
+        self = work_queue::run(move || {
+            self.observation.restore_gaps()?;
+            self.read_settings().map(|()| self)
+        })
+        .await?;
         while let Some(work) = self.wait_for_work().await {
             self = work_queue::run(move || self.work(work).map(|()| self)).await?;
         }
@@ -94,7 +110,7 @@ impl<J: Journal> ObservationTask<J> {
         let jobs = self.context.jobs.clone();
         loop {
             self.links.dispatch(&mut self.observation);
-            let has_room = self.observation.has_room();
+            let has_room = self.observation.output.has_room();
             let deferred_until = self.observation.deferred_until().filter(|_| has_room);
             // Notices have priority: they free the capacity that arrivals wait for, and the pipeline blocks
             // if too many are unread.
@@ -102,16 +118,18 @@ impl<J: Journal> ObservationTask<J> {
                 biased;
                 () = self.context.shutdown.cancelled() => return None,
                 Some(notice) = self.notices.recv() => self.handle_notice(notice),
-                permit = jobs.reserve(), if self.observation.has_items() => {
+                permit = jobs.reserve(), if self.observation.output.has_items() => {
                     // A closed queue means that the organization is shutting down.
                     let permit = permit.ok()?;
-                    if let Some(item) = self.observation.next_item() {
+                    if let Some(item) = self.observation.output.next_item() {
                         permit.send(Job { item, notices: self.notify.clone() });
                     }
                 }
-                () = self.rounds.tick(), if self.links.needs_monitoring() => {
-                    if let Some(probes) = self.links.run_monitors(&mut self.observation) {
-                        return Some(Work::Probes(probes));
+                () = self.rounds.tick(), if self.observation.devices.is_active() => {
+                    let reminders = self.links.run_round(&mut self.observation);
+                    self.publish_progress();
+                    if !reminders.is_empty() || self.has_new_settings() {
+                        return Some(Work::Round(reminders));
                     }
                 }
                 () = sleep_until(deferred_until) => return Some(Work::Frames(VecDeque::new())),
@@ -133,8 +151,40 @@ impl<J: Journal> ObservationTask<J> {
                 frames.into_iter().rev().for_each(|left| self.backlog.push_front(left));
                 Ok(())
             }
-            Work::Probes(probes) => self.links.send_probes(probes, &mut self.observation),
+            Work::Round(reminders) => {
+                for (link, document) in reminders {
+                    self.observation.remind(link, document)?;
+                }
+                self.read_settings()
+            }
         }
+    }
+
+    fn publish_progress(&mut self) {
+        let committed = self.observation.output.committed();
+        self.progress.publish(self.observation.devices.summarize(committed, Instant::now()));
+    }
+
+    fn has_new_settings(&self) -> bool {
+        self.settings_counter != Some(self.context.proposer.journal.settings_counter())
+    }
+
+    /// Applies the operators' settings, and stops waiting for revoked devices: excluding those is intended.
+    fn read_settings(&mut self) -> Result<(), ReadError> {
+        if !self.has_new_settings() {
+            return Ok(());
+        }
+        let (journal, org) = (&self.context.proposer.journal, &self.context.proposer.org);
+        // The counter is read before the view, so the view has every change that the counter counts.
+        self.settings_counter = Some(journal.settings_counter());
+        let (view, devices) = (journal.view(), &mut self.observation.devices);
+        devices.set_settings(query::link_settings(&*view, org, &self.app)?);
+        for key in devices.absent().collect::<Vec<_>>() {
+            if query::revocation(&*view, org, &self.app, &key)?.is_some() {
+                devices.dismiss(&key);
+            }
+        }
+        Ok(())
     }
 
     fn handle_notice(&mut self, notice: Notice) {
@@ -160,12 +210,12 @@ impl<J: Journal> ObservationTask<J> {
         let mut frames = VecDeque::new();
         while let Some(arrival) = next {
             match arrival {
-                Arrival::Connected { link, peer, handle, monitor } => {
-                    self.observation.connect(link, PublicKey(*handle.id.as_bytes()));
-                    if !self.links.needs_monitoring() {
+                Arrival::Connected { link, peer, handle } => {
+                    if !self.observation.devices.is_active() {
                         self.rounds.resume();
                     }
-                    self.links.add(link, peer, *handle, *monitor);
+                    self.links.add((link, peer, *handle), &mut self.observation);
+                    self.progress.record_link_change();
                 }
                 Arrival::Closed { .. } if !frames.is_empty() => {
                     // Frames that the device sent before the link closed are handled first.
@@ -173,8 +223,10 @@ impl<J: Journal> ObservationTask<J> {
                     break;
                 }
                 Arrival::Closed { link } => {
-                    self.observation.disconnect(link);
-                    self.links.remove(link);
+                    self.links.remove(link, &mut self.observation);
+                    // The device may have been revoked.
+                    self.settings_counter = None;
+                    self.progress.record_link_change();
                 }
                 frame => frames.push_back(frame),
             }

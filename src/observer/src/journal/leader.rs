@@ -92,6 +92,12 @@ impl Journal for LeaderJournal {
         Ok(Some((newest, query::revocations(&view, org, app, None, ANNOUNCED_REVOCATIONS_MAX)?)))
     }
 
+    fn settings_counter(&self) -> u64 {
+        let changes = self.work.handle.changes();
+        let changes = changes.borrow();
+        changes.formations + changes.revocations
+    }
+
     fn needs_images(
         &self,
         org: &OrgId,

@@ -111,6 +111,9 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         known: Option<u64>,
     ) -> Result<Option<(u64, Vec<Revocation>)>, ReadError>;
 
+    /// Returns a counter that advances when the settings of links change, and on each revocation. Never blocks.
+    fn settings_counter(&self) -> u64;
+
     /// Returns whether any sink of the organization needs document images, with a counter that advances when sinks
     /// change. Returns `None` if the counter still equals `known`.
     fn needs_images(

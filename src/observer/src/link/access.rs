@@ -55,7 +55,7 @@ impl Access {
     }
 
     /// Returns whether a device may connect, and reports a rejection. Denies access if the state can't be read.
-    pub(crate) async fn admits(&self, peer: EndpointId, address: Option<SocketAddr>) -> bool {
+    async fn admits(&self, peer: EndpointId, address: Option<SocketAddr>) -> bool {
         let admission_status = self.admission_status(peer).await;
         if let Some(admission_status) = admission_status {
             self.report_rejection(peer, admission_status, address);
@@ -63,8 +63,20 @@ impl Access {
         admission_status.is_some_and(AdmissionStatus::is_admitted)
     }
 
+    /// Returns whether a device would be admitted, or could be once it has shown its certificate. With `reports`, a
+    /// rejection is reported.
+    pub(crate) async fn may_dial(&self, peer: EndpointId, reports: bool) -> bool {
+        self.awaits_adoption(peer).await
+            || match reports {
+                true => self.admits(peer, None).await,
+                false => {
+                    self.admission_status(peer).await.is_some_and(AdmissionStatus::is_admitted)
+                }
+            }
+    }
+
     /// Returns whether a device isn't admitted, but would be if it had a certificate to adopt.
-    pub(crate) async fn awaits_adoption(&self, peer: EndpointId) -> bool {
+    async fn awaits_adoption(&self, peer: EndpointId) -> bool {
         self.adopts().await
             && matches!(
                 self.admission_status(peer).await,

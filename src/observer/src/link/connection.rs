@@ -2,8 +2,9 @@
 //! from the outbox. Neither blocks the other.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -17,11 +18,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::document_counter::DocumentCounter;
 use super::duplicate_keys::KeyUsage;
-use super::monitor::{LinkActivity, LinkMonitor};
 use super::outbox::Outbox;
 use super::peers::ConnectedPeer;
+use crate::device::{LinkTraits, Sample};
 use crate::document_message::DocumentMessage;
 use crate::reply::LinkId;
 
@@ -35,23 +35,57 @@ pub(crate) const ARRIVALS_MAX: usize = 128;
 /// Close code for a link that the observer closes.
 const CLOSE_CODE: u32 = 0;
 
-/// An event on a link, passed to the formation. A frame's permit reserves its memory.
+/// An event on a link, passed to the formation.
 pub(crate) enum Arrival {
     /// A new link is authenticated and ready.
-    Connected {
-        link: LinkId,
-        peer: ConnectedPeer,
-        handle: Box<LinkHandle>,
-        monitor: Box<LinkMonitor>,
-    },
+    Connected { link: LinkId, peer: ConnectedPeer, handle: Box<LinkHandle> },
     /// A frame arrived. `is_listed` is set if the frame was part of a batch.
-    Frame { link: LinkId, frame: Frame, is_listed: bool, permit: OwnedSemaphorePermit },
+    Frame { link: LinkId, frame: Frame, is_listed: bool, receipt: Receipt },
     /// The remaining document messages of a partly processed frame.
-    Partial { link: LinkId, messages: VecDeque<DocumentMessage>, permit: OwnedSemaphorePermit },
+    Partial { link: LinkId, messages: VecDeque<DocumentMessage>, receipt: Receipt },
     /// Received bytes could not be decoded as a frame.
     Malformed { link: LinkId, reason: String },
     /// The link has closed.
     Closed { link: LinkId },
+}
+
+/// Reserves a received frame's memory, and counts the frame as unprocessed until it is dropped.
+pub(crate) struct Receipt {
+    _permit: OwnedSemaphorePermit,
+    inbound: Arc<Inbound>,
+}
+
+impl Receipt {
+    /// Returns a receipt that belongs to no link.
+    #[cfg(test)]
+    pub(crate) fn new(permit: OwnedSemaphorePermit) -> Self {
+        Self { _permit: permit, inbound: Arc::default() }
+    }
+}
+
+impl Drop for Receipt {
+    fn drop(&mut self) {
+        self.inbound.processed.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// What has become of a link's frames.
+#[derive(Default)]
+struct Inbound {
+    /// Time of the last received frame, in ms since the link opened, plus one. 0 means never.
+    last_received: AtomicU64,
+    /// The number of the link's events that need no more processing.
+    processed: AtomicU64,
+}
+
+/// Which side opened a link.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Direction {
+    Inbound,
+    /// See [`LinkTraits::redials_if_empty`].
+    Outbound {
+        redials_if_empty: bool,
+    },
 }
 
 /// The formation's side of a link. Cheap to clone.
@@ -59,18 +93,38 @@ pub(crate) enum Arrival {
 pub(crate) struct LinkHandle {
     pub(crate) outbox: Outbox,
     pub(crate) close: Closer,
-    pub(crate) tracker: ActivityTracker,
+    pub(crate) traits: LinkTraits,
     /// The endpoint ID of the remote device.
     pub(crate) id: EndpointId,
     pub(crate) address: Option<SocketAddr>,
-    pub(crate) started: Instant,
+    started: Instant,
+    sender: LinkSender,
+    inbound: Arc<Inbound>,
 }
 
 impl LinkHandle {
     /// Returns the link's key, address and timestamps, for duplicate key detection.
     pub(crate) fn key_usage(&self) -> KeyUsage {
-        let last_received = self.tracker.last_received();
+        let elapsed_ms = self.inbound.last_received.load(Ordering::Relaxed).checked_sub(1);
+        let last_received = elapsed_ms.map(|ms| self.started + Duration::from_millis(ms));
         KeyUsage { key: self.id, address: self.address, started: self.started, last_received }
+    }
+
+    /// See [`LinkSender::limit_peer_streams`].
+    pub(crate) fn limit_peer_streams(&self, count: u32) {
+        self.sender.limit_peer_streams(count);
+    }
+
+    /// Returns the link's current state.
+    pub(crate) fn sample(&self) -> Sample {
+        let processed = self.inbound.processed.load(Ordering::Relaxed);
+        let (stats, (queued_replies, frames_sent)) = (self.sender.stats(), self.outbox.counts());
+        Sample {
+            stats,
+            unprocessed: stats.events.saturating_sub(processed),
+            queued_replies,
+            frames_sent,
+        }
     }
 }
 
@@ -79,10 +133,12 @@ impl LinkHandle {
 pub(crate) enum CloseReason {
     /// The device sent malformed frames, or a replica diverged from the committed state.
     SyncError,
-    /// The device didn't respond.
-    Unresponsive,
-    /// Nothing was ever received from the device.
+    /// The device didn't respond in time.
+    TimedOut,
+    /// The device may have lost track of the link.
     Silent,
+    /// The device has two links from the same address.
+    Duplicate,
     /// The device is no longer admitted.
     Rejected,
 }
@@ -102,75 +158,6 @@ impl Closer {
     }
 }
 
-/// A link's activity, as recorded by the link's reading task. Cheap to clone.
-#[derive(Clone)]
-pub(crate) struct ActivityTracker {
-    started: Instant,
-    inner: Arc<ActivityCounters>,
-    sender: LinkSender,
-}
-
-#[derive(Default)]
-struct ActivityCounters {
-    /// Time of the last received frame, in ms since the link opened, plus one. 0 means never.
-    last_received: AtomicU64,
-    /// The number of frames that the device sent individually, outside of a list.
-    frames: AtomicU64,
-    /// Whether a received frame is waiting for the formation.
-    is_blocked: AtomicBool,
-    documents: DocumentCounter,
-}
-
-impl ActivityTracker {
-    fn new(sender: LinkSender) -> Self {
-        Self { started: Instant::now(), inner: Arc::default(), sender }
-    }
-
-    fn record_activity(&self) {
-        let elapsed = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX - 1);
-        self.inner.last_received.store(elapsed + 1, Ordering::Relaxed);
-    }
-
-    /// Returns the link's current activity for the link monitor.
-    pub(crate) fn activity(
-        &self,
-        has_dropped_replies: bool,
-        has_outstanding_changes: bool,
-        replies: u64,
-    ) -> LinkActivity {
-        if self.inner.is_blocked.load(Ordering::Relaxed) {
-            // The gateway doesn't read while it is busy, so that time doesn't count as device inactivity.
-            self.record_activity();
-        }
-        LinkActivity {
-            last_received: self.last_received(),
-            listed: self.sender.entries_announced(),
-            distinct_documents: self.inner.documents.count() + self.entries_left(),
-            frames: self.inner.frames.load(Ordering::Relaxed),
-            has_dropped_replies,
-            has_outstanding_changes,
-            is_processing: self.sender.is_peer_processing(),
-            replies,
-        }
-    }
-
-    /// Records that a full sync was requested, which resets the device's document count.
-    pub(crate) fn expect_list(&self) {
-        self.inner.documents.restart();
-    }
-
-    /// Returns when the device last sent anything.
-    fn last_received(&self) -> Option<Instant> {
-        let elapsed_ms = self.inner.last_received.load(Ordering::Relaxed).checked_sub(1)?;
-        Some(self.started + Duration::from_millis(elapsed_ms))
-    }
-
-    /// Returns the number of documents that the device has listed and that haven't been processed yet.
-    pub(crate) fn entries_left(&self) -> u64 {
-        self.sender.entries_left()
-    }
-}
-
 /// Numbers new links and connects them to the formation's queue. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct LinkServer {
@@ -178,7 +165,7 @@ pub(crate) struct LinkServer {
     in_flight: Arc<Semaphore>,
     next_link: Arc<AtomicU64>,
     /// When this node took the formation over from a leader that had devices connected.
-    failover: Option<Instant>,
+    failover: Option<std::time::Instant>,
 }
 
 impl LinkServer {
@@ -193,16 +180,15 @@ impl LinkServer {
 
     /// Records that devices may still hold connections to the previous leader.
     pub(crate) fn record_failover(&mut self) {
-        self.failover = Some(Instant::now());
+        self.failover = Some(std::time::Instant::now());
     }
 
     /// Serves a link until it closes or `shutdown` is canceled. Returns the reason if the formation closed it.
-    /// `reconnects_if_silent` is set if a link that never receives anything should be reconnected. `received` is
-    /// what was read from the link before it was admitted.
+    /// `received` is what was read from the link before it was admitted.
     pub(crate) async fn serve(
         &self,
         (link, received): (Link, Vec<LinkEvent>),
-        reconnects_if_silent: bool,
+        direction: Direction,
         shutdown: &CancellationToken,
     ) -> Option<CloseReason> {
         let number = self.next_link.fetch_add(1, Ordering::Relaxed);
@@ -214,38 +200,29 @@ impl LinkServer {
             documents_behind: 0,
         };
         let sender = link.sender();
-        let (outbox, tracker) = (Outbox::default(), ActivityTracker::new(sender.clone()));
+        let outbox = Outbox::default();
         let close = Closer { token: shutdown.child_token(), reason: Arc::default() };
-        // Devices that use peat-protocol don't lose track of connections, and they offer a document to all
-        // their peers whenever any peer requests it.
-        let probes_enabled = link.dialect() != Dialect::Named;
-        let monitor = Box::new(
-            LinkMonitor::new(Instant::now(), probes_enabled, reconnects_if_silent)
-                .with_failover(self.failover)
-                .with_jitter(link.peer_id().as_bytes()[0]),
-        );
-        let handle = Box::new(LinkHandle {
+        let processed = AtomicU64::new(link.events_received() - received.len() as u64);
+        let handle = LinkHandle {
             outbox: outbox.clone(),
             close: close.clone(),
-            tracker: tracker.clone(),
+            traits: LinkTraits {
+                may_be_forgotten: link.dialect() != Dialect::Named,
+                redials_if_empty: direction == Direction::Outbound { redials_if_empty: true },
+                failover_at: self.failover,
+            },
             id: link.peer_id(),
             address: link.remote_address(),
             started: Instant::now(),
-        });
-        if self
-            .arrivals
-            .send(Arrival::Connected { link: number, peer, handle, monitor })
-            .await
-            .is_err()
-        {
-            return None;
-        }
+            sender: sender.clone(),
+            inbound: Arc::new(Inbound { processed, ..Inbound::default() }),
+        };
+        let connected = Arrival::Connected { link: number, peer, handle: Box::new(handle.clone()) };
+        self.arrivals.send(connected).await.ok()?;
         tokio::select! {
             () = close.token.cancelled() => {}
-            () = self.read(number, link, received, &tracker) => {}
-            error = write(&sender, &outbox) => {
-                tracing::debug!(%error, "failed to write to device link");
-            }
+            () = self.read(number, link, received, &handle) => {}
+            never = write(number, &sender, &outbox) => match never {},
         }
         match close.reason.get() {
             Some(CloseReason::Rejected) => reject_link(&sender),
@@ -262,35 +239,36 @@ impl LinkServer {
         number: LinkId,
         mut link: Link,
         received: Vec<LinkEvent>,
-        tracker: &ActivityTracker,
+        handle: &LinkHandle,
     ) {
         let mut received = received.into_iter();
         while let Some(event) = match received.next() {
             None => link.recv().await,
             earlier => earlier,
         } {
-            tracker.inner.is_blocked.store(true, Ordering::Relaxed);
+            let elapsed_ms = u64::try_from(handle.started.elapsed().as_millis()).unwrap_or(0);
+            handle.inbound.last_received.store(elapsed_ms + 1, Ordering::Relaxed);
             let is_listed = matches!(event, LinkEvent::Listed(_));
             let arrival = match event {
                 LinkEvent::Frame(frame) | LinkEvent::Listed(frame) => {
-                    tracker.inner.frames.fetch_add(u64::from(!is_listed), Ordering::Relaxed);
-                    tracker.inner.documents.note(&frame.key);
+                    let (kind, key, bytes) = (frame.kind, &frame.key, frame.payload.len());
+                    tracing::trace!(link = number, ?kind, key, bytes, is_listed, "received frame");
                     let permits = (frame.payload.len() / PERMIT_BYTES + 1)
                         .min(IN_FLIGHT_BYTES_MAX / PERMIT_BYTES)
                         as u32;
                     let permit = Arc::clone(&self.in_flight).acquire_many_owned(permits).await;
                     let Ok(permit) = permit else { return };
-                    Arrival::Frame { link: number, frame, is_listed, permit }
+                    let receipt = Receipt { _permit: permit, inbound: Arc::clone(&handle.inbound) };
+                    Arrival::Frame { link: number, frame, is_listed, receipt }
                 }
                 LinkEvent::Malformed(error) => {
+                    handle.inbound.processed.fetch_add(1, Ordering::Relaxed);
                     Arrival::Malformed { link: number, reason: error.to_string() }
                 }
             };
             if self.arrivals.send(arrival).await.is_err() {
                 return;
             }
-            tracker.record_activity();
-            tracker.inner.is_blocked.store(false, Ordering::Relaxed);
         }
     }
 }
@@ -300,13 +278,21 @@ pub(crate) fn reject_link(sender: &LinkSender) {
     sender.close(CLOSE_CERTIFICATE_REQUIRED, "certificate required");
 }
 
-/// Sends the outbox's frames until the link fails, and returns that failure.
-async fn write(sender: &LinkSender, outbox: &Outbox) -> SendError {
+/// Sends the outbox's frames until the link fails. It then waits, so that the frames that were received are still read.
+async fn write(link: LinkId, sender: &LinkSender, outbox: &Outbox) -> Infallible {
+    let mut load = sender.load();
     loop {
-        match sender.send(outbox.pop().await).await {
+        let frame = outbox.pop(&mut load).await;
+        let (kind, key, bytes) = (frame.kind, &frame.key, frame.payload.len());
+        tracing::trace!(link, ?kind, key, bytes, "sending frame");
+        match sender.send(frame).await {
             // An old device that doesn't support the request stops the stream. Others may read only one frame.
             Ok(()) | Err(SendError::Stopped | SendError::Frame(_)) => {}
-            Err(error) => return error,
+            Err(error @ SendError::Closed) => {
+                tracing::debug!(%error, "failed to write to device link");
+                sender.close(CLOSE_CODE, "");
+                return std::future::pending().await;
+            }
         }
     }
 }

@@ -3,13 +3,17 @@
 //!
 //! A device isn't dialed while it has an inbound connection to the gateway. Released peat-mesh versions keep
 //! one connection per peer, and may close or lose track of the one that works.
+//!
+//! An attempt sends several kilobytes into a link that other devices may share, so attempts get rarer the longer a
+//! device stays away.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
+use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::admission::Enroll;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::{
@@ -23,23 +27,32 @@ use peat_gateway_net::guard::{Guard, ResolveError};
 use peat_gateway_state::record::{Peer, PeerDialect};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::access::Access;
-use super::connection::{CloseReason, LinkServer, reject_link};
+use super::connection::{CloseReason, Direction, LinkServer, reject_link};
+use super::crossing::{Crossing, Crossings};
 use super::own_certificate::OwnCertificate;
 use super::peer_errors::FormationPeerErrors;
 
 /// Initial backoff before redialing a device. Doubles with each attempt.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(200);
-/// Maximum backoff before redialing a device.
+/// Maximum backoff before redialing a device that was lost recently.
 const REDIAL_DELAY_MAX: Duration = Duration::from_secs(5);
 /// The delays between attempts to dial a device.
 const REDIAL_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(REDIAL_DELAY_MIN)
     .with_max_delay(REDIAL_DELAY_MAX)
     .without_max_times();
+/// Later, the delay is one part in this many of the time since the device was lost.
+const ABSENCE_DIVISOR: u32 = 10;
+/// Maximum delay for a static peer, and for any other device.
+const ABSENT_DELAY_MAX: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(300));
+/// How long a device that isn't a static peer is dialed after it was lost.
+const ABSENCE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+/// How long a device that has dialed the gateway gets to do so again. peat-node tries every 5 s.
+const OWN_REDIAL_TIME: Duration = Duration::from_secs(7);
 /// Delay between closing a link and redialing the device. Without it, the device may mistake the new
 /// connection for the closed one.
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
@@ -118,40 +131,40 @@ fn from_record(dialect: PeerDialect) -> Dialect {
     }
 }
 
-/// The number of incoming links from each device. Cheap to clone.
+/// What is known about a device's incoming links.
 #[derive(Clone, Default)]
-struct InboundLinks(Arc<watch::Sender<HashMap<EndpointId, usize>>>);
+struct Inbound {
+    open: usize,
+    /// The address and dialect of the latest one, and why the gateway closed it, if it did.
+    latest: Option<(SocketAddr, Dialect, Option<CloseReason>)>,
+}
+
+/// The devices that have a dialing task, each with its incoming links. Cheap to clone.
+#[derive(Clone, Default)]
+struct Dialed {
+    inbound: Arc<Mutex<HashMap<EndpointId, watch::Sender<Inbound>>>>,
+    crossings: Crossings,
+}
+
+impl Dialed {
+    fn lock(&self) -> MutexGuard<'_, HashMap<EndpointId, watch::Sender<Inbound>>> {
+        self.inbound.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// A guard that counts one incoming link until dropped.
-struct InboundLinkGuard {
-    inbound: InboundLinks,
-    id: EndpointId,
-}
+struct InboundGuard(watch::Sender<Inbound>);
 
-impl InboundLinks {
-    fn enter(&self, id: EndpointId) -> InboundLinkGuard {
-        self.0.send_modify(|links| *links.entry(id).or_default() += 1);
-        InboundLinkGuard { inbound: self.clone(), id }
-    }
-
-    /// Waits until the device has no incoming link. Cancel-safe.
-    async fn wait_until_closed(&self, id: EndpointId) {
-        let mut links = self.0.subscribe();
-        // The sender lives as long as `self`.
-        drop(links.wait_for(|links| !links.contains_key(&id)).await);
+impl InboundGuard {
+    fn enter(inbound: watch::Sender<Inbound>) -> Self {
+        inbound.send_modify(|inbound| inbound.open += 1);
+        Self(inbound)
     }
 }
 
-impl Drop for InboundLinkGuard {
+impl Drop for InboundGuard {
     fn drop(&mut self) {
-        self.inbound.0.send_modify(|links| {
-            if let Some(count) = links.get_mut(&self.id) {
-                *count -= 1;
-                if *count == 0 {
-                    links.remove(&self.id);
-                }
-            }
-        });
+        self.0.send_modify(|inbound| inbound.open -= 1);
     }
 }
 
@@ -171,15 +184,16 @@ pub(crate) struct DialContext {
 /// Dials all targets and accepts incoming connections until shutdown. Devices that aren't members are passed
 /// to `enrollment`.
 pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<dyn Enroll>) {
-    let inbound = InboundLinks::default();
-    let mut tasks = JoinSet::new();
-    let dialed = Arc::new(Mutex::new(targets.keys().copied().collect::<BTreeSet<_>>()));
-    let mut silent = BTreeSet::new();
+    let (dialed, mut tasks, mut silent) = (Dialed::default(), JoinSet::new(), BTreeSet::new());
     for (id, target) in targets {
-        tasks.spawn(dial(context.clone(), inbound.clone(), id, target));
+        let inbound = dialed.lock().entry(id).or_default().subscribe();
+        tasks.spawn(dial(context.clone(), dialed.clone(), (id, target), inbound));
     }
     let DialContext { endpoint, key, shutdown, .. } = &context;
-    let mut acceptor = endpoint.acceptor((**key).clone()).with_enrollment(enrollment);
+    let mut acceptor = endpoint
+        .acceptor((**key).clone())
+        .with_enrollment(enrollment)
+        .with_screen(Arc::new(dialed.crossings.clone()));
     loop {
         let accepted = tokio::select! {
             () = shutdown.cancelled() => break,
@@ -188,18 +202,26 @@ pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<
         match accepted {
             None => break,
             Some(Ok(link)) => {
-                let guard = inbound.enter(link.peer_id());
-                tasks.spawn(serve_inbound(context.clone(), guard, link, Arc::clone(&dialed)));
+                let (id, mut all) = (link.peer_id(), dialed.lock());
+                let is_new = !all.contains_key(&id);
+                let guard = InboundGuard::enter(all.entry(id).or_default().clone());
+                if is_new {
+                    let target = (id, Target::default());
+                    tasks.spawn(dial(context.clone(), dialed.clone(), target, guard.0.subscribe()));
+                }
+                tasks.spawn(serve_inbound(context.clone(), guard, link));
             }
             // A peer that sends nothing is either an old device that must be dialed, or an outsider. A dialed
             // peer receives the response to a challenge of its choice, which would let an outsider into the
             // mesh. The peer is therefore dialed only if an operator configures it.
             Some(Err((_, error @ LinkError::Mute { peer, .. })))
-                if !dialed.lock().unwrap_or_else(PoisonError::into_inner).contains(&peer)
-                    && silent.len() < SILENT_REPORTED_MAX =>
+                if !dialed.lock().contains_key(&peer) && silent.len() < SILENT_REPORTED_MAX =>
             {
                 silent.insert(peer);
                 context.peer_errors.note(peer, &error);
+            }
+            Some(Err((Some(peer), error))) if is_timeout(&error) => {
+                tracing::info!(%peer, error = chain(&error), "a device's handshake timed out");
             }
             // Old devices can only be dialed, so their own attempts always fail.
             Some(Err((Some(peer), error))) if !matches!(error, LinkError::Mute { .. }) => {
@@ -212,77 +234,122 @@ pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<
     while tasks.join_next().await.is_some() {}
 }
 
-/// Serves an incoming link. If the gateway closes it to start over, the device is dialed from then on, because
-/// peat-node 0.1.1 never redials. `dialed` holds the devices that already have a dialing task.
-async fn serve_inbound(
-    context: DialContext,
-    guard: InboundLinkGuard,
-    mut link: Link,
-    dialed: Arc<Mutex<BTreeSet<EndpointId>>>,
-) {
-    let (id, address, dialect) = (guard.id, link.remote_address(), link.dialect());
+/// Serves an incoming link, and leaves its address for redialing, because peat-node 0.1.1 never redials.
+async fn serve_inbound(context: DialContext, guard: InboundGuard, mut link: Link) {
+    let (id, address, dialect) = (link.peer_id(), link.remote_address(), link.dialect());
     let Some(received) = context.access.admit_link(&mut link).await else {
         return reject_link(&link.sender());
     };
     context.peer_errors.record_connected(id);
-    let close_reason = context.server.serve((link, received), false, &context.shutdown).await;
-    let inbound = guard.inbound.clone();
-    drop(guard);
+    let reason =
+        context.server.serve((link, received), Direction::Inbound, &context.shutdown).await;
     // See `targets` for why devices with the named dialect aren't dialed.
-    if close_reason.is_some_and(|reason| reason != CloseReason::Rejected)
-        && dialect != Dialect::Named
-        && let Some(address) = address
-        && dialed.lock().unwrap_or_else(PoisonError::into_inner).insert(id)
-    {
-        let addresses = vec![address.to_string()];
-        let target = Target { addresses, dialect: Some(dialect), ..Target::default() };
-        sleep(RECONNECT_DELAY).await;
-        dial(context, inbound, id, target).await;
-    }
+    let address =
+        address.filter(|_| dialect != Dialect::Named && reason != Some(CloseReason::Rejected));
+    let latest = address.map(|address| (address, dialect, reason));
+    guard.0.send_modify(|inbound| inbound.latest = latest.or(inbound.latest));
 }
 
-/// Maintains one connection to one device until shutdown.
-async fn dial(context: DialContext, inbound: InboundLinks, id: EndpointId, target: Target) {
-    let shutdown = context.shutdown.clone();
-    shutdown.run_until_cancelled(dial_with_backoff(context, inbound, id, target)).await;
+/// Maintains one connection to one device, until shutdown or until it is no longer worth dialing.
+async fn dial(
+    context: DialContext,
+    dialed: Dialed,
+    (id, mut target): (EndpointId, Target),
+    mut inbound: watch::Receiver<Inbound>,
+) {
+    let crossing = dialed.crossings.register(id);
+    let maintain = async {
+        loop {
+            dial_with_backoff(&context, (id, &mut target), &crossing, &mut inbound).await;
+            let mut all = dialed.lock();
+            if inbound.borrow().open == 0 {
+                return drop(all.remove(&id));
+            }
+        }
+    };
+    context.shutdown.run_until_cancelled(maintain).await;
+}
+
+/// Waits until the device has no incoming link, and takes the address of its latest one. Returns whether it had one.
+async fn wait_for_inbound(inbound: &mut watch::Receiver<Inbound>, target: &mut Target) -> bool {
+    let mut had_link = false;
+    while inbound.has_changed().unwrap_or(false) || inbound.borrow().open > 0 {
+        had_link = true;
+        let closed = inbound.wait_for(|inbound| inbound.open == 0).await;
+        let Ok(Some((address, dialect, reason))) = closed.map(|inbound| inbound.latest) else {
+            break;
+        };
+        if !target.is_static {
+            target.addresses = vec![address.to_string()];
+        }
+        target.dialect = Some(dialect);
+        let redials = reason.is_none_or(|reason| reason == CloseReason::Duplicate);
+        sleep(if redials { OWN_REDIAL_TIME } else { RECONNECT_DELAY }).await;
+    }
+    had_link
 }
 
 async fn dial_with_backoff(
-    context: DialContext,
-    inbound: InboundLinks,
-    id: EndpointId,
-    mut target: Target,
+    context: &DialContext,
+    (id, target): (EndpointId, &mut Target),
+    crossing: &Crossing,
+    inbound: &mut watch::Receiver<Inbound>,
 ) {
-    let mut delays = REDIAL_BACKOFF.build();
-    let mut reconnects_if_silent = true;
+    let (mut delays, mut lost_at) = (REDIAL_BACKOFF.build(), Instant::now());
+    let mut redials_if_empty = true;
     loop {
-        inbound.wait_until_closed(id).await;
-        if !context.access.awaits_adoption(id).await && !context.access.admits(id, None).await {
+        if wait_for_inbound(inbound, target).await {
+            (delays, lost_at) = (REDIAL_BACKOFF.build(), Instant::now());
+        }
+        if !target.is_static && (target.addresses.is_empty() || lost_at.elapsed() > ABSENCE_MAX) {
+            return;
+        }
+        // An absent device's certificate may expire, which matters only once it is back.
+        if !context.access.may_dial(id, target.is_static).await {
             sleep(REDIAL_DELAY_MAX).await;
             continue;
         }
-        match connect(&context, id, &target).await {
+        let mut rival = inbound.clone();
+        // The dials of devices with other dialects fail, or those devices close one of two connections themselves.
+        let yields = target.dialect == Some(Dialect::Versioned);
+        let connected = tokio::select! {
+            biased;
+            () = crossing.until_authenticating(true), if yields => {
+                crossing.until_authenticating(false).await;
+                sleep(REDIAL_DELAY_MIN).await;
+                continue;
+            }
+            connected = connect(context, id, target) => connected,
+            _ = async { drop(rival.wait_for(|inbound| inbound.open > 0).await) } => continue,
+        };
+        match connected {
             Ok(mut link) => {
+                crossing.set_outbound(
+                    link.remote_address().filter(|_| link.dialect() != Dialect::Named),
+                );
                 let Some(received) = context.access.admit_link(&mut link).await else {
+                    crossing.set_outbound(None);
                     reject_link(&link.sender());
                     sleep(REDIAL_DELAY_MAX).await;
                     continue;
                 };
                 context.peer_errors.record_connected(id);
                 target.dialect = Some(link.dialect());
-                delays = REDIAL_BACKOFF.build();
-                let close_reason = context
-                    .server
-                    .serve((link, received), reconnects_if_silent, &context.shutdown)
-                    .await;
-                reconnects_if_silent = close_reason != Some(CloseReason::Silent);
-                if let Some(reason) = close_reason {
+                let direction = Direction::Outbound { redials_if_empty };
+                let reason =
+                    context.server.serve((link, received), direction, &context.shutdown).await;
+                crossing.set_outbound(None);
+                (delays, lost_at) = (REDIAL_BACKOFF.build(), Instant::now());
+                redials_if_empty = reason != Some(CloseReason::Silent);
+                if let Some(reason) = reason {
                     tracing::info!(peer = %id, ?reason, "reconnecting to device");
                     sleep(RECONNECT_DELAY).await;
                     continue;
                 }
             }
             Err(error) => {
+                // Only a guess waits until the device is known to be reachable. Other timeouts may be the link's.
+                let is_unexplained = target.dialect.is_some() && is_timeout(&error);
                 if suggests_other_dialect(&error) {
                     // The device may have been replaced by one of another kind.
                     target.dialect = None;
@@ -295,12 +362,31 @@ async fn dial_with_backoff(
                 if target.is_named && error.is_identity_mismatch() {
                     context.peer_errors.handshake_failed(id, &error);
                 }
-                context.peer_errors.note(id, &error);
+                match is_unexplained {
+                    true => {
+                        tracing::debug!(%error, peer = %id, "timed out connecting to device; retrying")
+                    }
+                    false => context.peer_errors.note(id, &error),
+                }
             }
         }
-        let delay = delays.next().unwrap_or(REDIAL_DELAY_MAX);
-        sleep(delay).await;
+        let backoff = delays.next().unwrap_or(REDIAL_DELAY_MAX);
+        sleep(backoff.max(absent_delay(lost_at.elapsed(), target.is_static))).await;
     }
+}
+
+fn absent_delay(absence: Duration, is_static: bool) -> Duration {
+    (absence / ABSENCE_DIVISOR).min(if is_static { ABSENT_DELAY_MAX.0 } else { ABSENT_DELAY_MAX.1 })
+}
+
+/// Whether a handshake failed without either side rejecting it.
+fn is_timeout(error: &LinkError) -> bool {
+    matches!(
+        error,
+        LinkError::TooSlow
+            | LinkError::Connection(_)
+            | LinkError::Handshake(HandshakeError::Timeout { .. } | HandshakeError::Lost { .. })
+    )
 }
 
 async fn connect(
@@ -390,16 +476,23 @@ mod tests {
         assert!(found[&id("wanted-device")].is_named);
     }
 
-    #[tokio::test]
-    async fn device_is_dialed_once_all_its_inbound_links_have_closed() {
-        let inbound = InboundLinks::default();
-        let id = identity::endpoint_id(&[1; 32], "node");
-        let (first, second) = (inbound.enter(id), inbound.enter(id));
+    #[tokio::test(start_paused = true)]
+    async fn device_is_dialed_at_its_last_address_once_it_has_had_time_to_redial() {
+        let (sender, mut inbound) = watch::channel(Inbound::default());
+        let (first, second) =
+            (InboundGuard::enter(sender.clone()), InboundGuard::enter(sender.clone()));
         drop(first);
-        let wait_until_closed = inbound.wait_until_closed(id);
-        tokio::pin!(wait_until_closed);
-        assert!(futures_util::poll!(&mut wait_until_closed).is_pending());
+        let mut target = Target::default();
+        let mut waiting = Box::pin(wait_for_inbound(&mut inbound, &mut target));
+        assert!(timeout(ABSENCE_MAX, &mut waiting).await.is_err());
+        let address = "192.0.2.1:5".parse().unwrap();
+        sender.send_modify(|inbound| inbound.latest = Some((address, Dialect::Versioned, None)));
         drop(second);
-        wait_until_closed.await;
+        let lost_at = Instant::now();
+        assert!(waiting.await);
+        assert_eq!(
+            (lost_at.elapsed(), target.addresses),
+            (OWN_REDIAL_TIME, vec![address.to_string()])
+        );
     }
 }

@@ -4,6 +4,9 @@
 //! stream of their own, and keep the gateway's stream open until that succeeds. If the gateway stopped reading
 //! because its queue was full, both sides would deadlock. The queue is therefore sized for every document of
 //! a large mesh. Replies that don't fit are dropped, and their documents are requested again later.
+//!
+//! Replies leave in order of urgency. On a slow link, all but those for live writes wait until the link has room,
+//! because their responses would queue up in front of the device's next write.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,9 +15,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_state::ids::DocumentKey;
-use tokio::sync::Notify;
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep_until};
 
+use crate::device::Pace;
 use crate::reply::Urgency;
 
 /// Maximum number of documents with a queued reply. Further replies are dropped.
@@ -33,7 +37,8 @@ const OPTIONAL_ACKS_MAX: usize = 200;
 /// Queue length at which optional acks wait so long that the observation no longer recognizes their echoes.
 /// Devices offer whatever they store, so each ack would then cause another.
 const OPTIONAL_ACKS_CONGESTED: usize = 40;
-/// Time after an optional ack during which an offer of the same document is treated as its echo.
+/// Time after an optional ack during which an offer of the same document is treated as its echo, besides two round
+/// trips.
 const ECHO_WINDOW: Duration = Duration::from_millis(500);
 
 /// The queue of frames for one device, with a single reader. Cheap to clone.
@@ -52,14 +57,15 @@ struct Queue {
     requests: VecDeque<Frame>,
     replies: HashMap<DocumentKey, (Bytes, Urgency)>,
     bytes: usize,
-    /// Documents with urgent replies, in order. An entry is stale if its reply is gone or has changed urgency.
-    urgent: VecDeque<DocumentKey>,
-    optional_acks: VecDeque<DocumentKey>,
+    /// The documents for each urgency, in order. An entry is stale if its reply is gone or has changed urgency.
+    orders: [VecDeque<DocumentKey>; Urgency::Optional as usize + 1],
+    /// The number of replies that aren't optional.
+    required: u64,
+    pace: Pace,
     /// Optional acks that were sent from a congested queue, oldest first.
     echoing: VecDeque<(DocumentKey, Instant)>,
     burst_remaining: u32,
     next_optional_ack: Instant,
-    has_dropped_replies: bool,
     /// The number of frames dequeued so far.
     taken: u64,
 }
@@ -70,12 +76,12 @@ impl Default for Outbox {
             requests: VecDeque::new(),
             replies: HashMap::new(),
             bytes: 0,
-            urgent: VecDeque::new(),
-            optional_acks: VecDeque::new(),
+            orders: Default::default(),
+            required: 0,
+            pace: Pace::UNLIMITED,
             echoing: VecDeque::new(),
             burst_remaining: OPTIONAL_ACK_BURST,
             next_optional_ack: Instant::now(),
-            has_dropped_replies: false,
             taken: 0,
         };
         Self { inner: Arc::new(Inner { queue: Mutex::new(queue), filled: Notify::new() }) }
@@ -98,29 +104,26 @@ impl Outbox {
     /// applies.
     pub(crate) fn reply(&self, document: DocumentKey, payload: Bytes, urgency: Urgency) {
         let mut queue = self.queue();
-        let is_echo = |(sent, at): &(_, Instant)| *sent == document && at.elapsed() < ECHO_WINDOW;
+        let echo_window = queue.echo_window();
+        let is_echo = |(sent, at): &(_, Instant)| *sent == document && at.elapsed() < echo_window;
         if urgency == Urgency::Optional && queue.echoing.iter().any(is_echo) {
             return;
         }
         let bytes = payload.len() + document.as_str().len();
-        let before = queue.remove(&document);
+        let before = queue.remove(&document).map(|(_, urgency)| urgency);
         let urgency = before.map_or(urgency, |before| before.min(urgency));
         if queue.replies.len() >= REPLIES_MAX || queue.bytes + bytes > REPLY_BYTES_MAX {
-            queue.has_dropped_replies = true;
             return;
         }
         // A reply whose urgency is unchanged keeps its position in the queue.
         if before != Some(urgency) {
-            let order = match urgency {
-                Urgency::Urgent => &mut queue.urgent,
-                Urgency::Optional => &mut queue.optional_acks,
-            };
-            order.push_back(document.clone());
+            queue.order(urgency).push_back(document.clone());
         }
         queue.bytes += bytes;
+        queue.required += u64::from(urgency != Urgency::Optional);
         queue.replies.insert(document, (payload, urgency));
-        if queue.optional_acks.len() > OPTIONAL_ACKS_MAX
-            && let Some(oldest) = queue.optional_acks.pop_front()
+        if queue.order(Urgency::Optional).len() > OPTIONAL_ACKS_MAX
+            && let Some(oldest) = queue.order(Urgency::Optional).pop_front()
         {
             queue.take(oldest, Urgency::Optional);
         }
@@ -128,42 +131,42 @@ impl Outbox {
         self.inner.filled.notify_one();
     }
 
-    /// Waits for the next frame. Only one task may call this at a time. Cancel-safe.
-    pub(crate) async fn pop(&self) -> Frame {
+    /// Waits for the next frame that the link's `load` allows. Only one task may call this at a time. Cancel-safe.
+    pub(crate) async fn pop(&self, load: &mut watch::Receiver<usize>) -> Frame {
         loop {
-            let next = self.queue().next(Instant::now());
+            let current = *load.borrow_and_update();
+            let next = self.queue().next(current, Instant::now());
+            let filled = self.inner.filled.notified();
             match next {
                 Next::Frame(frame) => {
                     self.queue().taken += 1;
                     return frame;
                 }
-                Next::Nothing => self.inner.filled.notified().await,
-                // Wake when the optional ack is due, or earlier for a new frame.
-                Next::Later(at) => drop(timeout_at(at, self.inner.filled.notified()).await),
+                Next::Nothing => filled.await,
+                Next::Blocked => {
+                    tokio::select! { () = filled => {}, Ok(()) = load.changed() => {} }
+                }
+                Next::Later(at) => tokio::select! { () = filled => {}, () = sleep_until(at) => {} },
             }
         }
     }
 
-    /// Returns roughly how many documents wait for an urgent reply.
-    pub(crate) fn urgent_replies(&self) -> u64 {
-        let queue = self.queue();
-        queue.urgent.len().min(queue.replies.len()) as u64
-    }
-
-    /// Returns the number of frames dequeued so far.
-    pub(crate) fn taken(&self) -> u64 {
-        self.queue().taken
-    }
-
-    /// Returns whether replies were dropped and the queue has since drained, so that their documents can be
-    /// requested again. Resets the flag if so.
-    pub(crate) fn take_dropped_replies(&self) -> bool {
+    /// Sets how fast replies leave. Called every round, so the tables don't keep the size of a past backlog.
+    pub(crate) fn set_pace(&self, pace: Pace) {
         let mut queue = self.queue();
-        // This is called every round, so the tables don't keep the size of a past backlog.
-        let (replies, urgent) = (queue.replies.len(), queue.urgent.len());
+        queue.pace = pace;
+        let replies = queue.replies.len();
         queue.replies.shrink_to(2 * replies);
-        queue.urgent.shrink_to(2 * urgent);
-        queue.urgent.is_empty() && std::mem::take(&mut queue.has_dropped_replies)
+        queue.orders.iter_mut().for_each(|order| order.shrink_to(2 * order.len()));
+        if replies > 0 {
+            self.inner.filled.notify_one();
+        }
+    }
+
+    /// Returns the number of queued replies that aren't optional, and the number of frames dequeued so far.
+    pub(crate) fn counts(&self) -> (u64, u64) {
+        let queue = self.queue();
+        (queue.required, queue.taken)
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
@@ -175,27 +178,50 @@ enum Next {
     Frame(Frame),
     /// Only an optional ack is queued, and it is due at this time.
     Later(Instant),
+    /// The queued replies wait for the link to have room.
+    Blocked,
     Nothing,
 }
 
 impl Queue {
-    fn next(&mut self, now: Instant) -> Next {
+    fn order(&mut self, urgency: Urgency) -> &mut VecDeque<DocumentKey> {
+        &mut self.orders[urgency as usize]
+    }
+
+    fn echo_window(&self) -> Duration {
+        ECHO_WINDOW + 2 * self.pace.round_trip
+    }
+
+    fn next(&mut self, load: usize, now: Instant) -> Next {
         if let Some(request) = self.requests.pop_front() {
             return Next::Frame(request);
         }
-        while let Some(document) = self.urgent.pop_front() {
-            if let Some(frame) = self.take(document, Urgency::Urgent) {
-                return Next::Frame(frame);
+        let has_room = self.pace.window.is_none_or(|window| load < window);
+        let has_budget = !self.pace.is_over_budget;
+        for (urgency, is_allowed) in [
+            (Urgency::Live, true),
+            (Urgency::Critical, has_room),
+            (Urgency::Backlog, has_room && has_budget),
+        ] {
+            while is_allowed && let Some(document) = self.order(urgency).pop_front() {
+                if let Some(frame) = self.take(document, urgency) {
+                    return Next::Frame(frame);
+                }
             }
         }
-        while let Some(document) = self.optional_acks.pop_front() {
+        if !has_room && !self.replies.is_empty() {
+            return Next::Blocked;
+        }
+        while let Some(document) = self.order(Urgency::Optional).pop_front() {
             if self.burst_remaining == 0 && now < self.next_optional_ack {
-                self.optional_acks.push_front(document);
+                self.order(Urgency::Optional).push_front(document);
                 return Next::Later(self.next_optional_ack);
             }
             if let Some(frame) = self.take(document.clone(), Urgency::Optional) {
-                self.echoing.retain(|(_, at)| now - *at < ECHO_WINDOW);
-                if self.optional_acks.len() >= OPTIONAL_ACKS_CONGESTED {
+                let echo_window = self.echo_window();
+                self.echoing.retain(|(_, at)| now - *at < echo_window);
+                let waiting = self.order(Urgency::Optional).len();
+                if waiting >= OPTIONAL_ACKS_CONGESTED || self.pace.window.is_some() {
                     self.echoing.push_back((document, now));
                 }
                 self.burst_remaining = self.burst_remaining.saturating_sub(1);
@@ -206,21 +232,21 @@ impl Queue {
         Next::Nothing
     }
 
-    /// Removes a document's reply, unless its urgency has changed and it is in the other queue.
+    /// Removes a document's reply, unless its urgency has changed and it is in another queue.
     fn take(&mut self, document: DocumentKey, urgency: Urgency) -> Option<Frame> {
         let (_, present) = self.replies.get(&document)?;
         if *present != urgency {
             return None;
         }
-        let (payload, _) = self.replies.remove(&document)?;
-        self.bytes -= payload.len() + document.as_str().len();
+        let (payload, _) = self.remove(&document)?;
         Some(Frame { key: document.as_str().to_owned(), kind: FrameKind::DeltaSync, payload })
     }
 
-    fn remove(&mut self, document: &DocumentKey) -> Option<Urgency> {
+    fn remove(&mut self, document: &DocumentKey) -> Option<(Bytes, Urgency)> {
         let (payload, urgency) = self.replies.remove(document)?;
         self.bytes -= payload.len() + document.as_str().len();
-        Some(urgency)
+        self.required -= u64::from(urgency != Urgency::Optional);
+        Some((payload, urgency))
     }
 }
 
@@ -234,34 +260,56 @@ mod tests {
         DocumentKey::from_trusted(format!("docs:{number}"))
     }
 
+    /// Waits for the next frame on an idle link.
+    async fn next(outbox: &Outbox) -> Frame {
+        outbox.pop(&mut watch::channel(0).1).await
+    }
+
     fn pop(outbox: &Outbox) -> Option<(String, Bytes)> {
-        outbox.pop().now_or_never().map(|frame| (frame.key, frame.payload))
+        next(outbox).now_or_never().map(|frame| (frame.key, frame.payload))
     }
 
     #[test]
     fn only_the_newest_reply_per_document_is_queued() {
         let outbox = Outbox::default();
         outbox.reply(key(1), "old".into(), Urgency::Optional);
-        outbox.reply(key(2), "other".into(), Urgency::Urgent);
-        outbox.reply(key(1), "new".into(), Urgency::Urgent);
+        outbox.reply(key(2), "other".into(), Urgency::Backlog);
+        outbox.reply(key(1), "new".into(), Urgency::Backlog);
         assert_eq!(pop(&outbox), Some(("docs:2".into(), "other".into())));
         assert_eq!(pop(&outbox), Some(("docs:1".into(), "new".into())));
         assert_eq!(pop(&outbox), None);
     }
 
     #[test]
-    fn overflow_is_dropped_and_reported_once_the_queue_drains() {
+    fn overflow_is_dropped() {
         let outbox = Outbox::default();
         for number in 0..=REPLIES_MAX {
-            outbox.reply(key(number), Bytes::new(), Urgency::Urgent);
+            outbox.reply(key(number), Bytes::new(), Urgency::Backlog);
         }
-        assert!(!outbox.take_dropped_replies(), "the queue has no room for more replies yet");
         for number in 0..REPLIES_MAX {
             assert_eq!(pop(&outbox).unwrap().0, format!("docs:{number}"));
         }
         assert_eq!(pop(&outbox), None);
-        assert!(outbox.take_dropped_replies());
-        assert!(!outbox.take_dropped_replies());
+    }
+
+    #[tokio::test]
+    async fn live_write_overtakes_a_backlog_that_waits_for_the_link() {
+        let (outbox, (load, mut watched)) = (Outbox::default(), watch::channel(2));
+        outbox.set_pace(Pace { window: Some(2), ..Pace::UNLIMITED });
+        for (number, urgency) in [(1, Urgency::Backlog), (2, Urgency::Critical), (3, Urgency::Live)]
+        {
+            outbox.reply(key(number), Bytes::new(), urgency);
+        }
+        assert_eq!(outbox.pop(&mut watched).await.key, "docs:3");
+        let mut blocked = Box::pin(outbox.pop(&mut watched));
+        assert!((&mut blocked).now_or_never().is_none());
+        load.send_replace(1);
+        assert_eq!(blocked.await.key, "docs:2");
+
+        outbox.set_pace(Pace { is_over_budget: true, ..Pace::UNLIMITED });
+        assert_eq!(pop(&outbox), None);
+        outbox.set_pace(Pace::UNLIMITED);
+        assert_eq!(pop(&outbox).unwrap().0, "docs:1");
     }
 
     #[tokio::test(start_paused = true)]
@@ -269,7 +317,7 @@ mod tests {
         let outbox = Outbox::default();
         (0..200).for_each(|number| outbox.reply(key(number), Bytes::new(), Urgency::Optional));
         for number in 0..100 {
-            assert_eq!(outbox.pop().await.key, key(number).as_str());
+            assert_eq!(next(&outbox).await.key, key(number).as_str());
             outbox.reply(key(number), Bytes::new(), Urgency::Optional);
         }
         assert_eq!(outbox.queue().replies.len(), 100);
@@ -279,7 +327,7 @@ mod tests {
     fn oldest_optional_acks_are_dropped_but_urgent_replies_are_kept() {
         let outbox = Outbox::default();
         outbox.reply(key(0), Bytes::new(), Urgency::Optional);
-        outbox.reply(key(0), Bytes::new(), Urgency::Urgent);
+        outbox.reply(key(0), Bytes::new(), Urgency::Backlog);
         (1..=1000).for_each(|number| outbox.reply(key(number), Bytes::new(), Urgency::Optional));
         assert_eq!(pop(&outbox).unwrap().0, key(0).as_str());
         assert_eq!(pop(&outbox).unwrap().0, key(1001 - OPTIONAL_ACKS_MAX).as_str());
@@ -292,11 +340,11 @@ mod tests {
         for number in 0..optional_acks {
             outbox.reply(key(number), Bytes::new(), Urgency::Optional);
         }
-        outbox.reply(key(99), Bytes::new(), Urgency::Urgent);
-        assert_eq!(outbox.pop().await.key, "docs:99");
+        outbox.reply(key(99), Bytes::new(), Urgency::Backlog);
+        assert_eq!(next(&outbox).await.key, "docs:99");
         let started = Instant::now();
         for _ in 0..optional_acks {
-            outbox.pop().await;
+            next(&outbox).await;
         }
         assert_eq!(started.elapsed(), 2 * OPTIONAL_ACK_INTERVAL);
     }
@@ -306,10 +354,10 @@ mod tests {
         let outbox = Outbox::default();
         outbox.reply(key(9), Bytes::new(), Urgency::Optional);
         for number in [0, 1, 1] {
-            outbox.reply(key(number), Bytes::new(), Urgency::Urgent);
+            outbox.reply(key(number), Bytes::new(), Urgency::Backlog);
         }
-        assert_eq!(outbox.urgent_replies(), 2);
+        assert_eq!(outbox.counts().0, 2);
         pop(&outbox).unwrap();
-        assert_eq!(outbox.urgent_replies(), 1);
+        assert_eq!(outbox.counts().0, 1);
     }
 }

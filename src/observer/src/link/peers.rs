@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use peat_gateway_mesh::dialect::Dialect;
-use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 
 /// A currently connected device.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,13 +54,13 @@ impl Peers {
         links.entry((org.clone(), app.clone())).or_default().insert(link, peer);
     }
 
-    /// Records how many of a device's documents aren't journaled yet.
-    pub(crate) fn record_lag(&self, org: &OrgId, app: &AppId, link: u64, documents: u64) {
+    /// Records how many of each device's documents aren't journaled yet.
+    pub(crate) fn record_lag(&self, org: &OrgId, app: &AppId, lag_of: impl Fn(&PublicKey) -> u64) {
         let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
-        let peer =
-            links.get_mut(&(org.clone(), app.clone())).and_then(|links| links.get_mut(&link));
-        if let Some(peer) = peer {
-            peer.documents_behind = documents;
+        let formation = links.get_mut(&(org.clone(), app.clone()));
+        for peer in formation.into_iter().flat_map(BTreeMap::values_mut) {
+            peer.documents_behind =
+                PublicKey::from_hex(&peer.peer_id).map_or(0, |key| lag_of(&key));
         }
     }
 

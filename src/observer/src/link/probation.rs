@@ -1,7 +1,7 @@
 //! Reads a device's certificate from a link that is not admitted yet.
 //!
 //! The mesh protocol presents no certificate on a connection. A device publishes it as the document
-//! `certificates:<key>`, so the gateway requests the device's documents and syncs only that one. Nothing is
+//! `certificates:<key>`, so the gateway probes for that document and syncs only it. Nothing is
 //! journaled, acknowledged or revealed in the meantime.
 
 use std::time::Duration;
@@ -12,15 +12,18 @@ use peat_gateway_control::enrollment::adoption::{DOCUMENT_BYTES_MAX, document_ke
 use peat_gateway_mesh::batch::SyncBatch;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
+use peat_gateway_mesh::json;
 use peat_gateway_mesh::link::{Link, LinkEvent};
-use peat_gateway_mesh::{json, negentropy};
 use peat_gateway_state::ids::PublicKey;
 
 use crate::document::chunks;
+use crate::observation::probe;
 
-/// How long a device has to deliver its certificate. After that, it is rejected.
+/// How long a device has to deliver its certificate, on a local network. After that, it is rejected.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum bytes of frames that are kept for the observation. Further frames are dropped, and the full sync that
+/// The round trips that are added to the timeout. The exchange takes two, behind the device's first push.
+const TIMEOUT_ROUND_TRIPS: u32 = 60;
+/// Maximum bytes of frames that are kept for the observation. Further frames are dropped, and the check that
 /// every admitted link begins with requests them again.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of messages about the certificate's document. After that, the device is rejected.
@@ -31,14 +34,15 @@ pub(super) async fn certificate_of(
     link: &mut Link,
     kept: &mut Vec<LinkEvent>,
 ) -> Option<MeshCertificate> {
-    tokio::time::timeout(TIMEOUT, receive(link, kept)).await.ok().flatten()
+    let timeout = TIMEOUT + link.sender().stats().round_trip * TIMEOUT_ROUND_TRIPS;
+    tokio::time::timeout(timeout, receive(link, kept)).await.ok().flatten()
 }
 
 async fn receive(link: &mut Link, kept: &mut Vec<LinkEvent>) -> Option<MeshCertificate> {
     let device = PublicKey(*link.peer_id().as_bytes());
     let key = document_key(device);
     let (mut room, mut messages) = (KEPT_BYTES_MAX, 0);
-    link.send(negentropy::empty_init()).await.ok()?;
+    link.send(probe(&key)).await.ok()?;
     while messages < MESSAGES_MAX {
         let event = link.recv().await?;
         let (LinkEvent::Frame(frame) | LinkEvent::Listed(frame)) = &event else { continue };

@@ -9,178 +9,110 @@
 //! that time is committed, including changes from other links. No reply, including its filter, therefore
 //! acknowledges anything that a quorum doesn't have. (Guarantee 3)
 
-mod deferred_snapshots;
-mod divergence;
-mod exchange;
-mod exchanges;
-mod held;
-mod holdings;
-mod items;
-mod link_exchanges;
+mod links;
 mod nesting;
-mod orphan_budget;
-mod pending_replies;
-mod recall;
-mod recheck;
+mod output;
+mod probes;
+mod quarantine;
 mod rejections;
 mod replicas;
-mod search;
 mod snapshots;
-mod unchanged;
+mod store;
+mod sync;
 pub(super) mod versions;
 
-use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Instant, SystemTime};
 
 use peat_gateway_control::completeness::GapReason;
-use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use peat_gateway_state::record::{EventKind, event_id};
+use peat_gateway_mesh::negentropy;
+use peat_gateway_state::command::{NewEvent, PEAT_NODE_FROM};
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::space::ReadError;
 
+use crate::device::{Devices, Handling, Index, Mention, OPENING_TIME, Pending, Sample};
 use crate::document::chunks;
 use crate::document::event;
-use crate::document::replica::{Aging, Replica};
+use crate::document::replica::Replica;
 use crate::document::rule::Position;
 use crate::document_message::DocumentMessage;
-use crate::journal::Journal;
 use crate::journal::item::Item;
-use crate::memory::{Charge, Usage};
+use crate::journal::pipeline::pieces;
+use crate::journal::{Journal, spans};
 use crate::metrics::Metrics;
-use crate::reply::{LinkId, SyncReply};
-use deferred_snapshots::DeferredSnapshots;
-#[cfg(test)]
-pub(crate) use exchange::UNKNOWN_CHANGE;
-use held::HeldDocuments;
-use holdings::Holdings;
-use link_exchanges::LinkExchanges;
-use orphan_budget::OrphanBudget;
-use pending_replies::PendingReplies;
-use recheck::Rechecks;
+use crate::reply::LinkId;
+use links::LinkStates;
+pub(crate) use links::probe;
+use output::Output;
+use quarantine::Quarantine;
 use rejections::classify;
 use replicas::Replicas;
-use versions::{Origin, Transport, VersionError};
+use snapshots::DeferredSnapshots;
+use store::Store;
+#[cfg(test)]
+pub(crate) use sync::UNKNOWN_CHANGE;
+use versions::{Holdings, Origin, REVIVAL_DELAY, Transport, VersionError};
 
-/// Maximum number of items waiting for the pipeline. At the limit, no frames are read from the links.
-const QUEUED_ITEMS_MAX: usize = 256;
-/// Maximum total size of the items waiting for the pipeline. The last message may exceed the limit by its
-/// own size.
-const QUEUED_BYTES_MAX: usize = 64 << 20;
-/// Maximum number of uncommitted items while the node's memory budget is exhausted. Each pins a replica.
-const UNCOMMITTED_ITEMS_MAX_IF_EXHAUSTED: u64 = 16;
-/// How long after connecting a device still pushes its backlog, in frames that look like live writes.
-const BACKLOG_PERIOD: Duration = Duration::from_secs(10);
-/// Collections whose documents expire on the devices. Probing an expired document would recreate it as an
-/// empty document.
-const EXPIRING: [&str; 6] =
-    ["beacons", "capabilities", "cells", "node_positions", "platforms", "tracks"];
-
-/// One formation's replicas, exchanges and pending replies.
+/// One formation's documents, and the state of syncing them with its devices.
 pub(crate) struct Observation<J> {
-    org: OrgId,
-    app: AppId,
-    journal: J,
-    metrics: Metrics,
+    pub(crate) store: Store<J>,
+    pub(crate) output: Output,
+    pub(crate) links: LinkStates,
+    pub(crate) devices: Devices,
     replicas: Replicas,
-    links: HashMap<LinkId, LinkState>,
-    orphan_budget: OrphanBudget,
-    waiting: PendingReplies,
-    held: HeldDocuments,
-    newest_ticket: u64,
-    committed: u64,
-    /// Input pauses until this ticket is committed, because a dropped replica held uncommitted
-    /// changes and can't be rebuilt earlier.
-    paused_until_ticket: u64,
-    items: VecDeque<Item>,
-    items_charge: Charge,
-    replies: Vec<SyncReply>,
-    closing: Vec<LinkId>,
-    deferred: DeferredSnapshots,
     holdings: Holdings,
-    /// The number of new changes from each link.
-    change_counts: HashMap<LinkId, u64>,
-    /// The latest result of [`Journal::needs_images`].
-    needs_images: Option<(u64, bool)>,
-    /// When [`Observation::trim_exchanges`] last searched the links.
-    trimmed_at: Instant,
+    deferred: DeferredSnapshots,
+    /// The documents that can't be journaled.
+    quarantine: Quarantine,
+    metrics: Metrics,
     /// When processing of the latest message began, if tracing is on.
     received_at: Option<SystemTime>,
-    pub(crate) aging: Aging,
-}
-
-struct LinkState {
-    /// The device's public key.
-    peer: PublicKey,
-    connected_at: Instant,
-    exchanges: LinkExchanges,
-    /// A document that the device is known to have, for probes.
-    known: Option<DocumentKey>,
-    rechecks: Rechecks,
-    malformed: u32,
-    /// Documents for which the device sent input that was rejected.
-    rejected: HeldDocuments,
-    orphan_budget: OrphanBudget,
 }
 
 impl<J: Journal> Observation<J> {
     /// Creates an empty observation. A document is loaded from the journal when a device first mentions it.
     pub(crate) fn new(org: OrgId, app: AppId, journal: J, metrics: Metrics) -> Self {
-        let budget = metrics.memory.clone();
+        let budget = &metrics.memory;
         Self {
-            org,
-            app,
-            journal,
-            metrics,
+            store: Store::new(org, app, journal),
+            output: Output::new(budget.clone()),
+            links: LinkStates::new(budget.clone()),
+            devices: Devices::new(budget.clone()),
             replicas: Replicas::new(budget.clone()),
-            links: HashMap::new(),
-            orphan_budget: OrphanBudget::new(budget.clone()),
-            waiting: PendingReplies::default(),
-            held: HeldDocuments::default(),
-            newest_ticket: 0,
-            committed: 0,
-            paused_until_ticket: 0,
-            items: VecDeque::new(),
-            items_charge: budget.charge(Usage::Buffers, 0),
-            replies: Vec::new(),
-            closing: Vec::new(),
+            holdings: Holdings::new(budget),
             deferred: DeferredSnapshots::new(budget.clone()),
-            needs_images: None,
-            holdings: Holdings::new(&budget),
-            trimmed_at: Instant::now(),
+            quarantine: Quarantine::default(),
+            metrics,
             received_at: None,
-            aging: Aging::default(),
-            change_counts: HashMap::new(),
         }
     }
 
     /// Registers a new link to the device with the key `peer`.
     pub(crate) fn connect(&mut self, link: LinkId, peer: PublicKey) {
-        let state = LinkState {
-            peer,
-            connected_at: Instant::now(),
-            exchanges: LinkExchanges::new(&self.metrics.memory),
-            known: None,
-            rechecks: Rechecks::default(),
-            malformed: 0,
-            rejected: HeldDocuments::default(),
-            orphan_budget: self.orphan_budget.of_another_link(),
-        };
-        self.links.insert(link, state);
+        // Its earlier snapshots must not follow newer ones. They stay outstanding, and are fetched again.
+        for closed in self.links.closed_of(peer) {
+            self.deferred.forget_link(closed);
+            self.links.remove(closed);
+        }
+        self.links.insert(link, peer);
+        self.devices.connect(link, peer);
     }
 
-    /// Removes a closed link and its pending replies.
-    pub(crate) fn disconnect(&mut self, link: LinkId) {
-        self.links.remove(&link);
-        self.waiting.forget_link(link);
-        self.deferred.forget_link(link);
+    /// Removes a closed link and its pending replies. Returns as [`Devices::disconnect`].
+    pub(crate) fn disconnect(&mut self, link: LinkId, sample: &Sample) -> Option<LinkId> {
+        self.output.forget_link(link);
+        let successor = self.devices.disconnect(link, sample, Instant::now());
+        let Some(state) = self.links.get_mut(link) else { return successor };
+        state.is_closed = true;
+        let peer = state.peer;
+        if self.links.is_connected(&peer) || !self.deferred.has_link(link) {
+            self.deferred.forget_link(link);
+            self.links.remove(link);
+        }
+        successor
     }
 
-    /// Returns and resets the number of new changes from each link.
-    pub(crate) fn take_change_counts(&mut self) -> HashMap<LinkId, u64> {
-        std::mem::take(&mut self.change_counts)
-    }
-
-    /// Processes one document message from a link.
+    /// Processes one document message from a link, and records in the device's outstanding documents what became of it.
     ///
     /// # Errors
     /// The committed state can't be read. The formation must restart.
@@ -190,97 +122,163 @@ impl<J: Journal> Observation<J> {
         message: DocumentMessage,
         now: Instant,
     ) -> Result<(), ReadError> {
-        let document = match message.key().map(DocumentKey::parse) {
-            Ok(Ok(document)) => document,
-            _ => {
-                self.reject_frame(link, &message);
-                return Ok(());
-            }
+        let Ok(Ok(document)) = message.key().map(DocumentKey::parse) else {
+            self.reject_frame(link, &message);
+            return Ok(());
         };
-        let Some(state) = self.links.get_mut(&link) else { return Ok(()) };
-        match message {
-            DocumentMessage::Tombstone { .. } => state.rechecks.record_deleted(&document),
-            _ => state.rechecks.record_present(&document),
+        let Some(mention) = message.mention() else {
+            return self.take_tombstone(link, &document, message, now);
+        };
+        let Some(handling) = self.devices.classify(link, &document, mention) else { return Ok(()) };
+        let ticket = self.output.newest_ticket();
+        self.take_version(&document, (mention, handling), message, now)?;
+        let (pending, has_events) =
+            (self.pending(link, &document, now), self.output.newest_ticket() > ticket);
+        self.devices.record_message(&document, (mention, handling), (pending, has_events), now);
+        if let Some(state) =
+            self.links.get_mut(link).filter(|_| has_events && handling.source.needs_probe)
+        {
+            state.probes.record_change(&document, handling.probe_delay, Instant::now());
         }
-        let is_held = state.rejected.contains(&document, now) || self.held.contains(&document, now);
-        // Tombstones are still accepted: deletion fixes a held document, and a device announces it only once.
-        if is_held && !matches!(message, DocumentMessage::Tombstone { .. }) {
+        Ok(())
+    }
+
+    /// Returns why the version that a link last reported isn't stored; `None` if it is, or isn't needed.
+    fn pending(&self, link: LinkId, document: &DocumentKey, now: Instant) -> Option<Pending> {
+        let state = self.links.get(link)?;
+        let exchange = state.exchanges.get(document).filter(|exchange| exchange.is_incomplete());
+        if let Some(until) = self.quarantine.until(document, now) {
+            Some(Pending::Dropped(Some(until)))
+        } else if state.rejected.until(document, now).is_some() {
+            Some(Pending::Dropped(None))
+        } else if let Some(exchange) = exchange {
+            Some(Pending::Requested(exchange.requested().to_vec()))
+        } else if self.deferred.contains(link, document) {
+            Some(Pending::Deferred)
+        } else if state.probes.is_requested(document) {
+            Some(Pending::Dropped(Some(now + REVIVAL_DELAY)))
+        } else {
+            self.replicas.uncommitted_ticket(document).map(Pending::Uncommitted)
+        }
+    }
+
+    /// Processes a snapshot or a sync message.
+    fn take_version(
+        &mut self,
+        document: &DocumentKey,
+        (mention, handling): (Mention, Handling),
+        message: DocumentMessage,
+        now: Instant,
+    ) -> Result<(), ReadError> {
+        let link = handling.source.link;
+        let Some(state) = self.links.get_mut(link) else { return Ok(()) };
+        if handling.probe_delay.is_zero() {
+            state.probes.record_present(document);
+        }
+        if [&state.rejected, &self.quarantine].iter().any(|one| one.until(document, now).is_some())
+        {
             return Ok(());
         }
-        let device = state.peer;
-        if let DocumentMessage::Snapshot { is_listed, .. }
-        | DocumentMessage::Sync { is_listed, .. } = message
-        {
-            let is_live = !is_listed && now >= state.connected_at + BACKLOG_PERIOD;
-            let holding = self.holdings.mention(&document, (device, link), is_live);
-            if matches!(message, DocumentMessage::Snapshot { .. }) {
-                holding.transport = Transport::Snapshot;
-            }
+        let (device, is_live) = (state.peer, now >= state.connected_at + OPENING_TIME);
+        let holding =
+            self.holdings.mention(document, (device, link), is_live && handling.may_be_live);
+        if mention.is_snapshot {
+            holding.transport = Transport::Snapshot;
         }
         let message = match message {
             DocumentMessage::Snapshot { key, payload, is_listed } => {
-                if self.is_current(&document, &payload)? {
-                    self.holdings.settle(&document, device, Position::Current);
+                if self.is_current(document, &payload)? {
+                    self.holdings.settle(document, device, Position::Current);
                     self.metrics.snapshots_known.inc();
                     return Ok(());
                 }
-                match self.deferred.offer(link, &document, payload, now) {
+                match self.deferred.offer(link, document, payload, now) {
                     Some(payload) => DocumentMessage::Snapshot { key, payload, is_listed },
                     None => return Ok(()),
                 }
             }
-            DocumentMessage::Sync { ref payload, is_listed, .. } => {
-                if !EXPIRING.contains(&document.collection()) {
-                    state.known = Some(document.clone());
-                }
-                if self.process_unchanged(link, &document, payload, is_listed, now)? {
-                    self.holdings.settle(&document, device, Position::Current);
-                    return Ok(());
-                }
-                message
+            DocumentMessage::Sync { ref payload, is_listed, .. }
+                if self.process_unchanged(handling, document, payload, is_listed, now)? =>
+            {
+                self.holdings.settle(document, device, Position::Current);
+                return Ok(());
             }
-            // Devices resend all their tombstones. Loading a replica for each would evict the replicas of
-            // live documents.
-            DocumentMessage::Tombstone { ref payload, .. } => {
-                let hash = event::tombstone_hash(payload);
-                let id = event_id(&self.org, &self.app, &document, EventKind::Tombstone, &hash);
-                if self.journal.knows_event(&self.org, &self.app, &id)? {
-                    return Ok(());
-                }
-                message
-            }
-            DocumentMessage::Malformed(_) => message,
+            message => message,
         };
-        self.process_message(link, &document, message, now)
+        self.process_message((link, Some(handling)), document, message, now)
     }
 
-    /// Processes a message about a document that isn't on hold.
-    fn process_message(
+    /// Processes a tombstone, even if its document is on hold: deletion fixes that, and a device announces it only once.
+    fn take_tombstone(
         &mut self,
         link: LinkId,
         document: &DocumentKey,
         message: DocumentMessage,
         now: Instant,
     ) -> Result<(), ReadError> {
+        let Some(state) = self.links.get_mut(link) else { return Ok(()) };
+        state.probes.record_deleted(document);
+        let device = state.peer;
+        // Devices resend all their tombstones. Loading a replica for each would evict the replicas of live documents.
+        if let DocumentMessage::Tombstone { payload, .. } = &message
+            && self.store.new_tombstone(document, payload)?.is_some()
+        {
+            self.process_message((link, None), document, message, now)?;
+            let pending = self.replicas.uncommitted_ticket(document).map(Pending::Uncommitted);
+            self.devices.record_pending((device, link), document, pending, now);
+        }
+        Ok(())
+    }
+
+    /// Processes a device's response to a reconciliation request.
+    ///
+    /// # Errors
+    /// As [`Observation::take`].
+    pub(crate) fn take_response(
+        &mut self,
+        link: LinkId,
+        payload: &[u8],
+        now: Instant,
+    ) -> Result<(), ReadError> {
+        // A response that can't be read is like none, after which the check does without.
+        let Ok(response) = negentropy::decode(payload) else { return Ok(()) };
+        let load = |index: &mut Index| {
+            self.store.scan(|key, head| {
+                if !head.deleted {
+                    index.insert(&key);
+                }
+            })?;
+            self.replicas.uncommitted_documents().for_each(|key| _ = index.insert(key));
+            Ok(())
+        };
+        self.devices.take_response(link, &response, load, now)
+    }
+
+    /// Processes a message with its document's replica. Only a sync message needs its `handling`.
+    fn process_message(
+        &mut self,
+        source: (LinkId, Option<Handling>),
+        document: &DocumentKey,
+        message: DocumentMessage,
+        now: Instant,
+    ) -> Result<(), ReadError> {
         self.received_at = peat_gateway_trace::now();
-        let known = self.needs_images.map(|(counter, _)| counter);
-        self.needs_images = self.journal.needs_images(&self.org, known)?.or(self.needs_images);
         let Some(replica) = self.replica(document, now)? else { return Ok(()) };
         // Automerge may panic on untrusted input. The closure owns the replica, so a half-changed
         // replica is dropped.
         let taken = catch_unwind(AssertUnwindSafe(|| {
-            self.apply_message(link, document, replica, message, now)
+            self.apply_message(source, document, replica, message, now)
         }));
         match taken {
             Ok(Ok(Some(mut replica))) => {
                 replica.end_message();
-                self.replicas.put(document.clone(), replica, self.committed);
+                self.replicas.put(document.clone(), replica, self.output.committed());
             }
             Ok(Ok(None)) => {}
             Ok(Err(error)) => return Err(error),
             Err(_) => {
                 let detail = "Automerge panicked on the input";
-                self.discard_replica(link, document, GapReason::DocumentRejected, detail, now);
+                self.discard_replica(source.0, document, GapReason::DocumentRejected, detail, now);
             }
         }
         Ok(())
@@ -295,11 +293,12 @@ impl<J: Journal> Observation<J> {
         if let Some(replica) = self.replicas.take(document) {
             return Ok(Some(replica));
         }
-        let stored = self.journal.stored_document(&self.org, &self.app, document)?;
+        let stored =
+            self.store.journal.stored_document(&self.store.org, &self.store.app, document)?;
         if stored.is_some() {
             self.metrics.memory.record_load();
         }
-        match chunks::catch_panic(|| Replica::load(stored, self.aging().is_some())) {
+        match chunks::catch_panic(|| Replica::load(stored, self.store.aging().is_some())) {
             Ok(replica) => Ok(Some(replica)),
             Err(error) => {
                 self.hold(document, &error.to_string(), now);
@@ -311,11 +310,8 @@ impl<J: Journal> Observation<J> {
     /// Releases the replies that were waiting for `ticket`. Every item up to that ticket has been journaled or
     /// reported as failed.
     pub(crate) fn committed(&mut self, ticket: u64) {
-        self.committed = self.committed.max(ticket);
-        self.replicas.committed(self.committed);
-        while let Some(reply) = self.waiting.take(self.committed) {
-            self.replies.push(reply);
-        }
+        self.output.commit(ticket);
+        self.replicas.committed(self.output.committed());
     }
 
     /// Puts a document that can't be journaled on hold, and raises an alarm.
@@ -327,53 +323,10 @@ impl<J: Journal> Observation<J> {
     /// document.
     pub(crate) fn diverged(&mut self, document: &DocumentKey) {
         self.replicas.take(document);
-        let involved: Vec<LinkId> = self
-            .links
-            .iter()
-            .filter(|(_, state)| state.exchanges.get(document).is_some())
-            .map(|(link, _)| *link)
-            .collect();
+        self.links.close_all_with(document);
         self.forget_exchanges(document);
-        self.paused_until_ticket = self.newest_ticket;
-        self.closing.extend(involved);
-    }
-
-    /// Takes the next item for the pipeline, in order.
-    pub(crate) fn next_item(&mut self) -> Option<Item> {
-        let item = self.items.pop_front()?;
-        self.items_charge.subtract(item.bytes);
-        Some(item)
-    }
-
-    /// Whether items are waiting for the pipeline.
-    pub(crate) fn has_items(&self) -> bool {
-        !self.items.is_empty()
-    }
-
-    /// Whether there is capacity to process more messages.
-    pub(crate) fn has_room(&self) -> bool {
-        self.committed >= self.paused_until_ticket
-            && self.items.len() < QUEUED_ITEMS_MAX
-            && self.items_charge.bytes() < QUEUED_BYTES_MAX
-            // Only this formation's commits wake its task, so it never waits unless it has uncommitted items.
-            && (self.newest_ticket < self.committed + UNCOMMITTED_ITEMS_MAX_IF_EXHAUSTED
-                || !self.metrics.memory.is_exhausted())
-    }
-
-    /// Takes the replies that are ready to send.
-    pub(crate) fn take_replies(&mut self) -> Vec<SyncReply> {
-        std::mem::take(&mut self.replies)
-    }
-
-    /// Takes the links that must be closed.
-    pub(crate) fn take_closing(&mut self) -> Vec<LinkId> {
-        std::mem::take(&mut self.closing)
-    }
-
-    /// Whether any reply is waiting for a commit.
-    #[cfg(test)]
-    pub(crate) fn has_pending_replies(&self) -> bool {
-        !self.waiting.is_empty()
+        self.output.pause();
+        self.devices.record_dropped(document, Instant::now());
     }
 
     /// Returns the memory of a replica, which must be loaded.
@@ -387,29 +340,27 @@ impl<J: Journal> Observation<J> {
     pub(crate) fn replica_json(&mut self, document: &DocumentKey) -> Option<String> {
         let replica = self.replicas.take(document)?;
         let text = replica.state().to_json().to_string();
-        self.replicas.put(document.clone(), replica, self.committed);
+        self.replicas.put(document.clone(), replica, self.output.committed());
         Some(text)
     }
 
     /// Processes a message. Returns the replica, or `None` if it must be discarded.
     fn apply_message(
         &mut self,
-        link: LinkId,
+        (link, handling): (LinkId, Option<Handling>),
         document: &DocumentKey,
         mut replica: Replica,
         message: DocumentMessage,
         now: Instant,
     ) -> Result<Option<Replica>, ReadError> {
-        let Some(device) = self.links.get(&link).map(|state| state.peer) else {
-            return Ok(Some(replica));
-        };
-        replica.begin_message(self.aging(), self.committed);
-        replica.record_images(self.needs_images.is_some_and(|(_, is_needed)| is_needed));
+        let Some(device) = self.links.device_of(link) else { return Ok(Some(replica)) };
+        replica.begin_message(self.store.aging(), self.output.committed());
+        replica.record_images(self.store.needs_images()?);
         let origin = |transport| Origin { link, device, document, transport, now };
-        let is_kept = match message {
-            DocumentMessage::Tombstone { deleted_by, payload, .. } => {
-                let hash = event::tombstone_hash(&payload);
-                if self.is_new(document, EventKind::Tombstone, hash, &mut replica)? {
+        let is_kept = match (message, handling) {
+            (DocumentMessage::Tombstone { deleted_by, payload, .. }, _) => {
+                let id = self.store.new_tombstone(document, &payload)?;
+                if id.is_some_and(|id| !replica.has_event(&id) && replica.record_event(id)) {
                     replica.delete();
                     self.holdings.supersede(document);
                     self.forget_exchanges(document);
@@ -418,15 +369,15 @@ impl<J: Journal> Observation<J> {
                 }
                 Ok(true)
             }
-            DocumentMessage::Snapshot { payload, .. } => self
+            (DocumentMessage::Snapshot { payload, .. }, _) => self
                 .process_snapshot(origin(Transport::Snapshot), &mut replica, &payload)
                 .map(|()| true),
-            DocumentMessage::Sync { payload, is_listed, .. } => {
-                self.load_replaced_hashes(document, &mut replica)?;
+            (DocumentMessage::Sync { payload, is_listed, .. }, Some(handling)) => {
+                self.store.load_replaced_hashes(document, &mut replica)?;
                 let transport = self.holdings.of(document, device).transport;
-                self.process_sync(origin(transport), &mut replica, &payload, is_listed)
+                self.process_sync(origin(transport), &mut replica, &payload, (is_listed, handling))
             }
-            DocumentMessage::Malformed(_) => Ok(true),
+            _ => Ok(true),
         };
         match is_kept {
             Ok(is_kept) => Ok(is_kept.then_some(replica)),
@@ -438,26 +389,46 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    /// Sends a reply immediately, or holds it until `ticket` is committed.
-    fn reply_when_committed(&mut self, ticket: u64, reply: SyncReply) {
-        if ticket <= self.committed {
-            self.replies.push(reply);
-        } else {
-            self.waiting.keep(ticket, reply);
-        }
-    }
-
-    fn is_new(
-        &self,
+    /// Queues events for the pipeline in items that fit a command, and records the last ticket in the replica.
+    fn enqueue(
+        &mut self,
+        link: LinkId,
         document: &DocumentKey,
-        kind: EventKind,
-        hash: Hash32,
         replica: &mut Replica,
-    ) -> Result<bool, ReadError> {
-        let id = event_id(&self.org, &self.app, document, kind, &hash);
-        if replica.has_event(&id) || self.journal.knows_event(&self.org, &self.app, &id)? {
-            return Ok(false);
+        mut events: Vec<NewEvent>,
+    ) {
+        if events.is_empty() {
+            return;
         }
-        Ok(replica.record_event(id))
+        match replica.is_deleted() {
+            true => self.devices.record_deleted(document),
+            false => self.devices.record_stored(document, |hash| replica.knows(hash)),
+        }
+        let too_deep = self.update_gaps(link, document, replica, &events).then_some(true);
+        match self.store.journal.version() >= PEAT_NODE_FROM {
+            true => events.iter_mut().for_each(|event| event.too_deep = too_deep),
+            false => events.iter_mut().for_each(|event| event.wrapping = None),
+        }
+        events.iter_mut().for_each(|event| replica.images.complete(event));
+        self.metrics.changes_observed.inc_by(events.len() as u64);
+        let sender = self.links.device_of(link);
+        if !replica.is_diverged() {
+            // Mirrors what `apply` will do.
+            replica.versions.holders = Vec::from_iter(sender);
+        }
+        for (events, bytes) in pieces(events) {
+            replica.newest_ticket = self.output.newest_ticket() + 1;
+            let item = Item {
+                app: self.store.app.clone(),
+                document: document.clone(),
+                ticket: replica.newest_ticket,
+                sender,
+                events,
+                bytes,
+                trace: None,
+            };
+            let trace = spans::received(&self.store.org, &item, self.received_at);
+            self.output.push(Item { trace, ..item });
+        }
     }
 }

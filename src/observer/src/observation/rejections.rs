@@ -5,16 +5,17 @@ use std::time::Instant;
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_mesh::json::JSON_DEPTH_MAX;
 use peat_gateway_state::command::NewEvent;
-use peat_gateway_state::ids::{DOCUMENT_KEY_BYTES_MAX, DocumentKey, PublicKey};
+use peat_gateway_state::ids::{DOCUMENT_KEY_BYTES_MAX, DocumentKey};
 use peat_gateway_state::space::ReadError;
 use sha2::{Digest, Sha256};
 
-use super::{LinkId, Observation, nesting};
+use super::{Observation, nesting};
 use crate::document::chunks::ChunkError;
 use crate::document::replica::{ApplyError, Replica};
 use crate::document_message::DocumentMessage;
 use crate::gaps::FormationGaps;
 use crate::journal::Journal;
+use crate::reply::LinkId;
 
 /// A link is closed after this many malformed frames.
 pub(crate) const MALFORMED_MAX: u32 = 100;
@@ -61,9 +62,9 @@ impl<J: Journal> Observation<J> {
         now: Instant,
     ) {
         self.hold_for_link(link, document, reason, detail, now);
-        self.paused_until_ticket = self.newest_ticket;
+        self.output.pause();
         // The rebuilt replica may lack changes that the exchanges consider shared. Pending replies stay valid.
-        self.links.values_mut().for_each(|state| drop(state.exchanges.take(document)));
+        self.links.forget_exchanges(document);
     }
 
     /// Puts the document on hold for this link only.
@@ -76,11 +77,11 @@ impl<J: Journal> Observation<J> {
         now: Instant,
     ) {
         self.metrics.documents_unanswered.inc();
-        self.gaps().record(reason, Some(document.as_str()), self.device_of(link), detail);
-        let Some(state) = self.links.get_mut(&link) else { return };
+        self.gaps().record(reason, Some(document.as_str()), self.links.device_of(link), detail);
+        let Some(state) = self.links.get_mut(link) else { return };
         if state.rejected.hold(document, now) {
             tracing::error!(
-                org = %self.org, app = %self.app, %document, link, reason = detail,
+                org = %self.store.org, app = %self.store.app, %document, link, reason = detail,
                 "rejected a device's changes to a document; they remain in the mesh until this is resolved"
             );
         }
@@ -95,22 +96,19 @@ impl<J: Journal> Observation<J> {
         if !gaps.has(GapReason::DocumentQuota, key) && !gaps.has(GapReason::DocumentRejected, key) {
             gaps.record(GapReason::DocumentRejected, Some(key), None, reason);
         }
-        if self.held.hold(document, now) {
+        if self.quarantine.hold(document, now) {
             tracing::error!(
-                org = %self.org, app = %self.app, %document, reason,
+                org = %self.store.org, app = %self.store.app, %document, reason,
                 "document put on hold; its changes remain in the mesh until this is resolved"
             );
         }
-    }
-
-    /// Whether documents on hold can be retried, which requires requesting them from devices again.
-    pub(crate) fn take_expired_holds(&mut self, now: Instant) -> bool {
-        self.held.take_missed(now)
+        // Devices don't repeat an offer that got no reply.
+        self.devices.record_dropped(document, self.quarantine.until(document, now).unwrap_or(now));
     }
 
     pub(super) fn forget_exchanges(&mut self, document: &DocumentKey) {
-        self.links.values_mut().for_each(|state| drop(state.exchanges.take(document)));
-        self.waiting.forget_document(document);
+        self.links.forget_exchanges(document);
+        self.output.forget_document(document);
     }
 
     /// Skips a frame that is malformed or has an invalid document key.
@@ -148,10 +146,7 @@ impl<J: Journal> Observation<J> {
         replica: &Replica,
         events: &[NewEvent],
     ) -> bool {
-        if events.is_empty() {
-            return false;
-        }
-        let (gaps, key, sender) = (self.gaps(), document.as_str(), self.device_of(link));
+        let (gaps, key, sender) = (self.gaps(), document.as_str(), self.links.device_of(link));
         let was_too_deep = gaps.has(GapReason::NestingTooDeep, key);
         let is_too_deep = !replica.is_deleted()
             && (was_too_deep
@@ -177,7 +172,7 @@ impl<J: Journal> Observation<J> {
     /// The committed state can't be read.
     pub(crate) fn restore_gaps(&self) -> Result<(), ReadError> {
         let gaps = self.gaps();
-        self.journal.scan_documents(&self.org, &self.app, &mut |key, document| {
+        self.store.scan(|key, document| {
             if document.too_deep == Some(true) {
                 gaps.record(
                     GapReason::NestingTooDeep,
@@ -186,7 +181,6 @@ impl<J: Journal> Observation<J> {
                     &too_deep_detail(),
                 );
             }
-            true
         })
     }
 
@@ -198,9 +192,9 @@ impl<J: Journal> Observation<J> {
         document: Option<&str>,
         detail: &str,
     ) {
-        if self.gaps().record(reason, document, self.device_of(link), detail) {
+        if self.gaps().record(reason, document, self.links.device_of(link), detail) {
             tracing::warn!(
-                org = %self.org, app = %self.app, document, link, reason = reason.name(), detail,
+                org = %self.store.org, app = %self.store.app, document, link, reason = reason.name(), detail,
                 "skipped a device's input; the formation is incomplete"
             );
         }
@@ -209,7 +203,7 @@ impl<J: Journal> Observation<J> {
     /// Records or clears the gap of a device that has stopped pushing its writes.
     pub(crate) fn record_pushing(&self, link: LinkId, is_pushing: bool) {
         if is_pushing {
-            self.gaps().clear(GapReason::DeviceNotPushing, self.device_of(link));
+            self.gaps().clear(GapReason::DeviceNotPushing, self.links.device_of(link));
         } else {
             let detail = "the device responds to requests, but doesn't push or list its documents";
             self.record_gap(GapReason::DeviceNotPushing, link, None, detail);
@@ -217,11 +211,7 @@ impl<J: Journal> Observation<J> {
     }
 
     fn gaps(&self) -> FormationGaps {
-        self.metrics.gaps.of(&self.org, &self.app)
-    }
-
-    fn device_of(&self, link: LinkId) -> Option<PublicKey> {
-        self.links.get(&link).map(|state| state.peer)
+        self.metrics.gaps.of(&self.store.org, &self.store.app)
     }
 
     /// Skips a message that Automerge can't decode or apply.
@@ -237,10 +227,10 @@ impl<J: Journal> Observation<J> {
 
     fn count_malformed(&mut self, link: LinkId) {
         self.metrics.frames_malformed.inc();
-        let Some(state) = self.links.get_mut(&link) else { return };
+        let Some(state) = self.links.get_mut(link) else { return };
         state.malformed += 1;
         if state.malformed == MALFORMED_MAX + 1 {
-            self.closing.push(link);
+            self.links.close(link);
         }
     }
 }

@@ -36,6 +36,16 @@ impl Replicas {
         }
     }
 
+    /// Returns the newest ticket of a replica with uncommitted changes.
+    pub(super) fn uncommitted_ticket(&self, document: &DocumentKey) -> Option<u64> {
+        self.uncommitted.get(document).map(|cached| cached.replica.newest_ticket)
+    }
+
+    /// Returns the documents with uncommitted changes.
+    pub(super) fn uncommitted_documents(&self) -> impl Iterator<Item = &DocumentKey> {
+        self.uncommitted.keys()
+    }
+
     /// Removes a replica for processing. Return it with [`Replicas::put`].
     pub(super) fn take(&mut self, document: &DocumentKey) -> Option<Replica> {
         let Some(cached) = self.uncommitted.remove(document) else {

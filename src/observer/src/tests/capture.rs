@@ -90,7 +90,7 @@ impl Stock {
 }
 
 fn commit(observation: &mut Observation<FakeJournal>, journal: &FakeJournal, org: &OrgId) {
-    while let Some(item) = observation.next_item() {
+    while let Some(item) = observation.output.next_item() {
         let append = AppendChanges {
             fence: journal.fence(),
             org_id: org.clone(),
@@ -135,14 +135,14 @@ fn replayed_captures_produce_the_recorded_heads_and_documents() {
                 stock.take(&received);
                 observation.take(LINK, received, Instant::now()).unwrap();
                 commit(&mut observation, &journal, &org);
-                for reply in observation.take_replies() {
+                for reply in observation.output.take_replies() {
                     let message = Message::decode(&reply.payload).unwrap();
                     assert!(message.changes.is_empty());
                     ours.entry(reply.document.to_string()).or_default().push(message);
                 }
             }
         }
-        assert!(observation.take_closing().is_empty());
+        assert!(observation.links.take_closing().is_empty());
         assert!(!theirs.is_empty(), "the capture contains replies");
         for (key, theirs) in &theirs {
             let ours = &ours[key];

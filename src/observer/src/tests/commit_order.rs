@@ -19,7 +19,9 @@ async fn no_reply_is_sent_while_the_commit_is_pending() {
     harness.push("docs:a", &written(3));
     harness.submit().await;
     tokio::task::yield_now().await;
-    assert!(harness.replied_documents().is_empty() && harness.observation.has_pending_replies());
+    assert!(
+        harness.replied_documents().is_empty() && harness.observation.output.has_pending_replies()
+    );
     assert!(harness.notices_in.try_recv().is_err(), "nothing is settled");
     harness.journal.set_mode(Mode::Commits);
     harness.settled().await;
@@ -43,7 +45,7 @@ async fn reply_waits_for_changes_from_other_links_to_commit() {
     assert!(harness.replied_documents().is_empty());
     harness.journal.set_mode(Mode::Commits);
     harness.settled().await;
-    assert_eq!(harness.observation.take_replies().len(), 2);
+    assert_eq!(harness.observation.output.take_replies().len(), 2);
 }
 
 #[tokio::test]
@@ -95,7 +97,7 @@ async fn document_over_its_quota_is_put_on_hold_and_others_continue() {
     assert_eq!(failures, 1);
     assert_eq!(harness.proposer.metrics.documents_unanswered.get(), 1);
     harness.push("docs:b", &written(1));
-    assert!(!harness.observation.has_items(), "the document is on hold");
+    assert!(!harness.observation.output.has_items(), "the document is on hold");
 }
 
 #[tokio::test]
@@ -133,8 +135,10 @@ async fn a_replica_that_diverged_is_rebuilt_and_its_links_close() {
     let mut harness = Harness::new();
     harness.push("docs:a", &written(2));
     harness.observation.diverged(&key("docs:a"));
-    assert_eq!(harness.observation.take_closing(), [LINK]);
-    assert!(harness.replied_documents().is_empty() && !harness.observation.has_pending_replies());
+    assert_eq!(harness.observation.links.take_closing(), [LINK]);
+    assert!(
+        harness.replied_documents().is_empty() && !harness.observation.output.has_pending_replies()
+    );
 }
 
 #[tokio::test]
@@ -148,14 +152,14 @@ async fn malformed_frames_are_counted_and_eventually_close_the_link() {
         };
         harness.observation.take(LINK, message, Instant::now()).unwrap();
     }
-    assert!(harness.observation.take_closing().is_empty());
+    assert!(harness.observation.links.take_closing().is_empty());
     let message = DocumentMessage::Snapshot {
         key: "docs:a".into(),
         payload: vec![4].into(),
         is_listed: false,
     };
     harness.observation.take(LINK, message, Instant::now()).unwrap();
-    assert_eq!(harness.observation.take_closing(), [LINK]);
+    assert_eq!(harness.observation.links.take_closing(), [LINK]);
     assert_eq!(harness.proposer.metrics.frames_malformed.get(), 101);
 }
 
@@ -179,7 +183,7 @@ async fn deleted_history_ignores_late_changes_and_its_tombstone_is_journaled_onc
     assert_eq!(stored.events.len(), 3, "two changes and one tombstone");
     drop(stored);
     harness.observation.take(LINK, tombstone(), Instant::now()).unwrap();
-    assert!(!harness.observation.has_items());
+    assert!(!harness.observation.output.has_items());
 }
 
 #[tokio::test]

@@ -281,6 +281,10 @@ impl Journal for FakeJournal {
         Ok(if revoked { AdmissionStatus::Revoked } else { AdmissionStatus::Admitted })
     }
 
+    fn settings_counter(&self) -> u64 {
+        self.stored.lock().unwrap().index
+    }
+
     fn needs_images(&self, _: &OrgId, _: Option<u64>) -> Result<Option<(u64, bool)>, ReadError> {
         Ok(Some((0, true)))
     }

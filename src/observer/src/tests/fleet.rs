@@ -18,6 +18,7 @@ use serde_json::Value;
 
 use super::fake_journal::FakeJournal;
 use super::harness::{app, device, key, org, stored_json};
+use crate::device::{Pace, Sample};
 use crate::document::replica::{Aging, Replica};
 use crate::document::stored::StoredDocument;
 use crate::document_message::DocumentMessage;
@@ -65,7 +66,7 @@ fn proposer(journal: &FakeJournal) -> Proposer<FakeJournal> {
 fn observe(journal: &FakeJournal, aging: Aging) -> Observation<FakeJournal> {
     let mut observation =
         Observation::new(org(), app(), journal.clone(), proposer(journal).metrics);
-    observation.aging = aging;
+    observation.store.aging = aging;
     observation
 }
 
@@ -94,13 +95,13 @@ impl Fleet {
 
     pub(super) fn disconnect(&mut self, at: usize) {
         if let Some(link) = self.devices[at].link.take() {
-            self.observation.disconnect(link);
+            self.observation.disconnect(link, &Sample::default());
         }
     }
 
     /// Starts a new leader, to which no device is connected yet.
     pub(super) fn fail_over(&mut self) {
-        self.observation = observe(&self.journal, self.observation.aging);
+        self.observation = observe(&self.journal, self.observation.store.aging);
         self.devices.iter_mut().for_each(|device| device.link = None);
     }
 
@@ -219,7 +220,7 @@ impl Fleet {
             let mut is_quiet = true;
             for at in 0..self.devices.len() {
                 let Some(link) = self.devices[at].link else { continue };
-                for probe in self.observation.due_probes(link, self.now, false) {
+                for probe in self.observation.links.due_probes(link, self.now, Pace::UNLIMITED) {
                     is_quiet = false;
                     self.exchange(at, VecDeque::from([probe.payload]));
                 }
@@ -275,7 +276,7 @@ impl Fleet {
         while let Some(due) = self.observation.deferred_until() {
             self.observation.process_deferred(due.max(self.now)).unwrap();
         }
-        while let Some(item) = self.observation.next_item() {
+        while let Some(item) = self.observation.output.next_item() {
             let events = item.events.into_iter().map(SequencedEvent::Inline).collect();
             let batch =
                 DocumentBatch { app_id: app(), document: key(KEY), events, sender: item.sender };
@@ -288,7 +289,7 @@ impl Fleet {
             assert!(matches!(outcome, Outcome::Appended { known: 0, .. }), "{outcome:?}");
             self.observation.committed(item.ticket);
         }
-        self.observation.take_replies().into_iter().map(|reply| reply.payload).collect()
+        self.observation.output.take_replies().into_iter().map(|reply| reply.payload).collect()
     }
 
     fn stored(&self) -> StoredDocument {

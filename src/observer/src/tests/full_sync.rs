@@ -7,6 +7,7 @@ use automerge::transaction::Transactable as _;
 use automerge::{Automerge, AutomergeError, ROOT};
 
 use super::harness::{Harness, LINK, device, everything, key, written};
+use crate::device::Pace;
 use crate::document_message::DocumentMessage;
 
 /// Returns a new leader whose journal has the document as `docs:a`.
@@ -40,7 +41,7 @@ async fn listed_document_is_loaded_and_requested_only_if_it_has_changed() {
 
     list(&mut harness, &edited(&document));
     assert_eq!(harness.replied_documents(), ["docs:a"]);
-    assert_eq!(harness.observation.incomplete(LINK), 1);
+    assert_eq!(harness.observation.links.incomplete(LINK), 1);
 }
 
 #[tokio::test]
@@ -56,10 +57,10 @@ async fn list_completes_a_request_that_another_device_fulfilled_before_an_evicti
         harness.settled().await;
     }
     assert_eq!(harness.observation.replica_json(&key("docs:a")), None, "it was evicted");
-    assert_eq!(harness.observation.incomplete(LINK), 1);
+    assert_eq!(harness.observation.links.incomplete(LINK), 1);
 
     list(&mut harness, &newer);
-    assert_eq!(harness.observation.incomplete(LINK), 0);
+    assert_eq!(harness.observation.links.incomplete(LINK), 0);
 }
 
 #[tokio::test]
@@ -73,7 +74,7 @@ async fn unchanged_document_gets_the_same_replies_without_being_loaded() {
             harness.submit().await;
             harness.settled().await;
         }
-        harness.observation.take_replies();
+        harness.observation.output.take_replies();
     }
 
     let (start, mut sync) = (Instant::now(), State::new());
@@ -85,8 +86,8 @@ async fn unchanged_document_gets_the_same_replies_without_being_loaded() {
         if step % 2 == 0 {
             sync = State::new();
         }
-        let due =
-            [&mut loaded, &mut evicted].map(|one| one.observation.due_probes(LINK, now, false));
+        let due = [&mut loaded, &mut evicted]
+            .map(|one| one.observation.links.due_probes(LINK, now, Pace::UNLIMITED));
         for probe in due[0].iter().filter(|probe| probe.key == "docs:a") {
             probes += 1;
             document
@@ -98,7 +99,7 @@ async fn unchanged_document_gets_the_same_replies_without_being_loaded() {
             let payload = message.clone().encode().into();
             let report = DocumentMessage::Sync { key: "docs:a".into(), payload, is_listed: false };
             harness.observation.take(LINK, report, now).unwrap();
-            harness.observation.take_replies()
+            harness.observation.output.take_replies()
         });
         assert_eq!(replies, expected, "step {step}");
         for reply in replies {

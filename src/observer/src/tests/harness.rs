@@ -91,7 +91,7 @@ impl Harness {
 
     /// Submits the observation's pending items to the pipeline.
     pub(super) async fn submit(&mut self) {
-        while let Some(item) = self.observation.next_item() {
+        while let Some(item) = self.observation.output.next_item() {
             self.jobs.send(Job { item, notices: self.notices.clone() }).await.unwrap();
         }
     }
@@ -122,6 +122,7 @@ impl Harness {
     /// Takes the replies that are ready to send, and returns their document keys.
     pub(super) fn replied_documents(&mut self) -> Vec<String> {
         self.observation
+            .output
             .take_replies()
             .into_iter()
             .map(|reply| reply.document.to_string())

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use super::harness::{Harness, LINK, app, device, everything, key, written};
 use crate::document_message::DocumentMessage;
 use crate::formation::observe;
-use crate::link::connection::Arrival;
+use crate::link::connection::{Arrival, Receipt};
 
 /// Builds a document whose second change has patches too large for the journal, because each has a long key.
 fn oversized() -> (Automerge, Automerge) {
@@ -41,7 +41,7 @@ async fn change_with_oversized_patches_is_rejected_and_other_devices_keep_syncin
     );
     assert_eq!(harness.proposer.metrics.documents_unanswered.get(), 1);
     harness.push("docs:a", &after);
-    assert!(!harness.observation.has_items(), "the document is on hold for this link");
+    assert!(!harness.observation.output.has_items(), "the document is on hold for this link");
 
     // Another device lacks the oversized change, and adds a small change.
     harness.observation.connect(2, device(2));
@@ -86,7 +86,12 @@ async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
         let payload = everything(&document).encode().into();
         let frame = Frame { key: format!("docs:{at}"), kind: FrameKind::DeltaSync, payload };
         let permit = Arc::clone(&permits).try_acquire_owned().unwrap();
-        frames.push_back(Arrival::Frame { link: LINK, frame, is_listed: false, permit });
+        frames.push_back(Arrival::Frame {
+            link: LINK,
+            frame,
+            is_listed: false,
+            receipt: Receipt::new(permit),
+        });
     }
     let metrics = harness.proposer.metrics.clone();
     // Nothing is committed here, so an exhausted memory budget would block the frames permanently.
@@ -96,7 +101,7 @@ async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
     while !frames.is_empty() {
         observe(&mut harness.observation, &mut frames, &metrics).unwrap();
         assert_eq!(permits.available_permits(), 100 - frames.len());
-        while let Some(item) = harness.observation.next_item() {
+        while let Some(item) = harness.observation.output.next_item() {
             seen.push(item.document.to_string());
         }
         rounds += 1;

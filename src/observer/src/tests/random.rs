@@ -5,7 +5,7 @@ use rand_xoshiro::rand_core::Rng as _;
 
 /// Draws bounded numbers. The reduction is spelled out, so that a seed selects the same scenario in every
 /// version of the library.
-pub(super) trait Below {
+pub(crate) trait Below {
     /// Returns a number less than `end`.
     fn below(&mut self, end: u64) -> u64;
 }

@@ -219,10 +219,8 @@ async fn idle_mesh_puts_almost_no_load_on_its_devices() {
     }
     // The backlog is followed by one more request for all documents, which may fall into the first period.
     for period in 0.. {
-        for _ in 0..3 {
-            let before = node.status().bytes_received;
-            wait("a probe of one document", || node.status().bytes_received > before).await;
-        }
+        // Long enough for three liveness probes, which a new link gets.
+        sleep(Duration::from_secs(15)).await;
         let before = std::mem::replace(&mut quiet, node.status());
         let (stored, sent) = (quiet.stored - before.stored, quiet.bytes_sent - before.bytes_sent);
         if stored <= 5 && sent < 10_000 {

@@ -75,7 +75,7 @@ async fn snapshot_with_known_heads_is_not_loaded_even_by_a_new_leader() {
     }
     let metrics = &harness.proposer.metrics;
     assert_eq!((metrics.snapshots_known.get(), metrics.frames_malformed.get()), (2, 0));
-    assert!(!harness.observation.has_items());
+    assert!(!harness.observation.output.has_items());
 
     let mut next = Harness::over(harness.journal.clone());
     send_snapshot(&mut next, old);
@@ -101,7 +101,7 @@ async fn deleted_document_that_a_device_still_has_is_restored() {
     // The device may not have received the tombstone yet.
     deleted_at(&harness, unix_ms());
     send_snapshot(&mut harness, document.save());
-    assert!(!harness.observation.has_items());
+    assert!(!harness.observation.output.has_items());
     // The device has had time to receive the tombstone.
     deleted_at(&harness, unix_ms() - 60_000);
     send_snapshot(&mut harness, document.save());
@@ -115,7 +115,7 @@ async fn deleted_document_that_a_device_still_has_is_restored() {
     let events = harness.journal.stored.lock().unwrap().events.len();
     send_snapshot(&mut harness, document.save());
     harness.observation.take(LINK, tombstone, Instant::now()).unwrap();
-    assert!(!harness.observation.has_items() && !is_deleted(&harness));
+    assert!(!harness.observation.output.has_items() && !is_deleted(&harness));
     assert_eq!(harness.journal.stored.lock().unwrap().events.len(), events);
 }
 

@@ -17,6 +17,7 @@ use rand_xoshiro::rand_core::SeedableRng as _;
 use super::fake_journal::FakeJournal;
 use super::harness::{device, org, stored_json};
 use super::random::Below as _;
+use crate::device::Sample;
 use crate::document::chunks;
 use crate::document::replica::Aging;
 use crate::document_message::DocumentMessage;
@@ -156,7 +157,7 @@ impl World {
     }
 
     fn reconnect(&mut self, node: usize) {
-        self.observation.disconnect(self.nodes[node].link);
+        self.observation.disconnect(self.nodes[node].link, &Sample::default());
         self.links += 1;
         self.observation.connect(self.links, device(node as u8));
         self.nodes[node].link = self.links;
@@ -166,10 +167,10 @@ impl World {
 
     /// Simulates a new leader, which knows only the committed changes.
     fn failover(&mut self) {
-        let aging = self.observation.aging;
+        let aging = self.observation.store.aging;
         self.observation =
             Observation::new(org(), self.app.clone(), self.journal.clone(), self.metrics.clone());
-        self.observation.aging = aging;
+        self.observation.store.aging = aging;
         for node in 0..self.nodes.len() {
             self.nodes[node].sent.clear();
             self.reconnect(node);
@@ -178,7 +179,7 @@ impl World {
 
     fn commit(&mut self) {
         let mut newest = 0;
-        while let Some(item) = self.observation.next_item() {
+        while let Some(item) = self.observation.output.next_item() {
             newest = item.ticket;
             let append = AppendChanges {
                 fence: self.journal.fence(),
@@ -225,7 +226,7 @@ impl World {
             state.document.receive_sync_message(&mut state.state, message).unwrap();
             self.send_next(node);
         }
-        for SyncReply { link, payload, .. } in self.observation.take_replies() {
+        for SyncReply { link, payload, .. } in self.observation.output.take_replies() {
             let Some(node) = self.nodes.iter().position(|node| node.link == link) else { continue };
             if self.random.below(100) >= self.loss_percent {
                 let message = Message::decode(&payload).unwrap();
@@ -233,9 +234,11 @@ impl World {
                 self.to_node.push_back((node, link, message));
             }
         }
-        assert!(self.observation.take_closing().is_empty(), "no link misbehaved");
+        assert!(self.observation.links.take_closing().is_empty(), "no link misbehaved");
         let is_in_flight = !self.to_gateway.is_empty() || !self.to_node.is_empty();
-        is_in_flight || self.observation.has_items() || self.observation.has_pending_replies()
+        is_in_flight
+            || self.observation.output.has_items()
+            || self.observation.output.has_pending_replies()
     }
 
     fn run_until_idle(&mut self) {
@@ -254,7 +257,7 @@ impl World {
             node.document.get_change_by_hash(hash).is_some() || node.lost.contains(hash)
         };
         // The last sync in an old document is a guess, which a device doesn't request.
-        let is_guess = self.observation.aging.automerge_changes_max == 0;
+        let is_guess = self.observation.store.aging.automerge_changes_max == 0;
         let last_sync = last_sync(message).filter(|_| !is_guess);
         for hash in message.heads.iter().chain(&message.need).chain(last_sync) {
             assert!(has(hash), "a reply mentioned another device's change");
@@ -309,7 +312,7 @@ fn committed_changes_become_the_union_of_all_devices_and_nothing_is_relayed() {
         let mut world = World::new(seed, &kinds(&mut random));
         if seed >= SEEDS {
             let window_changes = random.below(4) as usize;
-            world.observation.aging = Aging { automerge_changes_max: 0, window_changes };
+            world.observation.store.aging = Aging { automerge_changes_max: 0, window_changes };
         }
         world.share_history();
         world.loss_percent = [0, 0, 5, 30][random.below(4) as usize];
@@ -441,7 +444,7 @@ fn a_history_that_comes_back_after_a_snapshot_replaced_it_replaces_the_snapshot(
     world.observation.take(world.links, snapshot(), world.now).unwrap();
     world.commit();
     world.observation.take(world.links, snapshot(), world.now).unwrap();
-    assert!(!world.observation.has_items(), "a snapshot is journaled once");
+    assert!(!world.observation.output.has_items(), "a snapshot is journaled once");
     assert_eq!(world.observation.replica_json(&world.document).unwrap(), r#"{"only":"latest"}"#);
     world.edit(0);
     world.run_until_idle();
@@ -465,7 +468,7 @@ fn requests_without_progress_stop_and_resume_after_a_delay() {
             is_listed: false,
         };
         world.observation.take(link, message, world.now).unwrap();
-        replies += world.observation.take_replies().len();
+        replies += world.observation.output.take_replies().len();
         replies
     };
     for _ in 0..50 {

@@ -43,11 +43,15 @@ use crate::document::replica::Replica;
 /// After this many consecutive replies without progress, the next reply makes the device restart the sync.
 const STALLED_REPLIES_BEFORE_RESET: u32 = 2;
 /// How long the document isn't requested on this link if restarting the sync made no progress either.
-pub(super) const REQUEST_RETRY_DELAY: Duration = Duration::from_secs(5);
+pub(crate) const REQUEST_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Minimum time between two confirmations of the same offer. Some devices store a document on each
 /// confirmation and offer whatever they store, which would cause a busy loop. Others offer everything every
 /// five seconds and drop a peer after five offers without a reply, so the interval must be shorter than that.
 const CONFIRMATION_INTERVAL_MIN: Duration = Duration::from_millis(1500);
+/// The interval grows by this many round trips, because the offer that a confirmation causes takes one to arrive.
+const CONFIRMATION_ROUND_TRIPS: u32 = 4;
+/// The longest that the interval gets.
+const CONFIRMATION_INTERVAL_MAX: Duration = Duration::from_secs(15);
 
 /// Bytes that aren't an Automerge chunk, sent in a probe's list of changes. Devices store an empty document for any
 /// valid sync message with an unknown key, which would undo a silent deletion or an expiry. Automerge skips an invalid
@@ -64,7 +68,7 @@ struct Orphan {
 }
 
 /// A device's sync message without its changes.
-pub(super) struct Announcement {
+pub(crate) struct Announcement {
     /// The device's heads of the document, sorted.
     pub heads: Vec<ChangeHash>,
     /// The device's summaries of the changes that it has.
@@ -77,6 +81,10 @@ pub(super) struct Announcement {
     pub is_listed: bool,
     /// Whether the version is needed as a whole, even if its heads are known.
     pub is_wanted: bool,
+    /// Whether the response to the latest request may still be under way.
+    pub is_receiving: bool,
+    /// The link's round-trip time.
+    pub round_trip: Duration,
 }
 
 impl Announcement {
@@ -87,7 +95,7 @@ impl Announcement {
 }
 
 /// The sync state of one document on one link.
-pub(super) struct Exchange {
+pub(crate) struct Exchange {
     /// Sorted hashes that this device announced and the gateway has.
     shared: Vec<ChangeHash>,
     /// Changes from this device whose ancestors are missing.
@@ -109,7 +117,7 @@ pub(super) struct Exchange {
 
 impl Exchange {
     /// Creates the state of an exchange before its first message.
-    pub(super) fn new(orphan_budget: OrphanBudget) -> Self {
+    pub(crate) fn new(orphan_budget: OrphanBudget) -> Self {
         Self {
             shared: Vec::new(),
             orphans: HashMap::new(),
@@ -125,12 +133,12 @@ impl Exchange {
     }
 
     /// Removes and returns the orphaned changes, so that they can be retried together with new ones.
-    pub(super) fn take_orphans(&mut self) -> Vec<Change> {
+    pub(crate) fn take_orphans(&mut self) -> Vec<Change> {
         std::mem::take(&mut self.orphans).into_values().map(|orphan| orphan.change).collect()
     }
 
     /// Buffers changes whose ancestors are missing, within the memory budget.
-    pub(super) fn keep_orphans(&mut self, orphans: Vec<Change>) {
+    pub(crate) fn keep_orphans(&mut self, orphans: Vec<Change>) {
         for change in orphans {
             if let Some(reservation) = self.orphan_budget.reserve(change.raw_bytes().len()) {
                 self.orphans.insert(change.hash(), Orphan { change, _reservation: reservation });
@@ -140,7 +148,7 @@ impl Exchange {
 
     /// Returns the held changes that a version builds on, and its orphaned changes in causal order. Returns `None` if
     /// a change is still missing.
-    pub(super) fn assemble(
+    pub(crate) fn assemble(
         &self,
         replica: &Replica,
         heads: &[ChangeHash],
@@ -150,17 +158,17 @@ impl Exchange {
     }
 
     /// Returns the hashes that the device announced earlier and that the gateway has.
-    pub(super) fn shared(&self) -> &[ChangeHash] {
+    pub(crate) fn shared(&self) -> &[ChangeHash] {
         &self.shared
     }
 
     /// Makes the next request ask for the device's whole history.
-    pub(super) fn require_history(&mut self) {
+    pub(crate) fn require_history(&mut self) {
         self.search.get_or_insert_default().require_history();
     }
 
     /// Moves the search on if the announcement rejects its guess. See [`Search::process_reset`].
-    pub(super) fn advance_search<E>(
+    pub(crate) fn advance_search<E>(
         &mut self,
         announcement: &Announcement,
         now: Instant,
@@ -177,22 +185,27 @@ impl Exchange {
     }
 
     /// Whether this link waits for the ancestors of `hash`.
-    pub(super) fn has_orphan(&self, hash: &ChangeHash) -> bool {
+    pub(crate) fn has_orphan(&self, hash: &ChangeHash) -> bool {
         self.orphans.contains_key(hash)
     }
 
     /// Whether requested changes are still outstanding.
-    pub(super) fn is_incomplete(&self) -> bool {
+    pub(crate) fn is_incomplete(&self) -> bool {
         !self.requested.is_empty()
     }
 
+    /// Returns the hashes that the latest reply requested.
+    pub(crate) fn requested(&self) -> &[ChangeHash] {
+        &self.requested
+    }
+
     /// Whether nothing is buffered, and nothing is expected from the device.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         !self.is_incomplete() && self.orphans.is_empty() && !self.is_probed && !self.is_rechecked
     }
 
     /// Returns a probe: a message that any device responds to and that leaves its document unchanged.
-    pub(super) fn document_probe(&mut self, replica: &Replica) -> Message {
+    pub(crate) fn document_probe(&mut self, replica: &Replica) -> Message {
         if !self.is_incomplete() {
             self.expect_recheck();
             return Self::probe();
@@ -209,17 +222,17 @@ impl Exchange {
     }
 
     /// Records that the next report is the response to a probe.
-    pub(super) fn expect_recheck(&mut self) {
+    pub(crate) fn expect_recheck(&mut self) {
         self.is_rechecked = true;
     }
 
     /// Whether the next report responds to a recheck.
-    pub(super) fn is_rechecked(&self) -> bool {
+    pub(crate) fn is_rechecked(&self) -> bool {
         self.is_rechecked
     }
 
     /// Returns a message to which a device responds with only its heads, and only if it has the document.
-    pub(super) fn probe() -> Message {
+    pub(crate) fn probe() -> Message {
         let changes = ChunkList::from(EXISTENCE_GUARD.to_vec());
         Message { changes, ..parking(Vec::new()) }
     }
@@ -228,7 +241,7 @@ impl Exchange {
     ///
     /// `replica` must already contain the message's changes. The reply is accurate only once everything that
     /// the replica currently holds is committed, and must not be sent earlier.
-    pub(super) fn reply(
+    pub(crate) fn reply(
         &mut self,
         replica: &Replica,
         announcement: &Announcement,
@@ -239,6 +252,11 @@ impl Exchange {
         if needs.hashes.is_empty() {
             let have = self.needs_summary(announcement).then(|| self.have(replica));
             return self.confirm(have, announcement, now);
+        }
+        let is_repeated = announcement.new_changes == 0 && self.requested == needs.hashes;
+        if is_repeated && announcement.is_receiving {
+            // Asking again would make the device send the changes a second time. If they don't come, a reminder asks.
+            return None;
         }
         // As in Automerge, a device needs no filter if ancestors are requested by hash.
         let only_heads =
@@ -253,7 +271,7 @@ impl Exchange {
             self.last_reply = None;
             return is_due.then(|| message(Vec::new(), needs.hashes, vec![Have::default()]));
         }
-        if announcement.new_changes == 0 && self.requested == needs.hashes {
+        if is_repeated {
             self.stalled_replies += 1;
         } else {
             self.stalled_replies = 0;
@@ -284,12 +302,12 @@ impl Exchange {
     }
 
     /// Whether an announcement of the gateway's own heads can be handled without the replica.
-    pub(super) fn can_confirm_unchanged(&self, announcement: &Announcement) -> bool {
+    pub(crate) fn can_confirm_unchanged(&self, announcement: &Announcement) -> bool {
         !self.is_incomplete() && self.orphans.is_empty() && !self.needs_summary(announcement)
     }
 
     /// Like [`Exchange::reply`], for an announcement that [`Exchange::can_confirm_unchanged`] accepts.
-    pub(super) fn confirm_unchanged(
+    pub(crate) fn confirm_unchanged(
         &mut self,
         announcement: &Announcement,
         now: Instant,
@@ -338,8 +356,10 @@ impl Exchange {
         let previous = self.last_reply.take();
         let confirmed_at =
             previous.as_ref().filter(|(heads, _)| *heads == announcement.heads).map(|(_, at)| *at);
-        let was_just_confirmed =
-            confirmed_at.is_some_and(|at| now.duration_since(at) < CONFIRMATION_INTERVAL_MIN);
+        let interval =
+            CONFIRMATION_INTERVAL_MIN + announcement.round_trip * CONFIRMATION_ROUND_TRIPS;
+        let was_just_confirmed = confirmed_at
+            .is_some_and(|at| now.duration_since(at) < interval.min(CONFIRMATION_INTERVAL_MAX));
         self.last_reply = Some((announcement.heads.clone(), now));
         if let Some(have) = summary {
             return Some(message(self.shared.clone(), Vec::new(), vec![have]));

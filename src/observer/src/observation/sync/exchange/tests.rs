@@ -32,6 +32,8 @@ fn device_can_always_push_after_a_probe_or_a_confirmation_of_an_unchanged_docume
         new_changes: 0,
         is_listed: false,
         is_wanted: false,
+        is_receiving: false,
+        round_trip: Duration::ZERO,
     };
     let start = Instant::now();
     for is_probed in [true, false] {

@@ -1,18 +1,86 @@
-//! Reads what a replica doesn't keep in memory from the committed state. (ADR 0049)
+//! Reads a formation's committed documents, including what a replica doesn't keep in memory. (ADR 0049)
+
+use std::time::Duration;
 
 use automerge::ChangeHash;
+use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::CHECKPOINTS_FROM;
-use peat_gateway_state::ids::{DocumentKey, Hash32};
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::query;
+use peat_gateway_state::record::{Document, EventKind, event_id};
 use peat_gateway_state::space::ReadError;
 
-use super::Observation;
+use crate::document::event;
 use crate::document::graph::Node;
 use crate::document::replica::{Aging, Replica};
 use crate::document::stored_history::StoredHistory;
 use crate::journal::Journal;
 
-impl<J: Journal> Observation<J> {
+/// One formation's view of the committed state.
+pub(crate) struct Store<J> {
+    pub(crate) org: OrgId,
+    pub(crate) app: AppId,
+    pub(crate) journal: J,
+    pub(crate) aging: Aging,
+    /// The latest result of [`Journal::needs_images`].
+    needs_images: Option<(u64, bool)>,
+}
+
+impl<J: Journal> Store<J> {
+    pub(super) fn new(org: OrgId, app: AppId, journal: J) -> Self {
+        Self { org, app, journal, aging: Aging::default(), needs_images: None }
+    }
+
+    /// Whether any sink of the organization needs document images.
+    pub(super) fn needs_images(&mut self) -> Result<bool, ReadError> {
+        let known = self.needs_images.map(|(counter, _)| counter);
+        self.needs_images = self.journal.needs_images(&self.org, known)?.or(self.needs_images);
+        Ok(self.needs_images.is_some_and(|(_, is_needed)| is_needed))
+    }
+
+    /// Visits the head records of all documents.
+    pub(super) fn scan(
+        &self,
+        mut visit: impl FnMut(DocumentKey, Document),
+    ) -> Result<(), ReadError> {
+        self.journal.scan_documents(&self.org, &self.app, &mut |key, head| {
+            visit(key, head);
+            true
+        })
+    }
+
+    /// Whether these are the heads of a document that is neither deleted nor diverged.
+    pub(super) fn is_current(
+        &self,
+        document: &DocumentKey,
+        heads: &[ChangeHash],
+    ) -> Result<bool, ReadError> {
+        let head = self.journal.document_head(&self.org, &self.app, document)?;
+        Ok(head.is_some_and(|head| {
+            !head.deleted && head.divergence.is_none() && head.heads == event::sorted(heads)
+        }))
+    }
+
+    /// Returns how long ago a document was deleted; zero if it isn't.
+    pub(super) fn deleted_for(&self, document: &DocumentKey) -> Result<Duration, ReadError> {
+        let head = self.journal.document_head(&self.org, &self.app, document)?;
+        let head = head.filter(|head| head.deleted);
+        Ok(Duration::from_millis(
+            head.map_or(0, |head| unix_ms().saturating_sub(head.last_modified)),
+        ))
+    }
+
+    /// Returns the ID of a tombstone's event, unless that is committed.
+    pub(super) fn new_tombstone(
+        &self,
+        document: &DocumentKey,
+        payload: &[u8],
+    ) -> Result<Option<Hash32>, ReadError> {
+        let hash = event::tombstone_hash(payload);
+        let id = event_id(&self.org, &self.app, document, EventKind::Tombstone, &hash);
+        Ok((!self.journal.knows_event(&self.org, &self.app, &id)?).then_some(id))
+    }
+
     /// Returns when documents are materialized; `None` while a node of an earlier release may have to read them.
     pub(super) fn aging(&self) -> Option<Aging> {
         (self.journal.version() >= CHECKPOINTS_FROM).then_some(self.aging)

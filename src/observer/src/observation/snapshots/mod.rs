@@ -1,17 +1,21 @@
 //! Handles snapshots, the whole documents that devices send for latest-only collections.
 
+mod deferred;
+
 use std::time::Instant;
 
+use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
 use super::Observation;
-use super::deferred_snapshots::LARGE_BYTES;
 use super::versions::{Origin, VersionError};
 use crate::document::chunks;
 use crate::document::replica::Replica;
 use crate::document::version::Version;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
+pub(super) use deferred::DeferredSnapshots;
+use deferred::LARGE_BYTES;
 
 impl<J: Journal> Observation<J> {
     /// Returns when the next deferred snapshot may be read; `None` if there is none.
@@ -27,11 +31,37 @@ impl<J: Journal> Observation<J> {
         if self.deferred.due().is_some_and(|due| due <= now)
             && let Some((link, document, payload)) = self.deferred.take()
         {
+            let delay = self.devices.probe_delay(link, &document, payload.len());
             let key = document.as_str().to_owned();
             let message = DocumentMessage::Snapshot { key, payload, is_listed: false };
-            self.process_message(link, &document, message, now)?;
+            let ticket = self.output.newest_ticket();
+            self.process_message((link, None), &document, message, now)?;
+            let pending = self.pending(link, &document, now);
+            let Some(state) = self.links.get_mut(link) else { return Ok(()) };
+            self.devices.record_pending((state.peer, link), &document, pending, now);
+            if state.is_closed && !self.deferred.has_link(link) {
+                self.links.remove(link);
+            } else if let Some(delay) = delay.filter(|_| self.output.newest_ticket() > ticket) {
+                state.probes.record_change(&document, delay, Instant::now());
+            }
         }
         Ok(())
+    }
+
+    /// Whether a snapshot is the current version of a document that isn't diverged. Only its heads are read.
+    pub(super) fn is_current(
+        &self,
+        document: &DocumentKey,
+        saved: &[u8],
+    ) -> Result<bool, ReadError> {
+        let Some(heads) = chunks::heads(saved) else { return Ok(false) };
+        let has_heads = |replica: &Replica| {
+            !replica.is_diverged() && heads.iter().all(|head| replica.holds(head))
+        };
+        if let Some(is_current) = self.replicas.peek(document, has_heads) {
+            return Ok(is_current);
+        }
+        self.store.is_current(document, &heads)
     }
 
     pub(super) fn process_snapshot(
@@ -58,7 +88,7 @@ impl<J: Journal> Observation<J> {
         let announced = chunks::heads(payload);
         if let Some(heads) = &announced {
             if replica.is_partial() {
-                self.recall(document, replica, &[], heads.clone())?;
+                self.store.recall(document, replica, &[], heads.clone())?;
             }
             if !self.process_heads(origin, replica, heads)? {
                 self.metrics.snapshots_known.inc();
@@ -68,7 +98,7 @@ impl<J: Journal> Observation<J> {
                 return self.process_continuation(origin, replica, heads, &changes);
             }
         }
-        let version = match Version::read(payload, self.aging().is_some()) {
+        let version = match Version::read(payload, self.store.aging().is_some()) {
             Ok(version) => version,
             Err(error) => {
                 self.reject_message(link, document, &error, now);
@@ -76,7 +106,7 @@ impl<J: Journal> Observation<J> {
             }
         };
         if replica.is_partial() {
-            self.recall(document, replica, version.nodes(), Vec::new())?;
+            self.store.recall(document, replica, version.nodes(), Vec::new())?;
         }
         if announced.is_some() || self.process_heads(origin, replica, &version.heads())? {
             self.process_version(origin, replica, version)?;

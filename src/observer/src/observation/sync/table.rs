@@ -20,10 +20,9 @@ const EXCHANGE_BYTES: usize = 384;
 const RETENTION_MIN: Duration = Duration::from_secs(10);
 
 /// A link's exchanges, by document.
-pub(super) struct LinkExchanges {
+pub(crate) struct ExchangeTable {
     /// Boxed, because up to half of a table's slots are empty.
     entries: HashMap<DocumentKey, Box<Entry>>,
-    incomplete: u64,
     charge: Charge,
 }
 
@@ -34,41 +33,35 @@ struct Entry {
     ticket: u64,
 }
 
-impl LinkExchanges {
-    pub(super) fn new(budget: &MemoryBudget) -> Self {
-        Self { entries: HashMap::new(), incomplete: 0, charge: budget.charge(Usage::SyncState, 0) }
+impl ExchangeTable {
+    pub(crate) fn new(budget: &MemoryBudget) -> Self {
+        Self { entries: HashMap::new(), charge: budget.charge(Usage::SyncState, 0) }
     }
 
     /// Returns a document's exchange.
-    pub(super) fn get(&self, document: &DocumentKey) -> Option<&Exchange> {
+    pub(crate) fn get(&self, document: &DocumentKey) -> Option<&Exchange> {
         self.entries.get(document).map(|entry| &entry.exchange)
     }
 
     /// Returns the number of documents with changes outstanding from the device.
-    pub(super) fn incomplete(&self) -> u64 {
-        self.incomplete
-    }
-
-    /// Returns the documents with changes outstanding from the device.
-    pub(super) fn incomplete_documents(&self) -> impl Iterator<Item = &DocumentKey> {
-        self.entries.iter().filter(|(_, entry)| entry.exchange.is_incomplete()).map(|(key, _)| key)
+    #[cfg(test)]
+    pub(crate) fn incomplete(&self) -> usize {
+        self.entries.values().filter(|entry| entry.exchange.is_incomplete()).count()
     }
 
     /// Removes and returns a document's exchange.
-    pub(super) fn take(&mut self, document: &DocumentKey) -> Option<Exchange> {
+    pub(crate) fn take(&mut self, document: &DocumentKey) -> Option<Exchange> {
         let exchange = self.entries.remove(document)?.exchange;
-        self.incomplete -= u64::from(exchange.is_incomplete());
         self.charge.subtract(entry_bytes(document));
         Some(exchange)
     }
 
     /// Stores an exchange that was taken or is new. `ticket` is the formation's newest.
-    pub(super) fn put(&mut self, document: &DocumentKey, exchange: Exchange, ticket: u64) {
+    pub(crate) fn put(&mut self, document: &DocumentKey, exchange: Exchange, ticket: u64) {
         if self.entries.len() >= EXCHANGES_MAX {
-            (self.entries, self.incomplete) = (HashMap::new(), 0);
+            self.entries = HashMap::new();
             self.charge.set(0);
         }
-        self.incomplete += u64::from(exchange.is_incomplete());
         self.charge.add(entry_bytes(document));
         let entry = Entry { exchange, used_at: Instant::now(), ticket };
         self.entries.insert(document.clone(), Box::new(entry));
@@ -78,7 +71,7 @@ impl LinkExchanges {
     ///
     /// An exchange with uncommitted changes stays: if they can't be journaled, it identifies the link that must
     /// send them again.
-    pub(super) fn drop_settled(&mut self, committed: u64, now: Instant) {
+    pub(crate) fn drop_settled(&mut self, committed: u64, now: Instant) {
         let dropped = self.entries.extract_if(|_, entry| {
             entry.ticket <= committed
                 && now >= entry.used_at + RETENTION_MIN
@@ -101,11 +94,11 @@ mod tests {
     #[test]
     fn only_old_settled_and_committed_exchanges_are_dropped() {
         let budget = MemoryBudget::of_bytes(0);
-        let mut exchanges = LinkExchanges::new(&budget);
+        let mut exchanges = ExchangeTable::new(&budget);
         let new = || Exchange::new(OrphanBudget::new(budget.clone()));
         let keys =
             ["docs:settled", "docs:uncommitted", "docs:probed"].map(DocumentKey::from_trusted);
-        let kept = |all: &LinkExchanges| keys.each_ref().map(|key| all.get(key).is_some());
+        let kept = |all: &ExchangeTable| keys.each_ref().map(|key| all.get(key).is_some());
         let start = Instant::now();
         let mut probed = new();
         probed.expect_recheck();

@@ -1,6 +1,11 @@
-//! Handles sync messages, and keeps an exchange for each link and document.
+//! Handles sync messages, with an exchange for each link and document.
 
-use std::time::{Duration, Instant};
+mod exchange;
+mod orphan_budget;
+mod search;
+mod table;
+
+use std::time::Instant;
 
 use automerge::sync::Message;
 use automerge::{Change, ChangeHash};
@@ -9,79 +14,98 @@ use peat_gateway_materialized::LONG_HISTORY_CHANGES;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
-use super::exchange::{Announcement, Exchange};
+use super::Observation;
 use super::rejections::classify;
 use super::versions::{Origin, REORDER_WINDOW, Transport, VersionError};
-use super::{LinkId, Observation, SyncReply};
+use crate::device::Handling;
 use crate::document::chunks;
 use crate::document::graph::{self, Node, causal_order};
 use crate::document::replica::{ApplyError, Branch, Replica};
 use crate::journal::Journal;
-use crate::reply::Urgency;
+use crate::reply::{LinkId, SyncReply, Urgency};
+use exchange::Announcement;
+pub(super) use exchange::Exchange;
+#[cfg(test)]
+pub(crate) use exchange::UNKNOWN_CHANGE;
+pub(super) use orphan_budget::OrphanBudget;
+pub(super) use table::ExchangeTable;
 
-/// Maximum number of documents per round of reminders.
-const REMINDERS_MAX: usize = 256;
-/// Minimum time between two searches for exchanges to drop.
-const TRIM_INTERVAL: Duration = Duration::from_secs(2);
 /// Describes a device that ignores requests for a deleted document, as the peat-mesh library does.
 const WITHHELD: &str = "the device wrote the document after its deletion, but won't send it while it has the \
                         tombstone; it arrives when the tombstone expires, or write it under another key";
 
 impl<J: Journal> Observation<J> {
-    /// Probes a device with a sync message about one document. Returns `false` if no document is suitable.
-    ///
-    /// # Errors
-    /// The committed state can't be read. The formation must restart.
-    pub(crate) fn probe_device(&mut self, link: LinkId) -> Result<bool, ReadError> {
-        let known = self.links.get(&link).and_then(|state| {
-            let known = state.known.as_ref().filter(|key| !state.rechecks.has_tombstone(key));
-            state.rechecks.permanent_anchor().or(known).cloned()
-        });
-        match known {
-            Some(document) => self.probe_document(link, document),
-            None => Ok(false),
-        }
-    }
-
     /// Requests changes again that a device has announced but not sent.
     ///
     /// # Errors
-    /// As [`Observation::probe_device`].
-    pub(crate) fn remind(&mut self, link: LinkId) -> Result<(), ReadError> {
-        let Some(state) = self.links.get(&link) else { return Ok(()) };
-        let outstanding: Vec<DocumentKey> =
-            state.exchanges.incomplete_documents().take(REMINDERS_MAX).cloned().collect();
-        for document in outstanding {
-            self.probe_document(link, document)?;
+    /// The committed state can't be read. The formation must restart.
+    pub(crate) fn remind(&mut self, link: LinkId, document: DocumentKey) -> Result<(), ReadError> {
+        let Some(mut replica) = self.replica(&document, Instant::now())? else { return Ok(()) };
+        if replica.is_deleted() {
+            self.record_gap(GapReason::DocumentRejected, link, Some(document.as_str()), WITHHELD);
         }
+        self.store.load_replaced_hashes(&document, &mut replica)?;
+        let mut exchange = self.links.take_exchange(link, &document);
+        let payload = exchange.document_probe(&replica).encode().into();
+        self.put_exchange(link, &document, exchange);
+        let reply =
+            SyncReply { link, document: document.clone(), payload, urgency: Urgency::Backlog };
+        self.output.reply_when_committed(replica.newest_ticket, reply);
+        self.replicas.put(document, replica, self.output.committed());
         Ok(())
     }
 
-    fn probe_document(&mut self, link: LinkId, document: DocumentKey) -> Result<bool, ReadError> {
-        let Some(mut replica) = self.replica(&document, Instant::now())? else { return Ok(false) };
-        if replica.is_deleted() {
-            let exchanges = self.links.get(&link).map(|state| &state.exchanges);
-            if !exchanges.and_then(|all| all.get(&document)).is_some_and(Exchange::is_incomplete) {
-                self.replicas.put(document, replica, self.committed);
-                return Ok(false);
-            }
-            self.record_gap(GapReason::DocumentRejected, link, Some(document.as_str()), WITHHELD);
+    /// Handles a sync message that only repeats the committed heads. Returns `false` if it needs the replica.
+    ///
+    /// Devices repeat their heads in every list, and when they poll or are probed. Loading a replica for each would
+    /// evict the replicas of the documents that are being written.
+    pub(super) fn process_unchanged(
+        &mut self,
+        handling: Handling,
+        document: &DocumentKey,
+        payload: &[u8],
+        is_listed: bool,
+        now: Instant,
+    ) -> Result<bool, ReadError> {
+        let link = handling.source.link;
+        // A loaded replica may be ahead of the committed state.
+        if self.replicas.peek(document, |_| ()).is_some() {
+            return Ok(false);
         }
-        self.load_replaced_hashes(&document, &mut replica)?;
-        let mut exchange = self.take_exchange(link, &document);
-        let payload = exchange.document_probe(&replica).encode().into();
-        self.put_exchange(link, &document, exchange);
-        let urgency = Urgency::Urgent;
-        let reply = SyncReply { link, document: document.clone(), payload, urgency };
-        self.reply_when_committed(replica.newest_ticket, reply);
-        let expects_response = !replica.is_deleted();
-        self.replicas.put(document, replica, self.committed);
-        Ok(expects_response)
-    }
-
-    /// Returns the number of documents with requested changes still outstanding from the device.
-    pub(crate) fn incomplete(&self, link: LinkId) -> u64 {
-        self.links.get(&link).map_or(0, |state| state.exchanges.incomplete())
+        let Ok(mut message) = chunks::catch_panic(|| Message::decode(payload)) else {
+            return Ok(false);
+        };
+        if !message.changes.is_empty() || !self.store.is_current(document, &message.heads)? {
+            return Ok(false);
+        }
+        let exchange = self.links.exchange(link, document);
+        // An entry of a list gets no reply, so it needs no exchange either.
+        if is_listed && exchange.is_none_or(Exchange::is_settled) {
+            return Ok(true);
+        }
+        message.heads.sort_unstable();
+        let announcement = Announcement {
+            heads: message.heads,
+            have: message.have,
+            carried_changes: false,
+            new_changes: 0,
+            is_listed,
+            is_wanted: false,
+            is_receiving: handling.is_receiving,
+            round_trip: handling.round_trip,
+        };
+        if exchange.is_some_and(|exchange| !exchange.can_confirm_unchanged(&announcement)) {
+            return Ok(false);
+        }
+        let mut exchange = self.links.take_exchange(link, document);
+        let urgency = if exchange.is_rechecked() { urgency(handling) } else { Urgency::Optional };
+        if let Some(reply) = exchange.confirm_unchanged(&announcement, now) {
+            let payload = reply.encode().into();
+            let reply = SyncReply { link, document: document.clone(), payload, urgency };
+            self.output.reply_when_committed(0, reply);
+        }
+        self.put_exchange(link, document, exchange);
+        Ok(true)
     }
 
     /// Handles a sync message. Returns whether the replica may be kept.
@@ -90,7 +114,7 @@ impl<J: Journal> Observation<J> {
         origin: Origin<'_>,
         replica: &mut Replica,
         payload: &[u8],
-        is_listed: bool,
+        (is_listed, handling): (bool, Handling),
     ) -> Result<bool, VersionError> {
         let Origin { link, document, now, .. } = origin;
         let Ok(mut message) = chunks::catch_panic(|| Message::decode(payload)) else {
@@ -104,7 +128,7 @@ impl<J: Journal> Observation<J> {
                 return Ok(true);
             }
         };
-        let mut exchange = self.take_exchange(link, document);
+        let mut exchange = self.links.take_exchange(link, document);
         let carried_changes = !message.changes.is_empty();
         let unseen: Vec<ChangeHash> =
             changes.iter().map(Change::hash).filter(|hash| !exchange.has_orphan(hash)).collect();
@@ -121,7 +145,7 @@ impl<J: Journal> Observation<J> {
             let deps = changes.iter().flat_map(Change::deps);
             let mentioned = deps.chain(&message.heads).chain(exchange.shared()).copied();
             let mentioned = mentioned.chain(changes.iter().map(Change::hash)).collect();
-            self.recall(document, replica, &nodes, mentioned)?;
+            self.store.recall(document, replica, &nodes, mentioned)?;
         }
         let new_changes = unseen.iter().filter(|hash| !replica.holds(hash)).count();
         // An unrelated history is buffered until it is complete, because a merge would pick every value
@@ -144,7 +168,7 @@ impl<J: Journal> Observation<J> {
                 // Automerge may have applied part of the message, so the replica is rebuilt from
                 // the committed state.
                 self.put_exchange(link, document, exchange);
-                return Ok(replica.newest_ticket > self.committed);
+                return Ok(replica.newest_ticket > self.output.committed());
             }
             Some(error @ (ApplyError::TooLarge(_) | ApplyError::DecodeLimit(_))) => {
                 self.hold_for_link(link, document, classify(&error), &error.to_string(), now);
@@ -166,8 +190,10 @@ impl<J: Journal> Observation<J> {
             new_changes,
             is_listed,
             is_wanted,
+            is_receiving: handling.is_receiving,
+            round_trip: handling.round_trip,
         };
-        exchange.advance_search(&announcement, now, || self.earlier_heads(document))?;
+        exchange.advance_search(&announcement, now, || self.store.earlier_heads(document))?;
         let is_rechecked = exchange.is_rechecked();
         let reply = exchange.reply(replica, &announcement, now);
         let is_urgent = is_rechecked || announcement.carried_changes || exchange.is_incomplete();
@@ -176,10 +202,10 @@ impl<J: Journal> Observation<J> {
             self.put_exchange(link, document, exchange);
         }
         if let Some(message) = reply {
-            let urgency = if is_urgent { Urgency::Urgent } else { Urgency::Optional };
+            let urgency = if is_urgent { urgency(handling) } else { Urgency::Optional };
             let payload = message.encode().into();
             let reply = SyncReply { link, document: document.clone(), payload, urgency };
-            self.reply_when_committed(replica.newest_ticket, reply);
+            self.output.reply_when_committed(replica.newest_ticket, reply);
         }
         Ok(true)
     }
@@ -211,31 +237,16 @@ impl<J: Journal> Observation<J> {
         Ok(true)
     }
 
-    pub(super) fn take_exchange(&mut self, link: LinkId, document: &DocumentKey) -> Exchange {
-        let Some(state) = self.links.get_mut(&link) else {
-            return Exchange::new(self.orphan_budget.clone());
-        };
-        state.exchanges.take(document).unwrap_or_else(|| Exchange::new(state.orphan_budget.clone()))
+    fn put_exchange(&mut self, link: LinkId, document: &DocumentKey, exchange: Exchange) {
+        self.links.put_exchange((link, document), exchange, self.output.newest_ticket());
     }
+}
 
-    pub(super) fn put_exchange(
-        &mut self,
-        link: LinkId,
-        document: &DocumentKey,
-        exchange: Exchange,
-    ) {
-        if let Some(state) = self.links.get_mut(&link) {
-            state.exchanges.put(document, exchange, self.newest_ticket);
-        }
-    }
-
-    /// Drops settled exchanges if the node has too much sync state. Call it regularly while there are links.
-    pub(crate) fn trim_exchanges(&mut self, now: Instant) {
-        if self.metrics.memory.has_excess_sync_state() && now >= self.trimmed_at + TRIM_INTERVAL {
-            self.trimmed_at = now;
-            for state in self.links.values_mut() {
-                state.exchanges.drop_settled(self.committed, now);
-            }
-        }
+/// Returns the urgency of a reply that requests or acknowledges changes.
+fn urgency(handling: Handling) -> Urgency {
+    match (handling.source.is_backlog, handling.is_critical) {
+        (false, _) => Urgency::Live,
+        (true, true) => Urgency::Critical,
+        (true, false) => Urgency::Backlog,
     }
 }

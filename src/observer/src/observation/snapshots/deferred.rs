@@ -16,7 +16,7 @@ use crate::reply::LinkId;
 
 /// Minimum size of a snapshot that may be deferred. Smaller ones are decoded immediately. With released
 /// peat-mesh versions, a document reaches this size after about 200 changes.
-pub(super) const LARGE_BYTES: usize = 8 << 10;
+pub(crate) const LARGE_BYTES: usize = 8 << 10;
 /// The delay after decoding a large snapshot, as a multiple of the decoding time.
 const DELAY_FACTOR: u32 = 3;
 /// Maximum total size of deferred snapshots. Any further one is decoded immediately, blocking its link. The same
@@ -24,7 +24,7 @@ const DELAY_FACTOR: u32 = 3;
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// The deferred snapshots, with the links that sent them.
-pub(super) struct DeferredSnapshots {
+pub(crate) struct DeferredSnapshots {
     waiting: HashMap<(DocumentKey, LinkId), Bytes>,
     order: VecDeque<(DocumentKey, LinkId)>,
     budget: MemoryBudget,
@@ -33,14 +33,14 @@ pub(super) struct DeferredSnapshots {
 }
 
 impl DeferredSnapshots {
-    pub(super) fn new(budget: MemoryBudget) -> Self {
+    pub(crate) fn new(budget: MemoryBudget) -> Self {
         let (waiting, order) = (HashMap::new(), VecDeque::new());
         let charge = budget.charge(Usage::Buffers, 0);
         Self { waiting, order, budget, charge, deferred_until: Instant::now() }
     }
 
     /// Returns the snapshot if it should be read now; otherwise defers it, replacing an older one.
-    pub(super) fn offer(
+    pub(crate) fn offer(
         &mut self,
         link: LinkId,
         document: &DocumentKey,
@@ -66,17 +66,17 @@ impl DeferredSnapshots {
     }
 
     /// Records how long decoding a large snapshot took.
-    pub(super) fn record_decode_time(&mut self, took: Duration, now: Instant) {
+    pub(crate) fn record_decode_time(&mut self, took: Duration, now: Instant) {
         self.deferred_until = now + took * DELAY_FACTOR;
     }
 
     /// Returns when the next snapshot may be decoded, or `None` if none is deferred.
-    pub(super) fn due(&self) -> Option<Instant> {
+    pub(crate) fn due(&self) -> Option<Instant> {
         (!self.order.is_empty()).then_some(self.deferred_until)
     }
 
     /// Removes and returns the oldest deferred snapshot.
-    pub(super) fn take(&mut self) -> Option<(LinkId, DocumentKey, Bytes)> {
+    pub(crate) fn take(&mut self) -> Option<(LinkId, DocumentKey, Bytes)> {
         let slot = self.order.pop_front()?;
         let payload = self.waiting.remove(&slot)?;
         self.charge.subtract(payload.len());
@@ -84,8 +84,18 @@ impl DeferredSnapshots {
         Some((link, document, payload))
     }
 
+    /// Whether a link's snapshot of a document is deferred.
+    pub(crate) fn contains(&self, link: LinkId, document: &DocumentKey) -> bool {
+        !self.waiting.is_empty() && self.waiting.contains_key(&(document.clone(), link))
+    }
+
+    /// Whether a link has deferred snapshots.
+    pub(crate) fn has_link(&self, link: LinkId) -> bool {
+        self.order.iter().any(|(_, other)| *other == link)
+    }
+
     /// Drops a link's deferred snapshots.
-    pub(super) fn forget_link(&mut self, link: LinkId) {
+    pub(crate) fn forget_link(&mut self, link: LinkId) {
         self.order.retain(|(_, other)| *other != link);
         let dropped = self.waiting.extract_if(|(_, other), _| *other == link);
         self.charge.subtract(dropped.map(|(_, payload)| payload.len()).sum());

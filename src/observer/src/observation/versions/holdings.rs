@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 
-use super::versions::Transport;
+use super::Transport;
 use crate::document::rule::Position;
 use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
@@ -30,19 +30,19 @@ const CONFIRMATION_DELAY: Duration = Duration::from_secs(1);
 type Fingerprint = [u64; 2];
 
 /// One device's state of one document.
-pub(super) struct Holding {
+pub(crate) struct Holding {
     /// The index in [`Holdings::devices`].
     device: u32,
     /// The low bits of the link's ID. They are compared only with the IDs of the same device's later links.
     link: u32,
-    pub(super) position: Position,
-    pub(super) transport: Transport,
+    pub(crate) position: Position,
+    pub(crate) transport: Transport,
     /// Whether the device's next version is one that it got while it was connected.
-    pub(super) is_live: bool,
+    pub(crate) is_live: bool,
 }
 
 /// The holdings of one formation.
-pub(super) struct Holdings {
+pub(crate) struct Holdings {
     hasher: RandomState,
     documents: HashMap<Fingerprint, Box<[Holding]>>,
     devices: Vec<PublicKey>,
@@ -54,7 +54,7 @@ pub(super) struct Holdings {
 }
 
 impl Holdings {
-    pub(super) fn new(budget: &MemoryBudget) -> Self {
+    pub(crate) fn new(budget: &MemoryBudget) -> Self {
         Self {
             hasher: RandomState::new(),
             documents: HashMap::new(),
@@ -67,7 +67,7 @@ impl Holdings {
     }
 
     /// Records that a device mentioned a document. `is_live` applies only to the first mention on a link.
-    pub(super) fn mention(
+    pub(crate) fn mention(
         &mut self,
         document: &DocumentKey,
         (device, link): (PublicKey, LinkId),
@@ -84,7 +84,7 @@ impl Holdings {
     }
 
     /// Returns a device's holding of a document, and creates it if needed.
-    pub(super) fn of(&mut self, document: &DocumentKey, device: PublicKey) -> &mut Holding {
+    pub(crate) fn of(&mut self, document: &DocumentKey, device: PublicKey) -> &mut Holding {
         let device = *self.device_indexes.entry(device).or_insert_with(|| {
             self.devices.push(device);
             self.devices.len() as u32 - 1
@@ -111,7 +111,7 @@ impl Holdings {
     }
 
     /// Records that the device's report has been handled.
-    pub(super) fn settle(&mut self, document: &DocumentKey, device: PublicKey, position: Position) {
+    pub(crate) fn settle(&mut self, document: &DocumentKey, device: PublicKey, position: Position) {
         let holding = self.of(document, device);
         (holding.position, holding.is_live) = (position, true);
         if !self.unconfirmed.is_empty() {
@@ -120,7 +120,7 @@ impl Holdings {
     }
 
     /// Returns whether the device reported this version before, and nothing else since.
-    pub(super) fn confirms(
+    pub(crate) fn confirms(
         &mut self,
         document: &DocumentKey,
         device: PublicKey,
@@ -138,14 +138,14 @@ impl Holdings {
     }
 
     /// Returns the devices that hold the current version.
-    pub(super) fn of_current(&self, document: &DocumentKey) -> impl Iterator<Item = PublicKey> {
+    pub(crate) fn of_current(&self, document: &DocumentKey) -> impl Iterator<Item = PublicKey> {
         let holdings = self.documents.get(&self.fingerprint(document)).into_iter().flatten();
         let current = holdings.filter(|one| one.position == Position::Current);
         current.map(|one| self.devices[one.device as usize])
     }
 
     /// Records that the current version has been replaced or deleted.
-    pub(super) fn supersede(&mut self, document: &DocumentKey) {
+    pub(crate) fn supersede(&mut self, document: &DocumentKey) {
         let fingerprint = self.fingerprint(document);
         for holding in self.documents.get_mut(&fingerprint).into_iter().flatten() {
             if holding.position == Position::Current {

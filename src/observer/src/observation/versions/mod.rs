@@ -7,25 +7,29 @@
 //!
 //! Snapshots and sync messages follow the same path. They differ only in how the content arrives.
 
+mod divergence;
+mod holdings;
+
 use std::time::{Duration, Instant};
 
 use automerge::{Change, ChangeHash};
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{DIVERGENCE_FROM, NewEvent};
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::record::{ALTERNATIVES_MAX, Alternative, Divergence};
 use peat_gateway_state::space::ReadError;
 
-use super::{LinkId, Observation};
+use super::Observation;
 use crate::document::event;
 use crate::document::replica::{ApplyError, Replica};
 use crate::document::rule::{Decision, Position, Relation, Report, decide};
 use crate::document::version::Version;
 use crate::journal::Journal;
+use crate::reply::LinkId;
+pub(super) use holdings::Holdings;
 
 /// How long a deleted history stays deleted whatever devices send, because they may not have
 /// received the tombstone yet.
-const REVIVAL_DELAY: Duration = Duration::from_secs(10);
+pub(super) const REVIVAL_DELAY: Duration = Duration::from_secs(10);
 /// How long after a tombstone a frame that was sent before it may still arrive.
 pub(super) const REORDER_WINDOW: Duration = Duration::from_secs(1);
 /// The first cluster version that accepts incremental snapshots and revives deleted documents.
@@ -77,7 +81,7 @@ impl<J: Journal> Observation<J> {
             self.move_holder(origin, replica, Position::Current, heads)?;
             return Ok(false);
         }
-        let is_known = self.knows(document, replica, heads)?;
+        let is_known = self.store.knows(document, replica, heads)?;
         if replica.is_deleted() {
             // Devices with the tombstone reject sync messages, so only a snapshot brings old content back.
             return Ok(!is_known || origin.transport == Transport::Snapshot);
@@ -126,7 +130,7 @@ impl<J: Journal> Observation<J> {
         let mut branches = Vec::new();
         for head in version.heads().into_iter().filter(|_| is_merged) {
             if branches.len() < ALTERNATIVES_MAX
-                && !self.knows(origin.document, replica, &[head])?
+                && !self.store.knows(origin.document, replica, &[head])?
             {
                 let content = Some(version.content_text_at(head)?);
                 branches.push(Alternative {
@@ -150,7 +154,10 @@ impl<J: Journal> Observation<J> {
         replica: &mut Replica,
         mut branches: Vec<Alternative>,
     ) -> Result<(), VersionError> {
-        if branches.is_empty() || replica.is_deleted() || self.journal.version() < DIVERGENCE_FROM {
+        if branches.is_empty()
+            || replica.is_deleted()
+            || self.store.journal.version() < DIVERGENCE_FROM
+        {
             return Ok(());
         }
         let content = Some(replica.state().content_text());
@@ -171,8 +178,9 @@ impl<J: Journal> Observation<J> {
         version: Version,
     ) -> Result<(), VersionError> {
         let heads = version.heads();
-        let hash = event::version_hash(&heads, self.may_repeat(origin.document, replica, &heads)?);
-        let may_extend = self.journal.version() >= EXTENSIONS_VERSION;
+        let hash =
+            event::version_hash(&heads, self.store.may_repeat(origin.document, replica, &heads)?);
+        let may_extend = self.store.journal.version() >= EXTENSIONS_VERSION;
         let event = replica.merge(version, hash, may_extend)?;
         self.enqueue(origin.link, origin.document, replica, vec![event]);
         self.move_holder(origin, replica, Position::Current, &heads)
@@ -186,7 +194,8 @@ impl<J: Journal> Observation<J> {
         heads: &[ChangeHash],
         changes: &[Change],
     ) -> Result<(), VersionError> {
-        let hash = event::version_hash(heads, self.may_repeat(origin.document, replica, heads)?);
+        let hash =
+            event::version_hash(heads, self.store.may_repeat(origin.document, replica, heads)?);
         let event = replica.extend(changes, hash)?;
         self.enqueue(origin.link, origin.document, replica, vec![event]);
         self.move_holder(origin, replica, Position::Current, heads)
@@ -209,7 +218,7 @@ impl<J: Journal> Observation<J> {
         }
         let holders = self.other_holders(document, replica, device);
         let connected: Vec<PublicKey> =
-            holders.iter().copied().filter(|holder| self.is_connected(holder)).collect();
+            holders.iter().copied().filter(|holder| self.links.is_connected(holder)).collect();
         let current = replica.state().content_text();
         let report = Report {
             relation: self.relation(document, replica, &version)?,
@@ -220,7 +229,7 @@ impl<J: Journal> Observation<J> {
             is_held_by_any: !holders.is_empty(),
             has_same_content: current == version.content_text(),
         };
-        let can_diverge = self.journal.version() >= DIVERGENCE_FROM;
+        let can_diverge = self.store.journal.version() >= DIVERGENCE_FROM;
         let decision = if can_diverge { decide(report) } else { Decision::Replace };
         if decision == Decision::Diverge {
             return self.diverge(origin, replica, &version);
@@ -229,7 +238,7 @@ impl<J: Journal> Observation<J> {
         remove_holders(&mut next, |holder| *holder == device);
         if report.is_live && report.relation == Relation::Unrelated {
             // A live write is later than anything that an absent device has reported.
-            remove_holders(&mut next, |holder| !self.is_connected(holder));
+            remove_holders(&mut next, |holder| !self.links.is_connected(holder));
         }
         if !version.contains(replica) {
             self.holdings.supersede(document);
@@ -260,7 +269,7 @@ impl<J: Journal> Observation<J> {
         version: Version,
     ) -> Result<(), VersionError> {
         let heads = version.heads();
-        let may_repeat = self.may_repeat(origin.document, replica, &heads)?;
+        let may_repeat = self.store.may_repeat(origin.document, replica, &heads)?;
         let events: Vec<NewEvent> = match origin.transport {
             Transport::Sync if replica.is_all_new(&version) => {
                 replica.replay(&version, may_repeat)?
@@ -279,13 +288,13 @@ impl<J: Journal> Observation<J> {
         version: &Version,
     ) -> Result<bool, ReadError> {
         let Origin { link, document, now, .. } = origin;
-        if self.journal.version() < EXTENSIONS_VERSION {
+        if self.store.journal.version() < EXTENSIONS_VERSION {
             return Ok(false);
         }
         let mut is_recreated = true;
         // Not only the roots, which retention may have forgotten.
         for node in version.nodes().iter().rev() {
-            is_recreated = is_recreated && !self.knows(document, replica, &[node.hash])?;
+            is_recreated = is_recreated && !self.store.knows(document, replica, &[node.hash])?;
         }
         // A device that responds to a request for changes has proved that it still has the document.
         if is_recreated && origin.transport == Transport::Sync {
@@ -295,9 +304,8 @@ impl<J: Journal> Observation<J> {
         if self.deleted_for(document, replica)? > delay {
             return Ok(true);
         }
-        // A device that has the tombstone ignores the probe, but lists the document in a full sync.
-        *self.change_counts.entry(link).or_default() += 1;
-        self.recheck(link, document, now);
+        // A device that has the tombstone ignores the probe, so the document stays outstanding until it is listed.
+        self.links.recheck(link, document, now);
         Ok(false)
     }
 
@@ -307,10 +315,10 @@ impl<J: Journal> Observation<J> {
         document: &DocumentKey,
         replica: &Replica,
     ) -> Result<Duration, ReadError> {
-        let head = self.journal.document_head(&self.org, &self.app, document)?;
-        let head = head.filter(|head| head.deleted && replica.newest_ticket <= self.committed);
-        let elapsed_ms = head.map_or(0, |head| unix_ms().saturating_sub(head.last_modified));
-        Ok(Duration::from_millis(elapsed_ms))
+        match replica.newest_ticket <= self.output.committed() {
+            true => self.store.deleted_for(document),
+            false => Ok(Duration::ZERO),
+        }
     }
 
     /// Whether the device has reported these heads twice. If not, it is probed again.
@@ -319,7 +327,7 @@ impl<J: Journal> Observation<J> {
         let is_confirmed =
             self.holdings.confirms(document, device, event::snapshot_hash(heads), now);
         if !is_confirmed {
-            self.recheck(link, document, now);
+            self.links.recheck(link, document, now);
         }
         is_confirmed
     }
@@ -331,7 +339,7 @@ impl<J: Journal> Observation<J> {
         version: &Version,
     ) -> Result<Relation, ReadError> {
         let heads = version.heads();
-        let is_new = !self.knows(document, replica, &heads)?;
+        let is_new = !self.store.knows(document, replica, &heads)?;
         Ok(match version.contains(replica) {
             true if heads.len() == 1 => Relation::Successor,
             true if is_new => Relation::MergeWithNew,

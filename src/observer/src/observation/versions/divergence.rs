@@ -7,13 +7,13 @@ use peat_gateway_state::record::{
     ALTERNATIVE_BYTES_MAX, ALTERNATIVES_MAX, Alternative, Divergence, HOLDERS_MAX,
 };
 
-use super::Observation;
-use super::versions::{Origin, VersionError, remove_holders};
+use super::{Origin, VersionError, remove_holders};
 use crate::document::event;
 use crate::document::replica::{Replica, check_event_size};
 use crate::document::rule::Position;
 use crate::document::version::Version;
 use crate::journal::Journal;
+use crate::observation::Observation;
 
 impl<J: Journal> Observation<J> {
     /// Records a version as an alternative to the current one.
@@ -99,7 +99,9 @@ impl<J: Journal> Observation<J> {
         hashes: Vec<Hash32>,
     ) -> Result<(), VersionError> {
         let (heads, content) = (event::sorted(&replica.heads()), replica.state().content_text());
-        let name = |device: &PublicKey| self.journal.device_name(&self.org, &self.app, device);
+        let name = |device: &PublicKey| {
+            self.store.journal.device_name(&self.store.org, &self.store.app, device)
+        };
         let summary = summary((&heads, &content), published, name)?;
         for alternative in &mut next.alternatives {
             alternative.content.take_if(|content| content.len() > ALTERNATIVE_BYTES_MAX);
@@ -119,17 +121,14 @@ impl<J: Journal> Observation<J> {
         replica: &Replica,
         device: PublicKey,
     ) -> Vec<PublicKey> {
-        let seen = self.holdings.of_current(document).filter(|holder| self.is_connected(holder));
+        let seen =
+            self.holdings.of_current(document).filter(|holder| self.links.is_connected(holder));
         let mut holders = Vec::new();
         let all = replica.versions.holders.iter().copied().chain(seen);
         for holder in all.filter(|holder| *holder != device).take(2 * HOLDERS_MAX) {
             set_holder(&mut holders, holder, true);
         }
         holders
-    }
-
-    pub(super) fn is_connected(&self, device: &PublicKey) -> bool {
-        self.links.values().any(|state| state.peer == *device)
     }
 }
 

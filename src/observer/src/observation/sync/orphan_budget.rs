@@ -18,31 +18,31 @@ const PERMIT_BYTES: usize = 1 << 10;
 
 /// The memory budget for a link's changes whose ancestors are missing. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct OrphanBudget {
+pub(crate) struct OrphanBudget {
     link: Arc<Semaphore>,
     formation: Arc<Semaphore>,
     node: MemoryBudget,
 }
 
 /// The memory of one change, which is released when this is dropped.
-pub(super) struct Reservation {
+pub(crate) struct Reservation {
     _permits: [OwnedSemaphorePermit; 2],
     _charge: Charge,
 }
 
 impl OrphanBudget {
     /// Returns the budget for a link of a new formation.
-    pub(super) fn new(node: MemoryBudget) -> Self {
+    pub(crate) fn new(node: MemoryBudget) -> Self {
         Self { link: semaphore(LINK_BYTES_MAX), formation: semaphore(FORMATION_BYTES_MAX), node }
     }
 
     /// Returns the budget for another link of the same formation.
-    pub(super) fn of_another_link(&self) -> Self {
+    pub(crate) fn of_another_link(&self) -> Self {
         Self { link: semaphore(LINK_BYTES_MAX), ..self.clone() }
     }
 
     /// Reserves memory for a change. Returns `None` if that would exceed a limit.
-    pub(super) fn reserve(&self, bytes: usize) -> Option<Reservation> {
+    pub(crate) fn reserve(&self, bytes: usize) -> Option<Reservation> {
         let permits = u32::try_from(bytes / PERMIT_BYTES + 1).ok()?;
         let bytes = permits as usize * PERMIT_BYTES;
         // A small budget must not make a history impossible to receive, so one formation's limit always fits.

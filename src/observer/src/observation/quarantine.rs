@@ -13,20 +13,18 @@ const HELD_MAX: usize = 10_000;
 
 /// The documents on hold, each with the time of its next retry.
 #[derive(Default)]
-pub(super) struct HeldDocuments(HashMap<DocumentKey, Hold>);
+pub(super) struct Quarantine(HashMap<DocumentKey, Hold>);
 
 #[derive(Clone, Copy)]
 struct Hold {
     until: Instant,
     duration: Duration,
-    /// Whether the document must be requested from devices once the hold expires.
-    is_missed: bool,
 }
 
-impl HeldDocuments {
-    /// Whether a document is on hold.
-    pub(super) fn contains(&self, document: &DocumentKey, now: Instant) -> bool {
-        self.0.get(document).is_some_and(|hold| now < hold.until)
+impl Quarantine {
+    /// Returns when a document's hold expires; `None` if it isn't on hold.
+    pub(super) fn until(&self, document: &DocumentKey, now: Instant) -> Option<Instant> {
+        self.0.get(document).map(|hold| hold.until).filter(|until| now < *until)
     }
 
     /// Puts a document on hold, with exponential backoff. Returns whether the hold is new, so that the caller
@@ -38,19 +36,8 @@ impl HeldDocuments {
         let before = self.0.get(document).copied();
         let duration =
             before.map_or(HOLD_DURATION_MIN, |hold| (hold.duration * 2).min(HOLD_DURATION_MAX));
-        self.0.insert(document.clone(), Hold { until: now + duration, duration, is_missed: true });
+        self.0.insert(document.clone(), Hold { until: now + duration, duration });
         before.is_none()
-    }
-
-    /// Whether a hold has expired since the last call. The document must then be requested, because devices
-    /// don't repeat an offer that got no reply.
-    pub(super) fn take_missed(&mut self, now: Instant) -> bool {
-        let mut is_missed = false;
-        for hold in self.0.values_mut().filter(|hold| hold.is_missed && now >= hold.until) {
-            hold.is_missed = false;
-            is_missed = true;
-        }
-        is_missed
     }
 }
 
@@ -59,14 +46,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn document_is_retried_once_per_hold_with_backoff() {
-        let (mut held, key) = (HeldDocuments::default(), DocumentKey::from_trusted("docs:1"));
+    fn holds_back_off() {
+        let (mut held, key) = (Quarantine::default(), DocumentKey::from_trusted("docs:1"));
         let mut now = Instant::now();
         assert!(held.hold(&key, now));
         for delay in [HOLD_DURATION_MIN, HOLD_DURATION_MIN * 2, HOLD_DURATION_MIN * 4] {
-            assert!(held.contains(&key, now) && !held.take_missed(now));
+            assert_eq!(held.until(&key, now), Some(now + delay));
             now += delay;
-            assert!(!held.contains(&key, now) && held.take_missed(now) && !held.take_missed(now));
+            assert_eq!(held.until(&key, now), None);
             assert!(!held.hold(&key, now), "a hold is logged only once");
         }
     }

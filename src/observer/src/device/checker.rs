@@ -1,0 +1,362 @@
+//! Runs a device's checks: starts them when they are due, sends their requests one at a time, and times those out.
+
+use std::time::{Duration, Instant};
+
+use peat_gateway_host::clock::unix_ms;
+
+use super::Action;
+use super::check::{Check, Index, Limits, Outcome, Response};
+use super::meter::{Meter, Sample};
+use super::schedule::{Need, Schedule};
+use crate::memory::MemoryBudget;
+
+/// How long a device may take to send a list after it has processed the request.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
+/// How much that grows per document, for devices that close the request's stream before they prepare the list.
+const RESPONSE_TIMEOUT_PER_DOCUMENT: Duration = Duration::from_millis(1);
+/// How long a request may be without progress on a link that never becomes quiet.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
+/// The number of withheld lists in a row after which the device is redialed and asked for its whole list. If it
+/// withholds that too, its circuit breaker is open.
+const WITHHELD_BEFORE_REDIAL: u32 = 2;
+/// How long a device that doesn't push is left alone.
+const NOT_PUSHING_DELAY: Duration = Duration::from_secs(60);
+/// How often one small document is fetched, to detect a device that has stopped pushing.
+const SPOT_CHECK_INTERVAL: Duration = Duration::from_secs(900);
+/// The size from which a document is fetched less often than that.
+const SPOT_CHECK_BYTES: usize = 2048;
+
+/// Why a full check starts.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) enum Cause {
+    Precaution,
+    /// Writes have probably been dropped.
+    Loss,
+    Connect,
+    /// An operator asked for it at this Unix time in ms, so it doesn't wait for background time.
+    Request(u64),
+}
+
+/// The current check, with its history.
+struct Pass {
+    check: Check,
+    /// `None` for a partial check.
+    cause: Option<Cause>,
+    /// The Unix times in ms at which the check began, and at which it was last restarted.
+    started_at: u64,
+    restarted_at: u64,
+    /// Whether the device has yet to respond since that restart.
+    is_new: bool,
+}
+
+/// The request in flight.
+struct Flight {
+    sent_at: Instant,
+    is_background: bool,
+    /// The link's count of batch entries at that time.
+    entries_before: u64,
+    /// Since when the device has neither been processing the request nor sending anything.
+    quiet_since: Instant,
+    progress_at: Instant,
+    /// The listed documents, and how many of them were new or updated.
+    listed: u64,
+    news: u64,
+}
+
+/// The document for spot checks. Ordered so that the best is the least.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) struct Sentinel {
+    pub expires: bool,
+    pub bytes: usize,
+    pub position: u64,
+}
+
+/// The checks of one device.
+pub(super) struct Checker {
+    pub(super) schedule: Schedule,
+    memory: MemoryBudget,
+    pass: Option<Pass>,
+    flight: Option<Flight>,
+    /// The number of requests sent on the current link.
+    requests: u64,
+    /// The number of lists in a row that the device didn't send.
+    withheld: u32,
+    /// Until when the device is left alone, if it is reported as not pushing.
+    not_pushing: Option<Instant>,
+    ignores_fingerprints: bool,
+    pub(super) sentinel: Option<Sentinel>,
+    listed_at: Instant,
+}
+
+impl Checker {
+    pub(super) fn new(memory: MemoryBudget, jitter: u8, now: Instant) -> Self {
+        Self {
+            schedule: Schedule::new(jitter, now),
+            memory,
+            pass: None,
+            flight: None,
+            requests: 0,
+            withheld: 0,
+            not_pushing: None,
+            ignores_fingerprints: false,
+            sentinel: None,
+            listed_at: now,
+        }
+    }
+
+    pub(super) fn check(&self) -> Option<&Check> {
+        self.pass.as_ref().map(|pass| &pass.check)
+    }
+
+    pub(super) fn check_mut(&mut self) -> Option<&mut Check> {
+        self.pass.as_mut().map(|pass| &mut pass.check)
+    }
+
+    /// Returns the current check, and starts a partial one if there is none.
+    pub(super) fn check_or_start(&mut self) -> &mut Check {
+        &mut self.pass().check
+    }
+
+    fn pass(&mut self) -> &mut Pass {
+        self.pass.get_or_insert_with(|| Pass {
+            check: Check::new(&self.memory),
+            cause: None,
+            started_at: unix_ms(),
+            restarted_at: unix_ms(),
+            is_new: false,
+        })
+    }
+
+    pub(super) fn cause(&self) -> Option<Cause> {
+        self.pass.as_ref()?.cause
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.flight.is_some()
+    }
+
+    /// Whether the device probably has updates that the gateway hasn't been told about.
+    pub(super) fn is_owed(&self) -> bool {
+        self.schedule.need == Need::Owed || self.cause() >= Some(Cause::Loss)
+    }
+
+    /// Whether the device has probably dropped writes, and no check has found out which.
+    pub(super) fn has_unknown_losses(&self) -> bool {
+        self.schedule.need == Need::Owed
+            || self.cause() == Some(Cause::Loss)
+                && self.check().is_some_and(|check| !check.is_surveyed())
+    }
+
+    /// Starts over on a new link, on which `requests` have already ended.
+    pub(super) fn connect(&mut self, requests: u64, now: Instant) {
+        (self.flight, self.requests) = (None, requests);
+        self.not_pushing = self.not_pushing.map(|_| now);
+        self.start(Cause::Connect, false, now);
+    }
+
+    /// Ends the request of a lost link, which leaves `undelivered` frames. Returns how many of those are news that the
+    /// check doesn't count itself.
+    pub(super) fn disconnect(&mut self, undelivered: u64, meter: &mut Meter, now: Instant) -> u64 {
+        let (Some(flight), Some(check)) = (self.flight.take(), self.check()) else {
+            return undelivered;
+        };
+        let (is_listing_all, page_remainder) = (check.is_listing_all(), check.page_remainder());
+        if flight.is_background {
+            self.schedule.charge(now - flight.sent_at, flight.listed, flight.news);
+        }
+        meter.is_unreliable |= undelivered > 0;
+        // In case the device was only slow when it seemed to ignore them.
+        self.ignores_fingerprints &= undelivered == 0;
+        match is_listing_all {
+            true if 2 * flight.news >= flight.listed => undelivered,
+            true => (undelivered * flight.news).div_ceil(flight.listed),
+            false => undelivered.saturating_sub(page_remainder),
+        }
+    }
+
+    /// Drops the check of a disconnected device, and returns the documents that it counted as outstanding.
+    pub(super) fn abandon(&mut self) -> u64 {
+        self.pass.take().map_or(0, |pass| pass.check.outstanding())
+    }
+
+    /// Starts or restarts a full check. With `is_unlimited`, a device whose size is known lists everything at once.
+    pub(super) fn start(&mut self, cause: Cause, is_unlimited: bool, now: Instant) {
+        self.schedule.start_check(cause == Cause::Connect, now);
+        let (documents, ignores_fingerprints) =
+            (self.schedule.documents, self.ignores_fingerprints);
+        let pass = self.pass();
+        pass.restarted_at = match cause {
+            // The replicated clock may be ahead of this node's.
+            Cause::Request(at) => unix_ms().max(at),
+            _ => unix_ms(),
+        };
+        if pass.cause.is_none() || !pass.check.has_reports() {
+            pass.started_at = pass.restarted_at;
+        }
+        (pass.cause, pass.is_new) = (pass.cause.max(Some(cause)), true);
+        pass.check.restart();
+        if ignores_fingerprints || is_unlimited && documents > 0 {
+            pass.check.use_whole_list(documents.div_ceil(2) as usize);
+        }
+    }
+
+    /// Starts the check that is due, if any. Call it only between requests.
+    pub(super) fn start_if_due(&mut self, is_unlimited: bool, now: Instant) {
+        match self.schedule.due(is_unlimited, now) {
+            Need::Owed => self.start(Cause::Loss, is_unlimited, now),
+            Need::Precaution if self.cause().is_none() => {
+                self.start(Cause::Precaution, is_unlimited, now);
+            }
+            _ => {
+                let is_due = |sentinel: &mut Sentinel| {
+                    let factor = (sentinel.bytes / SPOT_CHECK_BYTES + 1) as u32;
+                    // A device that has restarted may push everything before it is asked for a list.
+                    self.not_pushing.is_some()
+                        || now - self.listed_at > SPOT_CHECK_INTERVAL * factor
+                };
+                // If the device still has the document, fetching it makes it the sentinel again.
+                if self.pass.is_none()
+                    && !self.ignores_fingerprints
+                    && let Some(sentinel) = self.sentinel.take_if(is_due)
+                {
+                    self.check_or_start().refetch(sentinel.position, false);
+                }
+            }
+        }
+    }
+
+    /// Records a listed document.
+    pub(super) fn record_listed(&mut self, is_news: bool, now: Instant) {
+        if let Some(flight) = &mut self.flight {
+            (flight.listed, flight.news) = (flight.listed + 1, flight.news + u64::from(is_news));
+            (flight.quiet_since, flight.progress_at) = (now, now);
+        }
+    }
+
+    /// Handles a reconciliation response.
+    pub(super) fn take_response(&mut self, response: &Response, index: &Index, is_unlimited: bool) {
+        let Some(pass) = &mut self.pass else { return };
+        let Some(has_vanished) = pass.check.take_response(response, index, is_unlimited) else {
+            return;
+        };
+        self.flight = None;
+        if std::mem::take(&mut pass.is_new) {
+            // The response has waited behind everything that the device sent before it.
+            self.schedule.forget_traffic();
+        }
+        if has_vanished {
+            self.withheld = 0;
+        }
+    }
+
+    /// Ends the request in flight if it is over.
+    pub(super) fn end_request(
+        &mut self,
+        sample: &Sample,
+        meter: &Meter,
+        now: Instant,
+    ) -> Option<Action> {
+        let (flight, pass) = (self.flight.as_mut()?, self.pass.as_mut()?);
+        let is_drained = sample.stats.reconciliations >= self.requests && sample.in_transit() == 0;
+        if !is_drained || meter.is_busy {
+            flight.quiet_since = now;
+        }
+        if sample.in_transit() > 0 {
+            flight.progress_at = now;
+        }
+        let documents = self.schedule.documents.max(pass.check.documents() as u64);
+        let timeout = RESPONSE_TIMEOUT + RESPONSE_TIMEOUT_PER_DOCUMENT.mul_f64(documents as f64);
+        let is_quiet = now - flight.quiet_since > meter.timeout(timeout);
+        let has_timed_out = is_quiet || now - flight.progress_at > REQUEST_TIMEOUT;
+        let entries = sample.stats.entries_announced - flight.entries_before;
+        let outcome = pass.check.end_request(entries, is_drained, has_timed_out)?;
+        if has_timed_out {
+            self.requests = sample.stats.reconciliations;
+        } else if flight.is_background {
+            self.schedule.charge(now - flight.sent_at, flight.listed, flight.news);
+        }
+        self.flight = None;
+        match outcome {
+            Outcome::Empty => None,
+            Outcome::Unsupported => {
+                self.ignores_fingerprints = is_quiet;
+                None
+            }
+            Outcome::Listed => {
+                (self.withheld, self.listed_at) = (0, now);
+                self.not_pushing.take().map(|_| Action::RecordPushing(true))
+            }
+            Outcome::Withheld => self.escalate(now),
+        }
+    }
+
+    /// Handles a withheld list. The documents may have expired, the device may have lost track of the link or ignore
+    /// ranges, or its circuit breaker may be open.
+    fn escalate(&mut self, now: Instant) -> Option<Action> {
+        self.withheld += 1;
+        if self.withheld > WITHHELD_BEFORE_REDIAL {
+            (self.withheld, self.not_pushing) = (0, Some(now + NOT_PUSHING_DELAY));
+            return Some(Action::RecordPushing(false));
+        }
+        (self.withheld == WITHHELD_BEFORE_REDIAL && self.not_pushing.is_none())
+            .then_some(Action::Redial)
+    }
+
+    /// Ends the check if it is finished. If it was a full one, returns the Unix time in ms at which it began.
+    pub(super) fn finish(&mut self) -> Option<Option<u64>> {
+        let pass = self.pass.as_mut().filter(|pass| pass.check.is_finished())?;
+        let has_more = pass.check.repeat_stale();
+        let checked_at = if has_more { pass.started_at } else { pass.restarted_at };
+        let checked_at = pass.check.is_full.then_some(checked_at);
+        if pass.check.is_full {
+            self.schedule.documents = pass.check.documents() as u64;
+        }
+        pass.started_at = pass.restarted_at;
+        self.pass.take_if(|_| !has_more);
+        self.withheld = 0;
+        Some(checked_at)
+    }
+
+    /// Stops reporting a device as not pushing if it has nothing to push. Call it after a check has finished.
+    pub(super) fn clear_if_empty(&mut self) -> Option<Action> {
+        let is_empty = self.pass.is_none() && self.schedule.documents == 0;
+        self.not_pushing.take_if(|_| is_empty).map(|_| Action::RecordPushing(true))
+    }
+
+    /// Returns the next request with its expected cost, unless it has to wait.
+    pub(super) fn next_request(
+        &mut self,
+        index: Option<&Index>,
+        (sample, meter): (&Sample, &Meter),
+        page_bytes: Option<u64>,
+        now: Instant,
+    ) -> Option<(Action, u64)> {
+        let is_paused = self.not_pushing.is_some_and(|until| now < until);
+        let pass = self.pass.as_mut().filter(|_| !is_paused)?;
+        if self.withheld == WITHHELD_BEFORE_REDIAL && pass.check.is_addressable() {
+            pass.check.use_whole_list(1);
+        }
+        let limits = Limits {
+            page_bytes,
+            entry_bytes: meter.entry_bytes,
+            document_bytes: meter.document_bytes,
+            may_use_background: matches!(pass.cause, Some(Cause::Request(_)))
+                || self.schedule.has_background_time(meter.is_local()),
+        };
+        let (frame, is_background, bytes) = pass.check.next_request(index, limits, now)?;
+        if pass.check.is_listing_all() && std::mem::take(&mut pass.is_new) {
+            self.schedule.forget_traffic();
+        }
+        self.requests += 1;
+        self.flight = Some(Flight {
+            sent_at: now,
+            is_background: is_background && !matches!(pass.cause, Some(Cause::Request(_))),
+            entries_before: sample.stats.entries_announced,
+            quiet_since: now,
+            progress_at: now,
+            listed: 0,
+            news: 0,
+        });
+        Some((Action::Request(frame), bytes))
+    }
+}

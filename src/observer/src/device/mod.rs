@@ -1,0 +1,458 @@
+//! What the gateway knows about each device of a formation, and what it asks of it. No IO. (ADR 0061)
+//!
+//! ```text
+//!  messages ──► outstanding: announced and not stored ──┬──► summary ──► completeness
+//!                                                       │
+//!  samples ───► meter ──► schedule ──► check ───────────┘
+//!                 │                      └──► one request at a time
+//!                 ├─────► liveness ─────────► probes, reminders, redials
+//!                 └─────► pace of replies
+//! ```
+//!
+//! A device's state outlasts its connections. A new leader starts from the stored summaries.
+
+mod account;
+mod check;
+mod checker;
+mod liveness;
+mod meter;
+mod outstanding;
+mod schedule;
+#[cfg(test)]
+mod tests;
+mod tracker;
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::{Duration, Instant};
+
+use automerge::ChangeHash;
+use peat_gateway_mesh::frame::Frame;
+use peat_gateway_mesh::link::LinkStats;
+use peat_gateway_state::ids::{DocumentKey, PublicKey};
+use peat_gateway_state::record::{LinkSettings, PEERS_PER_FORMATION_MAX};
+
+use crate::memory::MemoryBudget;
+use crate::reply::LinkId;
+use check::Check;
+pub(crate) use check::{Index, Response};
+pub(crate) use liveness::LinkTraits;
+pub(crate) use meter::{Pace, Sample};
+pub(crate) use outstanding::{Pending, Source};
+use schedule::Need;
+use tracker::Tracker;
+pub(crate) use tracker::{DeviceSummary, OPENING_TIME};
+
+/// How long the index is kept after its last use. Devices tend to reconnect together.
+const INDEX_RETENTION: Duration = Duration::from_secs(300);
+/// How long a new leader waits for the devices of its predecessor, whose last summaries may not have been stored.
+const RECONNECT_TIME: Duration = Duration::from_secs(15);
+/// The collections that Peat treats as critical, in both of the spellings that its releases use.
+const CRITICAL: [&str; 4] = ["alerts", "commands", "contact-reports", "contact_reports"];
+/// Collections whose documents expire on the devices.
+const EXPIRING: [&str; 6] =
+    ["beacons", "capabilities", "cells", "node_positions", "platforms", "tracks"];
+
+/// Whether a document is fetched before others.
+pub(crate) fn is_critical(document: &DocumentKey) -> bool {
+    CRITICAL.contains(&document.collection())
+}
+
+/// Whether a device may silently drop a document after some time.
+pub(crate) fn expires(document: &DocumentKey) -> bool {
+    EXPIRING.contains(&document.collection())
+}
+
+/// What to do on a device's link.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// Send a reconciliation request.
+    Request(Frame),
+    /// Probe any document, or call [`Devices::cancel_probe`].
+    Probe,
+    /// Request a document's changes again, on the link that announced them.
+    Remind(LinkId, DocumentKey),
+    /// Close the link, because the device doesn't respond.
+    TimeOut,
+    /// Close the link, because the device may have lost track of it.
+    Redial,
+    /// Record whether the device pushes its documents.
+    RecordPushing(bool),
+}
+
+/// The shape of a message about a document.
+#[derive(Clone, Copy)]
+pub(crate) struct Mention {
+    /// Whether it is one of several entries of a batch.
+    pub is_listed: bool,
+    pub is_snapshot: bool,
+    pub bytes: usize,
+}
+
+/// How to treat a message about a document.
+#[derive(Clone, Copy)]
+pub(crate) struct Handling {
+    pub source: Source,
+    /// The document's place in the order of IDs, during a check.
+    position: Option<u64>,
+    /// Whether the message is part of a list, even of one with a single entry.
+    is_listed: bool,
+    /// Whether it continues an exchange in which the gateway has requested changes.
+    is_response: bool,
+    pub is_critical: bool,
+    /// Whether the device may have got this version while it was connected.
+    pub may_be_live: bool,
+    /// Whether the link is busy, so that the response to an earlier request may be under way.
+    pub is_receiving: bool,
+    pub round_trip: Duration,
+    /// How long a probe has to wait, because the device may respond with the whole document.
+    pub probe_delay: Duration,
+}
+
+/// The devices of one formation.
+pub(crate) struct Devices {
+    memory: MemoryBudget,
+    trackers: HashMap<PublicKey, Tracker>,
+    keys: HashMap<LinkId, PublicKey>,
+    /// The disconnected devices with outstanding documents, which other devices may still deliver.
+    absent: BTreeSet<PublicKey>,
+    /// The links whose check may have moved on since [`Devices::take_progressed`].
+    progressed: BTreeSet<LinkId>,
+    /// The index, and when a check last needed it.
+    index: Option<(Index, Instant)>,
+    settings: Option<LinkSettings>,
+}
+
+impl Devices {
+    pub(crate) fn new(memory: MemoryBudget) -> Self {
+        let (trackers, keys, absent, progressed, index, settings) = Default::default();
+        Self { memory, trackers, keys, absent, progressed, index, settings }
+    }
+
+    fn tracker(&mut self, key: PublicKey) -> &mut Tracker {
+        self.trackers.entry(key).or_insert_with(|| {
+            let mut tracker = Tracker::new(&self.memory, key.0[0], Instant::now());
+            tracker.account.settings =
+                self.settings.as_ref().map(|all| all.of(&key)).unwrap_or_default();
+            tracker
+        })
+    }
+
+    fn of(&mut self, link: LinkId) -> Option<&mut Tracker> {
+        self.trackers.get_mut(self.keys.get(&link)?)
+    }
+
+    /// Restores a device from an earlier leader's summary, in which `is_checking` marks a device that was connected.
+    pub(crate) fn restore(&mut self, key: PublicKey, summary: DeviceSummary) {
+        let (tracker, is_awaited) = (self.tracker(key), summary.report.is_checking);
+        tracker.awaited_until = is_awaited.then(|| Instant::now() + RECONNECT_TIME);
+        (tracker.outstanding.unnamed, tracker.account.report) =
+            (summary.outstanding, summary.report);
+        tracker.account.heard_at = summary.heard_at;
+        if summary.outstanding > 0 || is_awaited {
+            self.absent.insert(key);
+        }
+    }
+
+    /// Applies the operators' settings. The restored summaries already reflect the dismissals in the first ones.
+    pub(crate) fn set_settings(&mut self, settings: LinkSettings) {
+        let mut dismissed = Vec::new();
+        for (key, tracker) in &mut self.trackers {
+            let before = std::mem::replace(&mut tracker.account.settings, settings.of(key));
+            if self.settings.is_some()
+                && before.dismissed_at != tracker.account.settings.dismissed_at
+            {
+                dismissed.push(*key);
+            }
+        }
+        self.settings = Some(settings);
+        dismissed.iter().for_each(|key| self.dismiss(key));
+    }
+
+    /// Gives up on a disconnected device's outstanding documents.
+    pub(crate) fn dismiss(&mut self, key: &PublicKey) {
+        if let Some(tracker) = self.trackers.get_mut(key).filter(|tracker| tracker.links.is_empty())
+        {
+            tracker.outstanding.clear();
+            tracker.checker.abandon();
+        }
+    }
+
+    /// Returns the disconnected devices with outstanding documents.
+    pub(crate) fn absent(&self) -> impl Iterator<Item = PublicKey> {
+        self.absent.iter().copied()
+    }
+
+    /// Registers a new link.
+    pub(crate) fn connect(&mut self, link: LinkId, key: PublicKey) {
+        self.keys.insert(link, key);
+        self.absent.remove(&key);
+        let tracker = self.tracker(key);
+        tracker.links.push(link);
+        tracker.account.report.connections += 1;
+    }
+
+    /// Requests the device's documents on this link from now on.
+    pub(crate) fn attach(
+        &mut self,
+        link: LinkId,
+        traits: LinkTraits,
+        sample: Sample,
+        now: Instant,
+    ) {
+        if let Some(tracker) = self.of(link) {
+            tracker.attach(link, traits, sample, now);
+        }
+    }
+
+    /// Records that another connection to a link's device has ended.
+    pub(crate) fn suspect(&mut self, link: LinkId, now: Instant) {
+        if let Some(tracker) = self.of(link) {
+            tracker.suspect(now);
+        }
+    }
+
+    /// Removes a closed link, with its last sample. Returns another link of the device that must be attached.
+    pub(crate) fn disconnect(
+        &mut self,
+        link: LinkId,
+        sample: &Sample,
+        now: Instant,
+    ) -> Option<LinkId> {
+        let key = self.keys.remove(&link)?;
+        let tracker = self.trackers.get_mut(&key)?;
+        tracker.links.retain(|open| *open != link);
+        tracker.detach(link, sample, now);
+        let remaining = tracker.links.last().copied();
+        let successor = remaining.filter(|_| tracker.primary().is_none());
+        if remaining.is_none() {
+            self.absent.insert(key);
+            self.evict();
+        }
+        successor
+    }
+
+    /// Drops the longest-absent device without outstanding documents, if there are more than the state remembers.
+    fn evict(&mut self) {
+        let is_idle = |(key, one): &(&PublicKey, &Tracker)| {
+            one.links.is_empty() && !self.absent.contains(key)
+        };
+        if self.trackers.len() > 2 * PEERS_PER_FORMATION_MAX
+            && let Some((&key, _)) =
+                self.trackers.iter().filter(is_idle).min_by_key(|(_, one)| one.account.heard_at)
+        {
+            self.trackers.remove(&key);
+        }
+    }
+
+    /// Classifies a message before it is processed. Returns `None` for a closed link.
+    pub(crate) fn classify(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        mention: Mention,
+    ) -> Option<Handling> {
+        Some(self.of(link)?.classify(link, document, mention))
+    }
+
+    /// Records what became of a message: why its document isn't stored, and whether it caused events.
+    pub(crate) fn record_message(
+        &mut self,
+        document: &DocumentKey,
+        (mention, handling): (Mention, Handling),
+        (pending, has_events): (Option<Pending>, bool),
+        now: Instant,
+    ) {
+        let link = handling.source.link;
+        if let Some(tracker) = self.of(link) {
+            tracker.record_message(document, (mention, handling), pending, has_events, now);
+        }
+        if handling.position.is_some() {
+            self.progressed.insert(link);
+        }
+    }
+
+    /// Records what became of a tombstone, or of a deferred snapshot, whose link may have closed since.
+    pub(crate) fn record_pending(
+        &mut self,
+        (key, link): (PublicKey, LinkId),
+        document: &DocumentKey,
+        pending: Option<Pending>,
+        now: Instant,
+    ) {
+        if let Some(tracker) = self.trackers.get_mut(&key) {
+            let source = tracker.outstanding.source(document);
+            let source = source.unwrap_or(Source { link, is_backlog: false, needs_probe: false });
+            tracker.record_pending(document, pending, source, now);
+        }
+    }
+
+    /// Returns how long the probe for a deferred snapshot has to wait; `None` if it needs none.
+    pub(crate) fn probe_delay(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        bytes: usize,
+    ) -> Option<Duration> {
+        let tracker = self.of(link)?;
+        let needs_probe =
+            tracker.outstanding.source(document).is_none_or(|source| source.needs_probe);
+        needs_probe.then(|| tracker.meter.background_delay(bytes))
+    }
+
+    /// Records that a document has new events. `is_known` tells whether the gateway now has a change.
+    pub(crate) fn record_stored(
+        &mut self,
+        document: &DocumentKey,
+        is_known: impl Fn(&ChangeHash) -> bool,
+    ) {
+        for key in &self.absent {
+            if let Some(tracker) = self.trackers.get_mut(key) {
+                tracker.outstanding.remove_if_known(document, &is_known);
+            }
+        }
+        if let Some(position) = self.index.as_mut().and_then(|(index, _)| index.insert(document)) {
+            let checks = self.trackers.values_mut().filter_map(|one| one.checker.check_mut());
+            checks.for_each(|check| check.record_stored(position));
+        }
+    }
+
+    /// Records that a document was deleted, so that no device's version of it is needed.
+    pub(crate) fn record_deleted(&mut self, document: &DocumentKey) {
+        self.trackers.values_mut().for_each(|tracker| tracker.outstanding.remove(document));
+        if let Some((index, _)) = &mut self.index {
+            index.remove(document);
+        }
+    }
+
+    /// Records that a document's uncommitted events were dropped, so that it must be fetched again.
+    pub(crate) fn record_dropped(&mut self, document: &DocumentKey, retry_at: Instant) {
+        self.trackers.values_mut().for_each(|one| one.outstanding.mark_dropped(document, retry_at));
+    }
+
+    /// Records that a link's device wasn't probed for a write that it may have suppressed.
+    pub(crate) fn record_unprobed(&mut self, link: LinkId) {
+        if let Some(tracker) = self.of(link) {
+            tracker.checker.schedule.raise(Need::Precaution);
+        }
+    }
+
+    /// Handles a reconciliation response. `load` fills the index if it is needed.
+    ///
+    /// # Errors
+    /// Those of `load`.
+    pub(crate) fn take_response<E>(
+        &mut self,
+        link: LinkId,
+        response: &Response,
+        load: impl FnOnce(&mut Index) -> Result<(), E>,
+        now: Instant,
+    ) -> Result<(), E> {
+        let tracker = self.keys.get(&link).and_then(|key| self.trackers.get_mut(key));
+        let Some(tracker) = tracker.filter(|one| one.primary() == Some(link)) else {
+            return Ok(());
+        };
+        let Some(check) = tracker.checker.check() else { return Ok(()) };
+        let mut index = Index::new(&self.memory);
+        if self.index.is_none() && !check.ignores_index(response, tracker.is_unlimited()) {
+            load(&mut index)?;
+            tracker.take_response(response, &self.index.insert((index, now)).0);
+        } else {
+            tracker
+                .take_response(response, self.index.as_ref().map_or(&index, |(loaded, _)| loaded));
+        }
+        self.progressed.insert(link);
+        Ok(())
+    }
+
+    /// Takes the links for which [`Devices::advance`] may have work before the next round.
+    pub(crate) fn take_progressed(&mut self) -> BTreeSet<LinkId> {
+        std::mem::take(&mut self.progressed)
+    }
+
+    /// Moves a link's check on between rounds.
+    pub(crate) fn advance(&mut self, link: LinkId, sample: &Sample, now: Instant) -> Vec<Action> {
+        let (mut actions, index) = (Vec::new(), self.index.as_ref().map(|(index, _)| index));
+        let tracker = self.keys.get(&link).and_then(|key| self.trackers.get_mut(key));
+        if let Some(tracker) = tracker.filter(|one| one.primary() == Some(link)) {
+            tracker.advance(index, sample, now, &mut actions);
+        }
+        actions
+    }
+
+    /// Runs a link's periodic work. `before` holds its counters at the previous round.
+    pub(crate) fn run_round(
+        &mut self,
+        link: LinkId,
+        (before, sample): (&LinkStats, &Sample),
+        now: Instant,
+    ) -> (Pace, Vec<Action>) {
+        let (mut actions, index) = (Vec::new(), self.index.as_ref().map(|(index, _)| index));
+        let tracker = self.keys.get(&link).and_then(|key| self.trackers.get_mut(key));
+        let Some(tracker) = tracker else { return (Pace::UNLIMITED, actions) };
+        let (is_primary, is_charged) = (tracker.primary() == Some(link), tracker.is_charged(link));
+        if is_primary {
+            tracker.run_round(*sample, now, &mut actions);
+        }
+        tracker.account.record((before, &sample.stats), is_charged);
+        if is_primary {
+            tracker.advance(index, sample, now, &mut actions);
+        }
+        (tracker.pace(), actions)
+    }
+
+    /// Adds the last traffic of a link that is closing.
+    pub(crate) fn record_traffic(&mut self, link: LinkId, stats: (&LinkStats, &LinkStats)) {
+        if let Some(tracker) = self.of(link) {
+            let is_charged = tracker.is_charged(link);
+            tracker.account.record(stats, is_charged);
+        }
+    }
+
+    /// Returns how fast a link may be sent replies.
+    pub(crate) fn pace(&mut self, link: LinkId) -> Pace {
+        self.of(link).map_or(Pace::UNLIMITED, |tracker| tracker.pace())
+    }
+
+    /// Records that [`Action::Probe`] found no document to probe.
+    pub(crate) fn cancel_probe(&mut self, link: LinkId) {
+        if let Some(tracker) = self.of(link) {
+            tracker.cancel_probe();
+        }
+    }
+
+    /// Returns the summaries of the connected devices and of the absent ones, whose last one has nothing outstanding.
+    /// Tickets up to `committed` are stored.
+    pub(crate) fn summarize(
+        &mut self,
+        committed: u64,
+        now: Instant,
+    ) -> Vec<(PublicKey, DeviceSummary)> {
+        let keys: BTreeSet<PublicKey> = self.keys.values().chain(&self.absent).copied().collect();
+        let (mut summaries, mut needs_index) = (Vec::new(), false);
+        for key in keys {
+            let Some(tracker) = self.trackers.get_mut(&key) else { continue };
+            tracker.outstanding.remove_committed(committed);
+            let summary = tracker.summary(now);
+            if tracker.links.is_empty() && self.memory.has_excess_sync_state() {
+                let counted = tracker.checker.abandon();
+                tracker.outstanding.unnamed = tracker.outstanding.unnamed.max(counted);
+            }
+            needs_index |= tracker.checker.check().is_some_and(Check::needs_index);
+            if summary.outstanding == 0 && !summary.report.is_checking {
+                self.absent.remove(&key);
+            }
+            summaries.push((key, summary));
+        }
+        let is_idle = self.keys.is_empty() && self.absent.is_empty();
+        match &mut self.index {
+            Some((_, used_at)) if needs_index => *used_at = now,
+            index => drop(index.take_if(|(_, at)| is_idle || now > *at + INDEX_RETENTION)),
+        }
+        summaries
+    }
+
+    /// Whether [`Devices::summarize`] has any device to report.
+    pub(crate) fn is_active(&self) -> bool {
+        !self.keys.is_empty() || !self.absent.is_empty()
+    }
+}

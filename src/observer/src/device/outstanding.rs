@@ -1,0 +1,208 @@
+//! The documents that a device has announced and that the gateway hasn't stored.
+//!
+//! The observation updates a document's entry after every message about it, from what it did with the message. An entry
+//! ends only when the document is committed or deleted, or when the device turns out not to have it any more.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use automerge::ChangeHash;
+use peat_gateway_state::ids::DocumentKey;
+
+use crate::memory::{Charge, MemoryBudget, Usage};
+use crate::reply::LinkId;
+
+/// Maximum number of entries. Further documents are only counted, and found again by a check.
+const ENTRIES_MAX: usize = 200_000;
+/// Estimated memory of an entry, including its table slot and excluding its key.
+const ENTRY_BYTES: usize = 192;
+/// How long a live write may take before it counts. Otherwise a busy formation would never be complete.
+const LIVE_WRITE_GRACE: Duration = Duration::from_secs(1);
+
+/// Why a document isn't stored yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Pending {
+    /// These changes have been requested, or the request is queued.
+    Requested(Vec<ChangeHash>),
+    /// Its snapshot waits to be decoded.
+    Deferred,
+    /// Its events wait for the commit of this ticket.
+    Uncommitted(u64),
+    /// The message was dropped. The document is fetched again at this time, or else after the next reconnect.
+    Dropped(Option<Instant>),
+}
+
+/// How the device announced a document.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Source {
+    pub link: LinkId,
+    /// Whether the document yields to live writes.
+    pub is_backlog: bool,
+    /// Whether the device may suppress a write that follows this one, so that a probe has to fetch it.
+    pub needs_probe: bool,
+}
+
+struct Entry {
+    pending: Pending,
+    source: Source,
+    updated_at: Instant,
+    /// Whether a check has taken over. It either fetches the document, or finds that the device doesn't have it.
+    is_refetched: bool,
+}
+
+/// One device's outstanding documents.
+pub(super) struct Outstanding {
+    entries: HashMap<DocumentKey, Entry>,
+    /// Documents whose keys are unknown: the rest of a lost list, or an earlier leader's count.
+    pub(super) unnamed: u64,
+    charge: Charge,
+}
+
+impl Outstanding {
+    pub(super) fn new(budget: &MemoryBudget) -> Self {
+        Self { entries: HashMap::new(), unnamed: 0, charge: budget.charge(Usage::SyncState, 0) }
+    }
+
+    /// Returns how a document was announced, if the device's next message about it continues that exchange.
+    pub(super) fn continued(&self, document: &DocumentKey, link: LinkId) -> Option<Source> {
+        let entry = self.entries.get(document)?;
+        (matches!(entry.pending, Pending::Requested(_)) && entry.source.link == link)
+            .then_some(entry.source)
+    }
+
+    /// Returns how a document was announced.
+    pub(super) fn source(&self, document: &DocumentKey) -> Option<Source> {
+        self.entries.get(document).map(|entry| entry.source)
+    }
+
+    /// Records why a document isn't stored. Returns `false` if there is no room for its key.
+    pub(super) fn insert(
+        &mut self,
+        document: &DocumentKey,
+        pending: Pending,
+        source: Source,
+        now: Instant,
+    ) -> bool {
+        let entry = Entry { pending, source, updated_at: now, is_refetched: false };
+        if let Some(known) = self.entries.get_mut(document) {
+            // A device that keeps announcing a document without sending it mustn't keep it young.
+            let is_stalled = matches!(entry.pending, Pending::Requested(_))
+                && matches!(known.pending, Pending::Requested(_));
+            let updated_at = if is_stalled { known.updated_at } else { now };
+            *known = Entry { updated_at, ..entry };
+        } else if self.entries.len() < ENTRIES_MAX {
+            self.charge.add(entry_bytes(document));
+            self.entries.insert(document.clone(), entry);
+        } else {
+            self.unnamed += 1;
+            return false;
+        }
+        true
+    }
+
+    pub(super) fn remove(&mut self, document: &DocumentKey) {
+        if self.entries.remove(document).is_some() {
+            self.charge.subtract(entry_bytes(document));
+        }
+    }
+
+    /// Records that what the device sent of a document was dropped after all.
+    pub(super) fn mark_dropped(&mut self, document: &DocumentKey, retry_at: Instant) {
+        if let Some(entry) = self.entries.get_mut(document) {
+            (entry.pending, entry.is_refetched) = (Pending::Dropped(Some(retry_at)), false);
+        }
+    }
+
+    /// Marks the documents that were requested at least `age` ago as dropped.
+    pub(super) fn give_up_on_requests(&mut self, age: Duration, now: Instant) {
+        for entry in self.entries.values_mut().filter(|entry| now >= entry.updated_at + age) {
+            if matches!(entry.pending, Pending::Requested(_)) {
+                entry.pending = Pending::Dropped(Some(now));
+            }
+        }
+    }
+
+    /// Removes a document if `is_known` accepts all of the changes that were requested.
+    pub(super) fn remove_if_known(
+        &mut self,
+        document: &DocumentKey,
+        is_known: impl Fn(&ChangeHash) -> bool,
+    ) {
+        if let Some(Entry { pending: Pending::Requested(hashes), .. }) = self.entries.get(document)
+            && hashes.iter().all(is_known)
+        {
+            self.remove(document);
+        }
+    }
+
+    /// Removes the documents up to the `committed` ticket.
+    pub(super) fn remove_committed(&mut self, committed: u64) {
+        self.remove_where(
+            |entry| matches!(entry.pending, Pending::Uncommitted(ticket) if ticket <= committed),
+        );
+    }
+
+    /// Removes the documents that a finished check didn't find on the device.
+    pub(super) fn remove_refetched(&mut self) {
+        self.remove_where(|entry| entry.is_refetched);
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.remove_where(|_| true);
+        self.unnamed = 0;
+    }
+
+    fn remove_where(&mut self, is_removed: impl Fn(&Entry) -> bool) {
+        let removed = self.entries.extract_if(|_, entry| is_removed(entry));
+        self.charge.subtract(removed.map(|(document, _)| entry_bytes(&document)).sum());
+        self.entries.shrink_to(2 * self.entries.len());
+    }
+
+    /// Hands over the documents that only a list can bring back: those that were announced on a link that `is_closed`,
+    /// and dropped ones that are due. `refetch` also gets whether the document was dropped.
+    pub(super) fn refetch_due(
+        &mut self,
+        now: Instant,
+        is_closed: impl Fn(LinkId) -> bool,
+        mut refetch: impl FnMut(&DocumentKey, bool),
+    ) {
+        for (document, entry) in self.entries.iter_mut().filter(|(_, entry)| !entry.is_refetched) {
+            entry.is_refetched = match entry.pending {
+                Pending::Uncommitted(_) => false,
+                Pending::Dropped(Some(retry_at)) => now >= retry_at,
+                _ => is_closed(entry.source.link),
+            };
+            if entry.is_refetched {
+                refetch(document, matches!(entry.pending, Pending::Dropped(_)));
+            }
+        }
+    }
+
+    /// Returns the documents that were requested at or before `time`, each with its link.
+    pub(super) fn requested_until(
+        &self,
+        time: Instant,
+    ) -> impl Iterator<Item = (LinkId, &DocumentKey)> {
+        let due = self.entries.iter().filter(move |(_, entry)| {
+            matches!(entry.pending, Pending::Requested(_))
+                && entry.updated_at <= time
+                && !entry.is_refetched
+        });
+        due.map(|(document, entry)| (entry.source.link, document))
+    }
+
+    /// Returns the number of documents with an entry. While `is_connected`, live writes count only once they are late.
+    pub(super) fn count(&self, now: Instant, is_connected: bool) -> u64 {
+        let counted = self.entries.values().filter(|entry| {
+            let is_on_time =
+                matches!(entry.pending, Pending::Requested(_) | Pending::Uncommitted(_))
+                    && now < entry.updated_at + LIVE_WRITE_GRACE;
+            !(is_connected && is_on_time && !entry.source.is_backlog)
+        });
+        counted.count() as u64
+    }
+}
+
+fn entry_bytes(document: &DocumentKey) -> usize {
+    ENTRY_BYTES + document.as_str().len()
+}

@@ -1,0 +1,156 @@
+//! What a device's summary counts, from which the formation's status is derived.
+
+use peat_gateway_mesh::negentropy::{Bound, Mode};
+
+use super::tracker::QUEUED_REPLIES_MAX;
+use super::*;
+
+const KEY: PublicKey = PublicKey([1; 32]);
+const LINK: LinkId = 1;
+
+/// One connected device, whose link has a round trip of 300 ms.
+struct Fixture {
+    devices: Devices,
+    sample: Sample,
+    now: Instant,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let (mut devices, mut sample) =
+            (Devices::new(MemoryBudget::of_bytes(1 << 30)), Sample::default());
+        let now = Instant::now();
+        sample.stats.round_trip = Duration::from_millis(300);
+        devices.connect(LINK, KEY);
+        devices.attach(LINK, LinkTraits::default(), sample, now);
+        let mut fixture = Self { devices, sample, now };
+        // The device has no documents yet.
+        fixture.round(0);
+        let summary = [(Bound::INFINITY, Mode::IdList(Vec::new()))];
+        fixture.devices.take_response(LINK, &summary, |_| Ok::<_, ()>(()), fixture.now).unwrap();
+        (0..20).for_each(|_| _ = fixture.round(60));
+        assert_eq!(fixture.status(), (0, false));
+        fixture
+    }
+
+    /// Ends a round in which a datagram of this size has arrived, if any.
+    fn round(&mut self, bytes: u64) -> Pace {
+        let before = self.sample.stats;
+        self.sample.stats.received_bytes += bytes;
+        self.sample.stats.received_datagrams += u64::from(bytes > 0);
+        self.now += Duration::from_secs(1);
+        self.devices.run_round(LINK, (&before, &self.sample), self.now).0
+    }
+
+    fn push(&mut self, key: &str, pending: Option<Pending>) -> Handling {
+        let document = DocumentKey::from_trusted(key);
+        let mention = Mention { is_listed: false, is_snapshot: true, bytes: 250 };
+        let handling = self.devices.classify(LINK, &document, mention).unwrap();
+        let has_events = pending.is_none();
+        self.devices.record_message(
+            &document,
+            (mention, handling),
+            (pending, has_events),
+            self.now,
+        );
+        handling
+    }
+
+    /// Returns the outstanding documents, and whether the device is being checked.
+    fn status(&mut self) -> (u64, bool) {
+        let summary =
+            self.devices.summarize(0, self.now).pop().map(|(_, one)| one).unwrap_or_default();
+        (summary.outstanding, summary.report.is_checking)
+    }
+}
+
+#[test]
+fn backlog_of_queued_acknowledgments_is_outstanding() {
+    let mut fixture = Fixture::new();
+    for (queued, outstanding) in
+        [(QUEUED_REPLIES_MAX - 1, 0), (QUEUED_REPLIES_MAX, QUEUED_REPLIES_MAX), (0, 0)]
+    {
+        fixture.sample.queued_replies = queued;
+        fixture.round(60);
+        assert_eq!(fixture.status().0, outstanding);
+    }
+}
+
+#[test]
+fn whatever_was_not_stored_survives_a_disconnect_until_another_device_delivers_it() {
+    let mut fixture = Fixture::new();
+    let hash = ChangeHash([7; 32]);
+    let reasons = [
+        Pending::Requested(vec![hash]),
+        Pending::Deferred,
+        Pending::Dropped(None),
+        Pending::Uncommitted(9),
+    ];
+    for (number, pending) in reasons.into_iter().enumerate() {
+        fixture.push(&format!("tracks:{number}"), Some(pending));
+    }
+    fixture.round(60);
+    fixture.devices.disconnect(LINK, &fixture.sample, fixture.now);
+    assert_eq!(fixture.status(), (4, false));
+    fixture.devices.record_stored(&DocumentKey::from_trusted("tracks:0"), |known| *known == hash);
+    assert_eq!(fixture.status(), (3, false));
+    fixture.devices.dismiss(&KEY);
+    assert_eq!(fixture.status(), (0, false));
+}
+
+#[test]
+fn burst_that_ends_in_silence_is_cut_short() {
+    for (last_bytes, outstanding) in [(0, 1), (60, 0)] {
+        let mut fixture = Fixture::new();
+        for round in 0..3 {
+            (0..3).for_each(|number| _ = fixture.push(&format!("tracks:{round}-{number}"), None));
+            fixture.round(1200);
+        }
+        (0..10).for_each(|_| _ = fixture.round(last_bytes));
+        assert_eq!(fixture.status().0, outstanding);
+        fixture.devices.disconnect(LINK, &fixture.sample, fixture.now);
+        assert_eq!(fixture.status().0, outstanding);
+    }
+}
+
+#[test]
+fn pushes_that_fill_the_link_yield_to_critical_ones_and_get_few_streams() {
+    let mut fixture = Fixture::new();
+    assert!(!fixture.push("tracks:live", None).source.is_backlog);
+    let unlimited = fixture.round(60).peer_streams();
+    fixture.sample.stats.round_trip = Duration::from_secs(3);
+    for round in 0..10 {
+        (0..5).for_each(|number| _ = fixture.push(&format!("tracks:{round}-{number}"), None));
+        assert!(fixture.round(1400).peer_streams() < unlimited / 4);
+    }
+    let (track, command) =
+        (fixture.push("tracks:late", None).source, fixture.push("commands:1", None).source);
+    assert!(track.is_backlog && !track.needs_probe, "{track:?}");
+    assert!(!command.is_backlog && command.needs_probe, "{command:?}");
+    assert_eq!(fixture.status().0, 1);
+}
+
+#[test]
+fn device_that_was_never_asked_for_a_list_gets_a_spot_check() {
+    let mut fixture = Fixture::new();
+    fixture.push("reports:1", None);
+    let requests = (0..1000).filter(|_| {
+        fixture.now += Duration::from_secs(1);
+        let stats = (&fixture.sample.stats, &fixture.sample);
+        let (_, actions) = fixture.devices.run_round(LINK, stats, fixture.now);
+        matches!(actions[..], [Action::Request(_)])
+    });
+    assert_eq!(requests.count(), 1);
+}
+
+#[test]
+fn new_leader_is_not_complete_until_the_devices_of_its_predecessor_could_have_returned() {
+    let (mut devices, mut summary) =
+        (Devices::new(MemoryBudget::of_bytes(1 << 30)), DeviceSummary::default());
+    summary.report.is_checking = true;
+    devices.restore(KEY, summary);
+    let now = Instant::now();
+    assert!(devices.summarize(0, now)[0].1.report.is_checking);
+    assert!(!devices.summarize(0, now + RECONNECT_TIME)[0].1.report.is_checking);
+    assert!(!devices.is_active());
+}
