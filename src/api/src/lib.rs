@@ -44,6 +44,7 @@ mod journal;
 mod keys;
 mod layers;
 mod limits;
+mod links;
 mod members;
 mod metric_totals;
 mod metrics;
@@ -270,6 +271,7 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(tokens::routes())
         .merge(inbox::routes())
         .merge(presence::routes())
+        .merge(links::routes())
         .merge(disconnections::routes())
         .merge(overview::routes())
         .merge(vitals::routes())

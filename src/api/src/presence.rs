@@ -4,6 +4,7 @@ use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{DevicesQuery, ListQuery, PageQuery, PeersQuery, ScopeQuery};
 use peat_gateway_api_types::{DeviceView, PeerView};
+use peat_gateway_control::Error;
 use peat_gateway_control::presence::{Device, DeviceFilter};
 use peat_gateway_control::scope::PageCursor;
 use peat_gateway_state::record::PEERS_PER_FORMATION_MAX;
@@ -37,11 +38,7 @@ async fn list_peers(
     request: ReadRequest<(PeersQuery, ListQuery)>,
 ) -> HandlerResult<Vec<PeerView>> {
     let (page, list) = request.parameters;
-    let cursor = decode_cursor(page.cursor)?;
-    let limit = match page.limit {
-        None => PEERS_PER_FORMATION_MAX,
-        limit => page_limit(limit)?,
-    };
+    let (cursor, limit) = peer_paging(page)?;
     if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
         let presence = &api.service.presence;
         let all = presence.list_peers(&request.call, (&org, &app), None, ROWS_MAX).await?;
@@ -50,6 +47,12 @@ async fn list_peers(
     let reply = api.service.presence.list_peers(&request.call, (&org, &app), cursor, limit).await?;
     let to_view = |entry| peer_view(&app, entry);
     Ok(paged(&uri, reply, |entry| entry.peer.peer_id.clone(), to_view))
+}
+
+/// Returns the cursor and the size of a page of peers.
+pub(super) fn peer_paging(page: PeersQuery) -> Result<(Option<String>, usize), Error> {
+    let limit = page.limit.map_or(Ok(PEERS_PER_FORMATION_MAX), |limit| page_limit(Some(limit)))?;
+    Ok((decode_cursor(page.cursor)?, limit))
 }
 
 /// Lists the certificates of all formations that the caller can read, by organization, formation and node ID.

@@ -111,6 +111,15 @@ pub(super) fn format_duration(ms: u64) -> String {
     format!("{}{name}", ms / size)
 }
 
+/// Formats a size in decimal units, in which links are rated and billed.
+pub(super) fn format_size(bytes: u64) -> String {
+    let units = [(1e12, "TB"), (1e9, "GB"), (1e6, "MB"), (1e3, "kB")];
+    match units.iter().find(|(size, _)| bytes as f64 >= *size) {
+        Some((size, name)) => format!("{} {name}", (bytes as f64 / size * 10.0).round() / 10.0),
+        None => format!("{bytes} B"),
+    }
+}
+
 /// Formats Unix milliseconds as an RFC 3339 timestamp. Zero means never.
 pub(super) fn format_timestamp(ms: u64) -> String {
     if ms == 0 {

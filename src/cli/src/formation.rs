@@ -24,7 +24,7 @@ use super::input::one_of;
 use super::names::FormationArgument;
 use super::output::{Column, Format};
 use super::overview::DryRun;
-use super::{Connection, Context, Exit, Failure, amount, completeness, output, peat_node};
+use super::{Connection, Context, Exit, Failure, amount, completeness, links, output, peat_node};
 
 /// Arguments of `formation`.
 #[derive(Args, Debug)]
@@ -188,6 +188,22 @@ enum Verb {
         #[command(flatten)]
         app: FormationArgument,
     },
+    /// List each device's traffic, link quality and outstanding documents
+    Links {
+        #[command(flatten)]
+        app: FormationArgument,
+    },
+    /// Show or limit the traffic for catching up and for checks. Live writes and critical collections aren't limited
+    Budget(links::Budget),
+    /// Check devices for missed updates now, as fast as the link and the budget allow
+    Check(links::Devices),
+    /// Stop counting the documents that are outstanding on disconnected devices
+    Dismiss(links::Devices),
+    /// List peat-node's file transfers that wait for the gateway
+    Transfers {
+        #[command(flatten)]
+        app: FormationArgument,
+    },
     /// Print the gateway's endpoint ID in the mesh, for `mesh-node --enroll`
     Gateway {
         #[command(flatten)]
@@ -254,6 +270,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Peers { app } => {
             return context.list(requests::list_peers(org, app.id()), PEER_COLUMNS).await;
         }
+        Verb::Links { app } => return links::list(&context, org, &app.id()).await,
+        Verb::Budget(budget) => return links::budget(&context, org, budget).await,
+        Verb::Check(devices) => return links::check(&context, org, &devices).await,
+        Verb::Dismiss(devices) => return links::dismiss(&context, org, &devices).await,
+        Verb::Transfers { app } => return links::transfers(&context, org, &app.id()).await,
         Verb::Gateway { app } => return gateway_id(&context, org, &app.id()).await,
         Verb::Credentials { app, settings } => {
             return credentials(&context, org, &app.id(), &settings).await;

@@ -34,6 +34,7 @@ mod input;
 mod job;
 mod journal;
 mod keys;
+mod links;
 mod login;
 mod names;
 mod newest;

@@ -16,6 +16,8 @@ use super::{Exit, Failure};
 const KEY_FILE_BYTES_MAX: u64 = 64 << 10;
 /// peat-node's variable for the shared key.
 const KEY_VARIABLE: &str = "PEAT_NODE_SHARED_KEY";
+/// The port in peat-node's own examples.
+const UDP_PORT_DEFAULT: u16 = 51071;
 
 /// The options of `formation credentials` that select peat-node's settings.
 #[derive(Args, Debug)]
@@ -29,6 +31,10 @@ pub(super) struct Settings {
     /// Where the device reaches the gateway [default: the formation's mesh addresses]
     #[arg(long, value_name = "HOST:PORT", requires = "peat_node")]
     address: Option<String>,
+    /// The device's UDP port, at which the gateway redials it; 0 leaves it to peat-node, which picks a new one at
+    /// each start
+    #[arg(long, value_name = "PORT", requires = "peat_node", default_value_t = UDP_PORT_DEFAULT)]
+    udp_port: u16,
 }
 
 /// A way to configure peat-node.
@@ -70,28 +76,40 @@ impl Settings {
         }
         let peers: Vec<String> =
             addresses.iter().map(|address| format!("{gateway}@{address}")).collect();
-        let joined = peers.join(",");
-        let name = self.name.as_deref();
-        let settings = [
-            ("node-id", "PEAT_NODE_NODE_ID", "nodeId", name),
-            ("app-id", "PEAT_NODE_APP_ID", "appId", Some(app_id.as_str())),
-            ("shared-key", KEY_VARIABLE, "sharedKey", Some(key.as_str())),
-            ("peer", "PEAT_NODE_PEERS", "peers", Some(joined.as_str())),
+        let port = Some(self.udp_port).filter(|port| *port != 0);
+        let settings: [(&str, &str, &str, Value); 6] = [
+            ("node-id", "PEAT_NODE_NODE_ID", "nodeId", self.name.clone().into()),
+            ("app-id", "PEAT_NODE_APP_ID", "appId", app_id.into()),
+            ("shared-key", KEY_VARIABLE, "sharedKey", key.into()),
+            ("peer", "PEAT_NODE_PEERS", "peers", peers.into()),
+            ("iroh-udp-port", "PEAT_NODE_IROH_UDP_PORT", "irohUdpPort", port.into()),
+            // The gateway never finishes a file transfer, and would use up the sender's four slots.
+            (
+                "attachment-queue-when-full",
+                "PEAT_NODE_ATTACHMENT_QUEUE_WHEN_FULL",
+                "attachment:\n  queueWhenFull",
+                true.into(),
+            ),
         ];
-        let lines = settings.into_iter().filter_map(|(flag, variable, helm, value)| {
-            let value = value?;
-            Some(match format {
-                Format::Flags => format!("--{flag}={}", shell_word(value)),
-                Format::Env => format!("{variable}={}", shell_word(value)),
-                // JSON is valid YAML, and keeps a name such as `007` or `no` a string.
-                Format::Helm if helm == "peers" => {
-                    format!("{helm}: {}", Value::from(peers.clone()))
-                }
-                Format::Helm => format!("{helm}: {}", Value::from(value)),
-            })
+        let present = settings.into_iter().filter(|(.., value)| !value.is_null());
+        let lines = present.map(|(flag, variable, helm, value)| match format {
+            Format::Flags if value == true => format!("--{flag}"),
+            Format::Flags => format!("--{flag}={}", shell_word(&plain(&value))),
+            Format::Env => format!("{variable}={}", shell_word(&plain(&value))),
+            // JSON is valid YAML, and keeps a name such as `007` or `no` a string.
+            Format::Helm => format!("{helm}: {value}"),
         });
         let separator = if matches!(format, Format::Flags) { " " } else { "\n" };
         Ok(lines.collect::<Vec<_>>().join(separator) + "\n")
+    }
+}
+
+/// Renders a value as peat-node reads it from a flag or a variable.
+fn plain(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Array(items) => items.iter().map(plain).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
     }
 }
 
@@ -165,22 +183,28 @@ mod tests {
         let credentials = json!({
             "device_app_id": "007", "shared_key": "A+/=", "gateway_id": "ab", "mesh_addresses": ["gw:1"],
         });
-        let settings = Settings { peat_node: None, name: Some("it's $HOME".into()), address: None };
+        let name = Some("it's $HOME".into());
+        let settings = Settings { peat_node: None, name, address: None, udp_port: 7 };
         let render = |format| settings.render(format, &credentials).ok().unwrap();
         let name = r"'it'\''s $HOME'";
         assert_eq!(
             render(Format::Flags),
-            format!("--node-id={name} --app-id=007 --shared-key=A+/= --peer=ab@gw:1\n")
+            format!(
+                "--node-id={name} --app-id=007 --shared-key=A+/= --peer=ab@gw:1 --iroh-udp-port=7 \
+                 --attachment-queue-when-full\n"
+            )
         );
         assert_eq!(
             render(Format::Env),
             format!(
-                "PEAT_NODE_NODE_ID={name}\nPEAT_NODE_APP_ID=007\nPEAT_NODE_SHARED_KEY=A+/=\nPEAT_NODE_PEERS=ab@gw:1\n"
+                "PEAT_NODE_NODE_ID={name}\nPEAT_NODE_APP_ID=007\nPEAT_NODE_SHARED_KEY=A+/=\nPEAT_NODE_PEERS=ab@gw:1\n\
+                 PEAT_NODE_IROH_UDP_PORT=7\nPEAT_NODE_ATTACHMENT_QUEUE_WHEN_FULL=true\n"
             )
         );
         assert_eq!(
             render(Format::Helm),
-            "nodeId: \"it's $HOME\"\nappId: \"007\"\nsharedKey: \"A+/=\"\npeers: [\"ab@gw:1\"]\n"
+            "nodeId: \"it's $HOME\"\nappId: \"007\"\nsharedKey: \"A+/=\"\npeers: [\"ab@gw:1\"]\n\
+             irohUdpPort: 7\nattachment:\n  queueWhenFull: true\n"
         );
     }
 }

@@ -147,6 +147,12 @@ operations! {
     get_mesh_credentials(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/credentials" => CredentialsView;
     get_gateway_identity(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/gateway" => GatewayIdentity;
     list_peers(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/peers" => Vec<PeerView>;
+    list_links(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/links" => Vec<LinkView>;
+    get_link_budget(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/links/budget" => LinkBudget;
+    set_link_budget(org_id, app_id): PUT "/orgs/{org_id}/formations/{app_id}/links/budget" body LinkBudget => LinkBudget;
+    check_links(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/links/check" body LinkSelection => ();
+    dismiss_outstanding(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/links/dismiss" body LinkSelection => ();
+    list_waiting_transfers(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/waiting-transfers" => Vec<WaitingTransfer>;
     resume_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/resume" => FormationView;
     suspend_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/suspend" => FormationView;
 

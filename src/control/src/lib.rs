@@ -37,6 +37,7 @@ pub mod jobs;
 pub mod journal;
 pub mod keys;
 pub mod limits;
+pub mod links;
 pub mod members;
 pub mod mesh_address;
 pub mod organizations;

@@ -37,6 +37,7 @@ use crate::jobs::Jobs;
 use crate::journal::Journal;
 use crate::keys::Keys;
 use crate::limits::Capacity;
+use crate::links::Links;
 use crate::members::Members;
 use crate::organizations::Organizations;
 use crate::port_range::PortRange;
@@ -82,6 +83,8 @@ pub struct Resources {
     pub formations: Formations,
     /// Lists peers and devices with their connection status.
     pub presence: Presence,
+    /// Reports on the links to devices, and changes how the gateway uses them.
+    pub links: Links,
     /// Previews which devices an action would disconnect.
     pub disconnections: Disconnections,
     /// Reports whether the gateway has all of each formation's data.
@@ -256,6 +259,7 @@ impl Resources {
             search: ResourceSearch::new(store.clone()),
             formations,
             presence: Presence::new(store.clone()),
+            links: Links::new(store.clone()),
             disconnections: Disconnections::new(store.clone()),
             completeness: Completeness::new(store.clone(), nodes.clone(), port_range.clone()),
             port_range,

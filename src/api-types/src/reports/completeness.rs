@@ -12,7 +12,8 @@ use utoipa::ToSchema;
 pub enum CompletenessStatus {
     /// Nothing is known to be missing.
     Complete,
-    /// Documents are still arriving; no action is needed.
+    /// Documents are outstanding on a device, or a device is being checked for missed updates. The formation's `links`
+    /// tell which.
     CatchingUp,
     /// The leader is unreachable, or isn't observing the formation yet.
     Unknown,
@@ -116,7 +117,8 @@ pub struct FormationCompleteness {
     pub app_id: String,
     /// Whether the gateway has everything that the formation's devices have offered.
     pub status: CompletenessStatus,
-    /// The number of documents that connected devices have announced and that haven't arrived yet.
+    /// The number of documents that devices have announced and that the gateway hasn't stored, including those of
+    /// disconnected devices.
     pub documents_behind: u64,
     /// The number of gaps, including those that aren't listed.
     pub gap_count: u64,

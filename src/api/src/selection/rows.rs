@@ -2,8 +2,8 @@
 
 use peat_gateway_api_types::{
     ApiTokenView, BindingView, DeviceView, FormationResource, FormationSummary, InboxEntry,
-    OpenSessionView, OrganizationView, PeerView, RevocationView, SinkResource, SummaryView,
-    TokenView,
+    LinkView, OpenSessionView, OrganizationView, PeerView, RevocationView, SinkResource,
+    SummaryView, TokenView,
 };
 use peat_gateway_host::clock::unix_ms;
 use serde::Serialize;
@@ -152,6 +152,30 @@ impl Row for PeerView {
         Field("connected", BOOLEANS, |row| word(row.connected)),
         Field("last_seen", &[], |row| Number(row.last_seen)),
         Field("documents_behind", &[], |row| Number(row.documents_behind.unwrap_or(0))),
+    ];
+
+    fn id(&self) -> String {
+        self.endpoint_id.clone()
+    }
+
+    fn texts(&self) -> Vec<&str> {
+        let name = self.node_id.as_deref().unwrap_or(&self.endpoint_id);
+        self.addresses.iter().map(String::as_str).chain([name]).collect()
+    }
+}
+
+impl Row for LinkView {
+    const FIELDS: &'static [Field<Self>] = &[
+        Field("node_id", &[], |row| text(row.node_id.as_deref().unwrap_or(&row.endpoint_id))),
+        Field("connected", BOOLEANS, |row| word(row.connected)),
+        Field("complete", BOOLEANS, |row| word(row.outstanding == 0 && !row.checking)),
+        Field("last_seen", &[], |row| Number(row.last_seen)),
+        Field("outstanding", &[], |row| Number(row.outstanding)),
+        Field("checked_at", &[], |row| Number(row.checked_at.unwrap_or(0))),
+        Field("bytes", &[], |row| Number(row.received_bytes.saturating_add(row.sent_bytes))),
+        Field("round_trip_ms", &[], |row| Number(row.round_trip_ms.unwrap_or(0))),
+        Field("loss", &[], |row| Number((row.loss.unwrap_or(0.0) * 1e6) as u64)),
+        Field("reconnects", &[], |row| Number(row.reconnects)),
     ];
 
     fn id(&self) -> String {

@@ -8,6 +8,7 @@ mod joining;
 mod ports;
 mod shared_port;
 mod static_peers;
+mod transfers;
 
 use std::sync::{Arc, OnceLock};
 
