@@ -66,7 +66,7 @@ test('the first steps lead to a delivered document, with each kind of device', a
   expect(command).toBe(`peat-node ${flags.stdout.trim()}`);
   // The first device's documents and deliveries don't count for this one.
   await expectDone(user, 1);
-  const peer = command.split('--peer=')[1];
+  const peer = command.split('--peer=')[1].split(' ')[0];
   const sidecar = await emulate(spare, 'unit-2', peer);
   await expectDone(user, 4);
   await end(sidecar);

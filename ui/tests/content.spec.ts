@@ -21,6 +21,28 @@ async function formationOf(site: Site, org_id: string, names: string[]) {
   return { path, start };
 }
 
+test('a device shows its link, and waits for its budget', async ({ user, site }) => {
+  const org = await site.organization();
+  const { path, start } = await formationOf(site, org, ['north']);
+  await user.enter(site, path);
+  await user.click('Set budget…');
+  await user.fill('Traffic per hour', '0');
+  await user.click('Save');
+  await eventually(async () => expect((await site.api('GET', `${path}/links/budget`)).hourly_bytes).toBe(0));
+  const north = start('north');
+  north.write('cells:alpha', '{"weight":1}');
+  await user.sees("this hour's budget is spent");
+  await expect(user.row('checking')).toContainText(/KiB.* ms.* %/s);
+  await user.click('Set budget…');
+  await user.fill('Traffic per hour', '');
+  await user.click('Save');
+  await expect(user.row('connected')).toHaveCount(1);
+  await user.click('Check all now');
+  await user.sees('Check requested.');
+  await north.stop();
+  await expect(user.row('offline')).toHaveCount(1);
+});
+
 test('a diverged document is marked and shows each version until the devices agree', async ({
   user,
   site,

@@ -8,7 +8,7 @@ test('names stay text in commands and configuration files', () => {
     "peat-gateway mesh-node --name='-$(id)' --join peat_join1_x",
   );
   expect(peatNodeCommand("it's", credentials, ['gw:1', '[::1]:2'])).toBe(
-    `peat-node --node-id='it'\\''s' --app-id='a "b"\\' --shared-key=A+/= --peer='ab@gw:1,ab@[::1]:2'`,
+    `peat-node --node-id='it'\\''s' --app-id='a "b"\\' --shared-key=A+/= --peer='ab@gw:1,ab@[::1]:2' --iroh-udp-port=51071 --attachment-queue-when-full`,
   );
   expect(peersToml(credentials, ['192.0.2.7:1'])).toContain('id = "a \\"b\\"\\\\"\n');
 });

@@ -1697,6 +1697,84 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/orgs/{org_id}/formations/{app_id}/links": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Lists the links to a formation's connected and most recently seen devices, with their traffic, quality and
+         *     outstanding documents.
+         */
+        get: operations["list_links"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/links/budget": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns the budget of the formation's devices that have none of their own. */
+        get: operations["get_link_budget"];
+        /** Sets or removes the hourly budget of one device, or of each device without its own. */
+        put: operations["set_link_budget"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/links/check": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Checks all documents of one device or of all devices now, as fast as the link and the budget allow. A disconnected
+         *     device is checked when it returns. The check has finished when the link's `checking` is false.
+         */
+        post: operations["check_links"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/links/dismiss": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Stops counting the documents that are outstanding on one disconnected device, or on all. They are still fetched if
+         *     the device returns.
+         */
+        post: operations["dismiss_outstanding"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/orgs/{org_id}/formations/{app_id}/peers": {
         parameters: {
             query?: never;
@@ -1811,6 +1889,26 @@ export interface paths {
         };
         /** Lists a formation's enrollment tokens, without their secrets. */
         get: operations["list_tokens"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/waiting-transfers": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Lists peat-node's file transfers that wait for the gateway, which doesn't fetch files. Examines the formation's
+         *     newest 1,000 transfers.
+         */
+        get: operations["list_waiting_transfers"];
         put?: never;
         post?: never;
         delete?: never;
@@ -4540,7 +4638,8 @@ export interface components {
             app_id: string;
             /**
              * Format: int64
-             * @description The number of documents that connected devices have announced and that haven't arrived yet.
+             * @description The number of documents that devices have announced and that the gateway hasn't stored, including those of
+             *     disconnected devices.
              */
             documents_behind: number;
             /**
@@ -5278,6 +5377,106 @@ export interface components {
             set_aside_at: number;
             /** @description Whether the dead letter is waiting for an operator or is due for delivery. */
             state: components["schemas"]["StateView"];
+        };
+        /**
+         * @description How much traffic the gateway may cause on a link to catch up and to check documents. Live writes and critical
+         *     collections aren't limited.
+         */
+        LinkBudget: {
+            /** @description The node ID or endpoint ID of one device. If omitted, the budget applies to each device without its own. */
+            device?: string | null;
+            /**
+             * Format: int64
+             * @description Maximum bytes per hour, in both directions together. Null or omitted removes the budget.
+             */
+            hourly_bytes?: number | null;
+        };
+        /** @description Selects the links for an action. */
+        LinkSelection: {
+            /** @description The node ID or endpoint ID of one device. If omitted, all of the formation's devices. */
+            device?: string | null;
+        };
+        /**
+         * @description The gateway's link to one device. The counters cover all connections since the cluster reached version 9, and are
+         *     up to a minute old.
+         */
+        LinkView: {
+            /** @description The addresses at which the device was last reached. */
+            addresses: string[];
+            /**
+             * Format: int64
+             * @description Bytes spent on catching up and on checks in the current hour.
+             */
+            budget_spent_bytes: number;
+            /**
+             * Format: int64
+             * @description The rate at which the device's latest long transfer arrived.
+             */
+            capacity_bytes_per_second?: number | null;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the latest finished check of all documents began; null before the first.
+             */
+            checked_at?: number | null;
+            /** @description Whether the gateway is checking the device for updates that it may have missed. */
+            checking: boolean;
+            /** @description Whether the device is connected to the gateway. */
+            connected: boolean;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the current connection began; null while disconnected.
+             */
+            connected_since?: number | null;
+            /** @description The device's endpoint ID: 64 hexadecimal digits. */
+            endpoint_id: string;
+            /** @description Whether the device's budget overrides the formation's. */
+            has_own_budget: boolean;
+            /**
+             * Format: int64
+             * @description The device's own budget or else the formation's; null if it is unlimited.
+             */
+            hourly_budget_bytes?: number | null;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the device was last connected.
+             */
+            last_seen: number;
+            /**
+             * Format: double
+             * @description The share of the packets to the device that were lost, from 0 to 1.
+             */
+            loss?: number | null;
+            /**
+             * @description The node ID in the device's certificate; null if it has no certificate, or if the caller lacks permission to
+             *     read certificates.
+             */
+            node_id?: string | null;
+            /**
+             * Format: int64
+             * @description The number of documents that the device has announced and that the gateway hasn't stored. An estimate while the
+             *     gateway hasn't compared all of the device's documents.
+             */
+            outstanding: number;
+            /**
+             * Format: int64
+             * @description Bytes received from the device, including IP and UDP headers.
+             */
+            received_bytes: number;
+            /**
+             * Format: int64
+             * @description The number of connections after the first.
+             */
+            reconnects: number;
+            /**
+             * Format: int64
+             * @description The latest smoothed round-trip time.
+             */
+            round_trip_ms?: number | null;
+            /**
+             * Format: int64
+             * @description Bytes sent to the device, including IP and UDP headers.
+             */
+            sent_bytes: number;
         };
         /** @description A member's backups. */
         MemberBackups: components["schemas"]["AskedMember"] & {
@@ -7080,6 +7279,18 @@ export interface components {
             proof_hash: string;
             /** @description The rule that admitted the device; it may have changed since. */
             rule_id: string;
+        };
+        /** @description A peat-node file transfer that can't finish, because the gateway is one of its targets and doesn't fetch files. */
+        WaitingTransfer: {
+            /** @description The ID with which the sender can cancel the transfer. */
+            distribution_id: string;
+            /** @description The key of the document that describes the file. */
+            doc_id: string;
+            /**
+             * Format: int64
+             * @description Unix time in ms of that document's newest event.
+             */
+            last_modified: number;
         };
         /** @description The first message of a watch. */
         WatchHello: {
@@ -14497,6 +14708,330 @@ export interface operations {
             };
         };
     };
+    list_links: {
+        parameters: {
+            query?: {
+                /** @description The maximum number of peers on a page: 1 to 1000. If omitted, up to 1024 are listed. */
+                limit?: number;
+                /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
+                cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The next page, if there is one */
+                    Link?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["LinkView"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_link_budget: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["LinkBudget"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    set_link_budget: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["LinkBudget"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["LinkBudget"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    check_links: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["LinkSelection"] | null;
+            };
+        };
+        responses: {
+            /** @description Success; no content */
+            204: {
+                headers: {
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    dismiss_outstanding: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["LinkSelection"] | null;
+            };
+        };
+        responses: {
+            /** @description Success; no content */
+            204: {
+                headers: {
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_peers: {
         parameters: {
             query?: {
@@ -14943,6 +15478,71 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["TokenView"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_waiting_transfers: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WaitingTransfer"][];
                 };
             };
             /** @description Not modified: If-None-Match matches the current entity tag */

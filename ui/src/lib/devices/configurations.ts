@@ -5,6 +5,9 @@ import { commandLine, shellWord } from '$lib/text/shell';
 
 type Credentials = Pick<Schemas['CredentialsView'], 'device_app_id' | 'shared_key' | 'gateway_id'>;
 
+/** The port at which the gateway redials a peat-node. */
+const UDP_PORT = 51071;
+
 export function demoCommand(name: string, join: string): string {
   return commandLine('mesh-node', [], { name, join });
 }
@@ -16,10 +19,10 @@ export function peatNodeCommand(name: string, credentials: Credentials, addresse
     'app-id': credentials.device_app_id,
     'shared-key': credentials.shared_key,
     peer: addresses.map((address) => `${credentials.gateway_id}@${address}`).join(),
+    'iroh-udp-port': String(UDP_PORT),
   };
-  return ['peat-node', ...Object.entries(flags).map(([flag, text]) => `--${flag}=${shellWord(text)}`)].join(
-    ' ',
-  );
+  const options = Object.entries(flags).map(([flag, text]) => `--${flag}=${shellWord(text)}`);
+  return ['peat-node', ...options, '--attachment-queue-when-full'].join(' ');
 }
 
 /** The file that peat-protocol's `PeerConfig::from_file` reads. */

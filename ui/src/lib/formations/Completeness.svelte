@@ -10,10 +10,21 @@
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import { completenessState } from '$lib/formations/completeness';
+  import { progressOf } from '$lib/formations/links';
   import { asSentence } from '$lib/text/names';
   import { amount } from '$lib/text/units';
 
+  /** Maximum number of devices that are described. The table of connections has all. */
+  const DEVICES_MAX = 5;
+
   let { org_id, app_id }: InFormation = $props();
+  const behind = $derived(
+    read(
+      '/orgs/{org_id}/formations/{app_id}/links',
+      { org_id, app_id },
+      { filter: 'complete:false', sort: '-outstanding', limit: DEVICES_MAX },
+    ),
+  );
 </script>
 
 <Part title="Completeness">
@@ -21,7 +32,12 @@
     {#snippet children(formations)}
       {#each formations as formation (formation.app_id)}
         {const { tone, text } = $derived(completenessState(formation))}
-        <Notice {tone}>{text}</Notice>
+        <Notice {tone}>
+          {text}
+          {#if formation.status !== 'complete'}
+            {#each behind.data ?? [] as link (link.endpoint_id)}<p><Name text={progressOf(link)} /></p>{/each}
+          {/if}
+        </Notice>
         {#if formation.gaps.length}
           <Table
             label="Gaps"

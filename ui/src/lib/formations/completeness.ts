@@ -24,7 +24,10 @@ export function completenessState({
     case 'complete':
       return { tone: 'well', text: 'Complete' };
     case 'catching_up':
-      return { tone: 'off', text: `Catching up: ${counted(documents_behind, 'document')} behind` };
+      return {
+        tone: 'off',
+        text: `Catching up: ${documents_behind ? `${counted(documents_behind, 'document')} outstanding` : 'checking for missed updates'}`,
+      };
     case 'incomplete':
       return { tone: 'bad', text: `Incomplete: ${counted(gap_count, 'gap')}` };
     default:

@@ -10,7 +10,7 @@ export function pageOfPath(path: string, formation?: string | null): string {
       )
       .replace(/^(\/orgs\/[^/]+\/sinks\/[^/]+)\/dead-letters\/(\d+)$/, '$1?open=$2')
       .replace(/^(\/orgs\/[^/]+\/sinks\/[^/]+)\/(status|cursor|dead-letters)$/, '$1')
-      .replace(/^(\/orgs\/[^/]+\/formations\/[^/]+)\/peers$/, '$1')
+      .replace(/^(\/orgs\/[^/]+\/formations\/[^/]+)\/(?:peers|links)$/, '$1')
       .replace(/^(\/orgs\/[^/]+)\/(formations|usage)$/, '$1')
       .replace(/^(\/orgs\/[^/]+\/formations\/[^/]+)?\/enrollments$/, '/inbox')
       .replace(/^\/cluster\/(members|settings|vitals)$/, '/cluster')

@@ -1,29 +1,19 @@
 <script lang="ts">
   import { read } from '$lib/api/cache';
-  import { listQuery } from '$lib/api/listing';
   import Figure from '$lib/components/Figure.svelte';
-  import Id from '$lib/components/Id.svelte';
-  import Name from '$lib/components/Name.svelte';
   import Part from '$lib/components/Part.svelte';
-  import State from '$lib/components/State.svelte';
-  import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
-  import { orUnknown } from '$lib/components/tone';
-  import { devicePage } from '$lib/devices/certificates';
   import Completeness from '$lib/formations/Completeness.svelte';
+  import Links from '$lib/formations/Links.svelte';
+  import WaitingTransfers from '$lib/formations/WaitingTransfers.svelte';
   import { MESH_ACCESS, POLICIES, changeFormation } from '$lib/formations/acts';
-  import { commandLine } from '$lib/text/shell';
-  import { counted, duration } from '$lib/text/units';
+  import { duration } from '$lib/text/units';
 
   let { params } = $props();
   const formation = $derived(read('/orgs/{org_id}/formations/{app_id}', params).data);
   const use = $derived(
     read('/orgs/{org_id}/usage', params).data?.by_formation.find(({ app_id }) => app_id === params.app_id),
   );
-  const startNode = $derived(
-    `${commandLine('token create', [params.app_id], { org: params.org_id, label: 'unit-1', uses: '1', join: true })} |\n  peat-gateway mesh-node --name unit-1 --join-file -`,
-  );
-  const rejected = $derived(read('/completeness', {}, params).data?.[0]?.gaps_by_reason.device_rejected);
 </script>
 
 <div class="figures">
@@ -33,6 +23,7 @@
   /><Figure label="Devices" {...use?.certificates} /><Figure label="Documents" {...use?.documents} />
 </div>
 {#if formation?.status === 'active'}<Completeness org_id={params.org_id} app_id={params.app_id} />{/if}
+<WaitingTransfers org_id={params.org_id} app_id={params.app_id} />
 {#if formation}
   {const { mesh_access, certificate_validity_ms, shares_secret } = $derived(formation.enrollment)}
   <Part title="Settings" offers={[changeFormation(formation)]}>
@@ -72,46 +63,4 @@
     </div>
   </Part>
 {/if}
-<Part title="Device connections">
-  <Table
-    label="Device connections"
-    listing={{
-      noun: 'device',
-      sorts: { Device: 'node_id', State: 'connected', 'Lag (documents)': 'documents_behind' },
-      shows: [
-        ['connected:true', 'connected'],
-        ['connected:false', 'offline'],
-      ],
-    }}
-    source={read('/orgs/{org_id}/formations/{app_id}/peers', params, listQuery())}
-    key={({ endpoint_id }) => endpoint_id}
-    columns={['Device', 'State', 'Since', 'Address', 'Lag (documents)']}
-    numeric={['Lag (documents)']}
-    empty={rejected
-      ? `No devices are connected. The gateway rejected ${counted(rejected, 'device')} without a valid certificate.`
-      : 'No devices have connected yet.'}
-    command={startNode}
-  >
-    {#snippet cells(peer)}
-      <td>
-        {#if peer.node_id}
-          <a href={devicePage(params, peer.node_id)}>
-            <Name text={peer.node_id} />
-          </a>
-        {:else}
-          <Id value={peer.endpoint_id} />
-        {/if}
-      </td>
-      <td>
-        <State
-          {...orUnknown(
-            peer.connected ? { tone: 'well', text: 'connected' } : { tone: 'off', text: 'offline' },
-          )}
-        />
-      </td>
-      <td><Time at={peer.connected_since ?? peer.last_seen} /></td>
-      <td>{peer.addresses.join(', ')}</td>
-      <td>{peer.documents_behind ?? '–'}</td>
-    {/snippet}
-  </Table>
-</Part>
+<Links org_id={params.org_id} app_id={params.app_id} />

@@ -1,0 +1,105 @@
+<!-- @component The links to a formation's devices, with their traffic, quality and outstanding documents. -->
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import { listQuery } from '$lib/api/listing';
+  import type { InFormation } from '$lib/api/routes';
+  import Id from '$lib/components/Id.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { orUnknown } from '$lib/components/tone';
+  import { devicePage } from '$lib/devices/certificates';
+  import { checkLinks, dismissOutstanding, linkState, setBudget } from '$lib/formations/links';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import { commandLine } from '$lib/text/shell';
+  import { amount, byteSize, counted } from '$lib/text/units';
+
+  const NUMERIC = ['Outstanding', 'Traffic', 'Round trip', 'Loss', 'Reconnects'];
+
+  let { org_id, app_id }: InFormation = $props();
+  const formation = $derived({ org_id, app_id });
+  const startNode = $derived(
+    `${commandLine('token create', [app_id], { org: org_id, label: 'unit-1', uses: '1', join: true })} |\n  peat-gateway mesh-node --name unit-1 --join-file -`,
+  );
+  const rejected = $derived(read('/completeness', {}, formation).data?.[0]?.gaps_by_reason.device_rejected);
+  const budget = $derived(read('/orgs/{org_id}/formations/{app_id}/links/budget', formation).data);
+</script>
+
+<Part title="Device connections" offers={[checkLinks(formation), setBudget(formation, budget?.hourly_bytes)]}>
+  <Table
+    label="Device connections"
+    listing={{
+      noun: 'device',
+      sorts: {
+        Device: 'node_id',
+        State: 'connected',
+        Outstanding: 'outstanding',
+        Traffic: 'bytes',
+        'Round trip': 'round_trip_ms',
+        Loss: 'loss',
+        Reconnects: 'reconnects',
+        'Last check': 'checked_at',
+      },
+      shows: [
+        ['connected:true', 'connected'],
+        ['connected:false', 'offline'],
+        ['complete:false', 'catching up'],
+      ],
+    }}
+    source={read('/orgs/{org_id}/formations/{app_id}/links', formation, listQuery())}
+    key={({ endpoint_id }) => endpoint_id}
+    columns={['Device', 'State', 'Since', ...NUMERIC, 'Last check']}
+    numeric={NUMERIC}
+    empty={rejected
+      ? `No devices are connected. The gateway rejected ${counted(rejected, 'device')} without a valid certificate.`
+      : 'No devices have connected yet.'}
+    command={startNode}
+  >
+    {#snippet cells(link)}
+      <td>
+        {#if link.node_id}
+          <a href={devicePage(formation, link.node_id)}>
+            <Name text={link.node_id} />
+          </a>
+        {:else}
+          <Id value={link.endpoint_id} />
+        {/if}
+      </td>
+      <td><State {...orUnknown(linkState(link))} /></td>
+      <td><Time at={link.connected_since ?? link.last_seen} only="age" /></td>
+      <td>{amount(link.outstanding)}</td>
+      <td>{byteSize(link.received_bytes + link.sent_bytes)}</td>
+      <td>{typeof link.round_trip_ms === 'number' ? `${amount(link.round_trip_ms)} ms` : '–'}</td>
+      <td>{typeof link.loss === 'number' ? `${amount(link.loss * 100)} %` : '–'}</td>
+      <td>{amount(link.reconnects)}</td>
+      <td><Time at={link.checked_at} only="age" /></td>
+    {/snippet}
+    {#snippet details(link)}
+      <dl>
+        <dt>Address</dt>
+        <dd>{link.addresses.join(', ') || 'unknown'}</dd>
+        <dt>Traffic</dt>
+        <dd>{byteSize(link.received_bytes)} received, {byteSize(link.sent_bytes)} sent</dd>
+        <dt>Capacity</dt>
+        <dd>
+          {link.capacity_bytes_per_second
+            ? `${amount((link.capacity_bytes_per_second * 8) / 1000)} kbit/s`
+            : 'not measured'}
+        </dd>
+        <dt>Budget</dt>
+        <dd>
+          {typeof link.hourly_budget_bytes === 'number'
+            ? `${byteSize(link.budget_spent_bytes)} of ${byteSize(link.hourly_budget_bytes)} used this hour`
+            : 'unlimited'}
+        </dd>
+      </dl>
+      <div class="row">
+        <ActButton act={checkLinks(formation, link)} />
+        <ActButton act={setBudget(formation, link.has_own_budget ? link.hourly_budget_bytes : null, link)} />
+        {#if link.outstanding && !link.connected}<ActButton act={dismissOutstanding(formation, link)} />{/if}
+      </div>
+    {/snippet}
+  </Table>
+</Part>
