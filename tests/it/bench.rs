@@ -128,6 +128,17 @@ fn a_quick_benchmark_of_meshes_measures_every_row() {
 }
 
 #[test]
+fn a_quick_benchmark_of_links_measures_every_row() {
+    let _exclusive = exclusive();
+    let rows = quick_rows("links");
+    assert_eq!(rows.len(), 10, "{rows:?}");
+    for row in rows.iter().filter(|row| row["name"] != "links/short-contacts/without-progress") {
+        assert!(row["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{row}");
+    }
+    assert_eq!(rows.iter().filter(|row| row["theirs"].is_number()).count(), 4, "{rows:?}");
+}
+
+#[test]
 fn a_quick_fleet_loses_no_change_in_a_failover_and_meets_no_target_without_its_baseline() {
     let _exclusive = exclusive();
     let only = ["--alone", "--only", "steady", "--only", "failover", "--only", "automerge-repo"];

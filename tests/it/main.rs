@@ -49,6 +49,7 @@ mod init_secrets;
 mod join;
 mod key_providers;
 mod key_rotation;
+mod links;
 mod membership;
 mod memory;
 mod mesh_enrollment;

@@ -13,7 +13,7 @@
 //! * [`sides`]: the order in which the systems are put under load.
 //! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
-//! * [`delivery`], [`enrollment`], [`fleet`], [`mesh`], [`payload`]: separate suites.
+//! * [`delivery`], [`enrollment`], [`fleet`], [`links`], [`mesh`], [`payload`]: separate suites.
 //! * [`sample`], [`report`], [`table`], [`plots`]: results.
 //!
 //! Everything runs on one machine. The servers and the load generator share its CPUs, so only ratios within
@@ -40,6 +40,7 @@ mod issuer;
 mod jetstream;
 mod journal;
 mod keys;
+mod links;
 mod load;
 mod machine;
 mod mesh;
@@ -163,6 +164,8 @@ enum Suite {
     Payload,
     /// Many devices that write at a fixed rate, compared with automerge-repo; also failover, memory, idle cost and old documents
     Fleet,
+    /// The traffic and latency of a device behind a slow link, compared with two devices; only the options `only`, `json` and `data` apply
+    Links,
 }
 
 /// The sizes and durations derived from the arguments.

@@ -32,6 +32,7 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
         Suite::Enrollment => return enrollment::run(&arguments).await,
         Suite::Delivery => return super::delivery::run(&arguments).await,
         Suite::Fleet => return super::fleet::run(&arguments).await,
+        Suite::Links => return super::links::run(&arguments).await,
         Suite::Mesh => return mesh::run(&arguments).await,
         Suite::Payload => return super::payload::run(&arguments).await,
     }
