@@ -162,7 +162,10 @@ pub(crate) fn smoke_schedule(seed: u64) -> Schedule {
             fault(Class::Partition, Some("leader"), 7_500, 2_000),
             fault(Class::PowerCut, Some("all"), 12_500, 200),
         ],
-        around: vec![fault(Class::Sink, None, 5_000, 3_000)],
+        around: vec![
+            fault(Class::SlowLink, Some(crate::nemesis::RADIO), 0, 4_000),
+            fault(Class::Sink, None, 5_000, 3_000),
+        ],
         destinations: [0, 4_000, 8_000]
             .map(|at_ms| fault(Class::DestinationRollback, None, at_ms, 500))
             .into(),

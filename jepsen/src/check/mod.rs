@@ -8,6 +8,7 @@
 //! | `tokens` | a token admits as many devices as it allows, and no use is lost |
 //! | `delivery` | every mesh node change reaches every sink, in order per document; duplicates are byte-identical |
 //! | `content` | a latest-only document matches its device or is marked diverged; replaying each sink gives the same |
+//! | `completeness` | a formation is `complete` only with every document of the bursts that have begun to arrive |
 //! | `destinations` | Kafka, Redis and Postgres have every event or a repair's snapshot; `before` is the previous `after`; the last value per key equals the API |
 //! | `cursors` | a cursor moves backward only in a recorded repair, and never advances past what its sink has acknowledged |
 //! | `leaders` | one leader per term, one node per epoch, and a deposed leader's late deliveries don't count |
@@ -23,6 +24,7 @@
 mod atomic;
 mod audit;
 mod cbor;
+mod completeness;
 mod content;
 mod coverage;
 mod cursors;
@@ -140,7 +142,7 @@ pub fn all(events: &[Event], demands: &Requirements) -> Vec<Finding> {
     let registers = registers::of(&operations);
     let versions = versions::check(&registers);
     let linear = linear::check(&registers, &versions);
-    vec![
+    let mut findings = vec![
         versions.finding,
         linear,
         atomic::check(&operations),
@@ -156,7 +158,9 @@ pub fn all(events: &[Event], demands: &Requirements) -> Vec<Finding> {
         observed::processes(events),
         liveness::check(events),
         coverage::check(events, &operations, demands),
-    ]
+    ];
+    findings.extend(completeness::check(events));
+    findings
 }
 
 /// Returns the worst verdict.

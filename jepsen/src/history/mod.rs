@@ -23,8 +23,8 @@ use serde::{Deserialize, Serialize};
 pub use destinations::{DocumentSeen, Images, RepairSeen, TableSeen};
 pub use edn::edn;
 pub use observed::{
-    AuditEntry, AuditPage, CanaryScan, ContentSeen, CursorSeen, Delivery, Enrollment, EntitySeen,
-    FaultSeen, MemberSeen, ProcessSeen, Written,
+    AuditEntry, AuditPage, CanaryScan, CompletenessSeen, ContentSeen, CursorSeen, Delivery,
+    Enrollment, EntitySeen, FaultSeen, MemberSeen, ProcessSeen, Written,
 };
 pub use pairs::{Operation, Outcome, operations};
 
@@ -112,6 +112,18 @@ pub enum Payload {
     Fault(FaultSeen),
     /// The run entered a new phase.
     Phase(String),
+    /// Any kind of event that was added since.
+    #[serde(untagged)]
+    Extension(Extension),
+}
+
+/// The kinds of events that [`Payload`] has no variant for.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "f", content = "value", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Extension {
+    /// A formation's status.
+    Completeness(CompletenessSeen),
 }
 
 /// A change to a register.

@@ -231,3 +231,15 @@ pub struct FaultSeen {
     /// `begin` or `end`.
     pub step: String,
 }
+
+/// The status of a formation whose device writes in bursts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CompletenessSeen {
+    /// The status, as the API names it.
+    pub status: String,
+    /// The number of stored documents right afterward.
+    pub documents: u64,
+    /// The number of documents in each burst.
+    pub burst: u64,
+}

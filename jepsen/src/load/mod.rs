@@ -1,5 +1,6 @@
 //! The clients' workloads, and the watchers of the cluster.
 
+pub(crate) mod bursts;
 pub mod devices;
 pub mod registers;
 mod repairs;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
+use super::schedule::RADIO;
 use super::{Attempt, NotInstalled, TARGET_TIMEOUT, World, installed, repeated};
 use crate::harness::cluster::Member;
 use crate::harness::network::{HostIndex, between};
@@ -189,7 +190,46 @@ fn some_links(world: &World, random: &mut Random) -> Result<(Vec<(HostIndex, Hos
     Ok((between(&[host], &everybody), format!("all links of {}", world.names(&[host]))))
 }
 
+/// The capacities of field links, in bits per second.
+const RADIO_RATES: [u64; 4] = [9_600, 64_000, 256_000, 1_000_000];
+
+/// Puts all devices behind one radio or satellite link, which may also come and go.
+fn radio(world: &World, random: &mut Random) -> Attempt {
+    let nodes: Vec<_> = (0..world.cluster.node_count()).collect();
+    let pairs = between(&nodes, &[world.cluster.network.mesh()]);
+    let (bits, delay_ms, loss) =
+        (*random.one(&RADIO_RATES), random.between(20, 300), random.between(0, 50));
+    let (ended, period) = (pairs.clone(), Duration::from_millis(random.between(1_000, 8_000)));
+    world.cluster.network.change(&pairs, |link| {
+        (link.rate, link.delay_us, link.loss) = (bits / 8, delay_ms * 1_000, loss);
+    });
+    let detail = format!(
+        "devices: {bits} bit/s, {delay_ms} ms delay, {} % lost, up and down every {} ms",
+        loss as f64 / 10.0,
+        period.as_millis()
+    );
+    let mut is_down = true;
+    repeated(
+        detail,
+        period,
+        move |world| {
+            is_down = !is_down;
+            world.cluster.network.change(&pairs, |link| link.cut = is_down);
+            Ok(())
+        },
+        move |world| {
+            world.cluster.network.change(&ended, |link| {
+                (link.rate, link.delay_us, link.loss, link.cut) = (0, 0, 0, false);
+            });
+            Ok(())
+        },
+    )
+}
+
 pub(super) fn slow(world: &World, random: &mut Random) -> Attempt {
+    if world.variant.as_deref() == Some(RADIO) {
+        return radio(world, random);
+    }
     let (pairs, links) = some_links(world, random)?;
     let (delay, jitter, rate) = match random.below(3) {
         0 => (random.between(5, 60), 0, 0),

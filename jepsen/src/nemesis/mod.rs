@@ -32,6 +32,7 @@ use crate::harness::webhook::Receiver;
 use crate::history::{FaultSeen, Kind, Payload};
 use crate::random::Random;
 
+pub(crate) use schedule::RADIO;
 pub use schedule::{PlannedFault, Schedule, schedule};
 
 #[doc(hidden)]
@@ -59,7 +60,7 @@ pub enum Class {
     Flapping,
     /// The leader is isolated, then its successor, and the first leader reconnects to freshly restarted voters.
     MajorityShift,
-    /// Delay, jitter, or limited bandwidth.
+    /// Delay, jitter, or limited bandwidth: between nodes, or as a radio link to the devices that comes and goes.
     SlowLink,
     /// Frames are dropped, duplicated, reordered or corrupted.
     BadLink,

@@ -76,6 +76,9 @@ const ISOLATION_MS: u64 = 9_000;
 /// The time that is set aside for a rollback itself, which may restart a server.
 const ROLLBACK_MS: u64 = 5_000;
 
+/// The variant of `slow-link` that affects the devices. It lasts long enough for their connections to time out.
+pub(crate) const RADIO: &str = "radio";
+
 /// Generates a schedule of these classes that fills `length_ms`. Each class occurs once before any repeats.
 #[must_use]
 pub fn schedule(classes: &[Class], length_ms: u64, random: &mut Random) -> Schedule {
@@ -97,13 +100,17 @@ pub fn schedule(classes: &[Class], length_ms: u64, random: &mut Random) -> Sched
                 random.shuffle(&mut waiting);
             }
             let Some(class) = waiting.pop() else { break };
+            let is_radio = class == Class::SlowLink
+                && lane.iter().filter(|planned| planned.class == class).count() % 2 == 0;
             let lasts_ms = match class {
+                _ if is_radio => random.between(10_000, 30_000),
                 Class::SnapshotInstall => ISOLATION_MS,
                 Class::RollingRestart | Class::Membership => random.between(3_000, 6_000),
                 _ => random.between(800, 5_000),
             };
             let seed = random.number();
-            lane.push(PlannedFault { number, class, variant: None, at_ms, lasts_ms, seed });
+            let variant = is_radio.then(|| RADIO.to_owned());
+            lane.push(PlannedFault { number, class, variant, at_ms, lasts_ms, seed });
             number += 1;
             at_ms += lasts_ms + random.between(RECOVERY_MS / 2, RECOVERY_MS * 3 / 2);
             at_ms += if class == Class::DestinationRollback { ROLLBACK_MS } else { 0 };

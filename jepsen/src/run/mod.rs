@@ -24,6 +24,7 @@ use crate::check::{self, Requirements, Verdict};
 use crate::harness::recorder::Recorder;
 use crate::harness::{command, disk, isolation};
 use crate::history::{self, Event, Payload, phase};
+use crate::load::bursts::Bursts;
 use crate::load::{WorkerGroup, devices, registers, tenants, watch};
 use crate::nemesis::{self, World};
 use crate::random::Random;
@@ -75,6 +76,8 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     devices::add(&mut clients, settings.nodes, recorder, &mut random)?;
     let mut watchers = WorkerGroup::new();
     watch::add(&mut watchers, &parts.cluster, setup::ORG, &parts.sinks, recorder)?;
+    let program = (settings.gateway.as_path(), directory);
+    let bursts = Bursts::start((&clients, &mut watchers), &parts.cluster, program, recorder)?;
 
     enter(phase::WARM_UP);
     std::thread::sleep(Duration::from_secs(settings.warm_up_s));
@@ -90,7 +93,7 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     chaos(&world, settings);
     world.heal();
     enter(phase::HEALED);
-    let well = recovery::wait(&parts, clients, &world, settings);
+    let well = recovery::wait(&parts, clients, &world, settings).and_then(|()| bursts.finish());
     match well {
         Ok(()) => enter(phase::DRAINED),
         Err(error) => enter(&format!("{}: {error:#}", phase::STUCK)),

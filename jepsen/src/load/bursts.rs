@@ -1,0 +1,153 @@
+//! A device like peat-node that writes more documents at once than it pushes, and samples of its formation's status.
+//!
+//! The device has its own organization, so that its documents reach no sink.
+
+use std::io::Write;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use super::WorkerGroup;
+use crate::harness::api::Client;
+use crate::harness::cluster::{ADMIN_TOKEN, Cluster};
+use crate::harness::recorder::Recorder;
+use crate::harness::retry::until;
+use crate::harness::{isolation, network};
+use crate::history::{CompletenessSeen, Extension, Payload};
+
+const FORMATION: &str = "/orgs/outpost/formations/radio";
+const DEVICE_PORT: u16 = 11_299;
+/// The documents in a burst. The device pushes 100 of them, and the gateway has to find the others.
+const BURST_DOCUMENTS: u64 = 150;
+/// Maximum number of documents, which is within the default quota.
+const DOCUMENTS_MAX: u64 = 9_000;
+/// Minimum time between two bursts.
+const BURST_PAUSE: Duration = Duration::from_secs(6);
+const SAMPLE_PAUSE: Duration = Duration::from_millis(250);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Timeout for creating the formation, and for the last burst to arrive.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The running workload.
+pub(crate) struct Bursts {
+    written: Arc<AtomicU64>,
+    recorder: Recorder,
+}
+
+/// The device's process, which is killed when this value is dropped.
+struct Device(Child);
+
+impl Drop for Device {
+    fn drop(&mut self) {
+        self.0.kill().ok();
+        self.0.wait().ok();
+    }
+}
+
+impl Bursts {
+    /// Starts the device, and adds a thread that samples the status and writes a burst once the last one has arrived.
+    /// The thread stops writing when `writers` is stopped.
+    pub(crate) fn start(
+        (writers, watchers): (&WorkerGroup, &mut WorkerGroup),
+        cluster: &Cluster,
+        (binary, directory): (&Path, &Path),
+        recorder: &Recorder,
+    ) -> Result<Self> {
+        let mut device = start_device(cluster, binary, directory)?;
+        let (written, notes) = (Arc::new(AtomicU64::new(0)), recorder.clone());
+        let (total, is_writing) = (Arc::clone(&written), Arc::clone(&writers.running));
+        let (node_count, mut turn, mut written_at) = (cluster.node_count(), 0, None::<Instant>);
+        let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
+        watchers.add("completeness", move || {
+            std::thread::sleep(SAMPLE_PAUSE);
+            turn += 1;
+            client.switch_to(Cluster::address(turn % node_count));
+            let Some(seen) = sample(&mut client, &notes) else { return };
+            let first = total.load(Ordering::Relaxed);
+            if seen.documents == first
+                && first < DOCUMENTS_MAX
+                && is_writing.load(Ordering::Relaxed)
+                && written_at.is_none_or(|at| at.elapsed() > BURST_PAUSE)
+            {
+                total.fetch_add(BURST_DOCUMENTS, Ordering::Relaxed);
+                written_at = Some(Instant::now());
+                let line = |number| {
+                    format!(
+                        "{}\n",
+                        json!({"key": format!("tracks:{number}"), "fields": {"n": number}})
+                    )
+                };
+                let lines: String = (first..first + BURST_DOCUMENTS).map(line).collect();
+                // If the device has exited, the burst never arrives, and `finish` reports that.
+                device.0.stdin.as_mut().map(|stdin| stdin.write_all(lines.as_bytes()));
+            }
+        })?;
+        Ok(Self { written, recorder: recorder.clone() })
+    }
+
+    /// Waits until the formation is complete with all bursts.
+    pub(crate) fn finish(&self) -> Result<()> {
+        let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
+        until(TIMEOUT, SAMPLE_PAUSE, || {
+            let seen = sample(&mut client, &self.recorder).context("the status can't be read")?;
+            let written = self.written.load(Ordering::Relaxed);
+            ensure!(
+                seen.status == "complete" && seen.documents == written,
+                "the formation is {} with {} of {written} documents",
+                seen.status,
+                seen.documents
+            );
+            Ok(())
+        })
+    }
+}
+
+fn start_device(cluster: &Cluster, binary: &Path, directory: &Path) -> Result<Device> {
+    let mesh = cluster.network.mesh();
+    let bind = format!("{}:{DEVICE_PORT}", network::address(mesh));
+    for (path, body) in [
+        ("/orgs", json!({ "org_id": "outpost", "display_name": "Outpost" })),
+        (
+            "/orgs/outpost/formations",
+            json!({ "app_id": "radio", "static_peers": [format!("outpost@{bind}")] }),
+        ),
+    ] {
+        cluster.request("POST", path, Some(&body), TIMEOUT)?;
+    }
+    let exported =
+        cluster.request("GET", &format!("{FORMATION}/credentials"), None, TIMEOUT)?.json();
+    let credentials = Path::new(isolation::MOUNT_ROOT).join("outpost-credentials");
+    std::fs::write(&credentials, exported["credentials"].as_str().context("credentials")?)?;
+    let (through, log) =
+        (cluster.network.enter(mesh), std::fs::File::create(directory.join("outpost.log"))?);
+    let child = Command::new(&through[0])
+        .args(&through[1..])
+        .arg(binary)
+        .args(["mesh-node", "--name", "outpost", "--bind", &bind, "--stdin"])
+        .args(["--like", "peat-node", "--failures", "1000000", "--credentials"])
+        .arg(&credentials)
+        .stdin(Stdio::piped())
+        .stdout(log.try_clone()?)
+        .stderr(log)
+        .spawn()
+        .context("start a mesh node")?;
+    Ok(Device(child))
+}
+
+/// Records the status, and then the number of documents, which can only have grown since.
+fn sample(client: &mut Client, recorder: &Recorder) -> Option<CompletenessSeen> {
+    let status =
+        client.get("/completeness?org_id=outpost").ok()?.json()[0]["status"].as_str()?.to_owned();
+    let documents = client.get(FORMATION).ok()?.json()["documents"].as_u64()?;
+    let seen = CompletenessSeen { status, documents, burst: BURST_DOCUMENTS };
+    recorder.record_observation(
+        "completeness",
+        Payload::Extension(Extension::Completeness(seen.clone())),
+    );
+    Some(seen)
+}
