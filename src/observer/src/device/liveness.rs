@@ -104,16 +104,15 @@ impl Liveness {
         now: Instant,
     ) -> Option<Verdict> {
         let stats = &after.stats;
-        if stats.received_chunks != before.stats.received_chunks
-            || stats.frames_expected == 0
-            || after.unprocessed > 0
-        {
+        let has_data = stats.received_chunks != before.stats.received_chunks;
+        if has_data || stats.frames_expected == 0 || after.unprocessed > 0 {
             self.flowed_at = now;
         }
         if now - self.flowed_at > meter.timeout(STALL_TIMEOUT) {
             return Some(Verdict::Unresponsive);
         }
-        let is_sending = meter.is_busy || after.in_transit() > 0;
+        // QUIC's path probes are full packets too, and continue on a link that the device has lost track of.
+        let is_sending = meter.is_busy && has_data || after.in_transit() > 0;
         if is_sending || after.queued_replies > 0 {
             self.calm_since = now;
         }
@@ -232,6 +231,16 @@ mod tests {
         assert_eq!(watch(traits, SECOND, sends), (0, None));
         let processes = |sample: &mut Sample, _, _| sample.stats.open_requests = 1;
         assert_eq!(watch(traits, Duration::ZERO, processes), (1, None));
+    }
+
+    #[test]
+    fn full_packets_without_data_do_not_delay_a_probe() {
+        let (start, sample) = (Instant::now(), Sample::default());
+        let (mut liveness, mut meter) =
+            (Liveness::new(forgetful(Some(start)), start), Meter::new());
+        meter.is_busy = true;
+        let verdict = liveness.judge((&sample, &sample), &meter, false, start + SECOND);
+        assert_eq!(verdict, Some(Verdict::Probe));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use peat_gateway_state::command::EventBody;
 use peat_gateway_state::record::EventKind;
 
 use super::harness::{Harness, LINK, app, key, org, written};
+use crate::device::Sample;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal as _;
 
@@ -153,4 +154,33 @@ async fn known_tombstone_does_not_load_a_replica() {
     let mut next = Harness::over(harness.journal.clone());
     next.observation.take(LINK, tombstone, Instant::now()).unwrap();
     assert_eq!(next.observation.replica_json(&key(KEY)), None);
+}
+
+#[tokio::test]
+async fn deferred_snapshots_are_outstanding_and_are_stored_after_a_disconnect() {
+    let (mut harness, now) = (Harness::new(), Instant::now());
+    let keys: Vec<String> = (0..5).map(|number| format!("platforms:{number}")).collect();
+    for key in &keys {
+        let mut document = Automerge::new();
+        (0..600).for_each(|value| change(&mut document, value));
+        let (key, payload) = (key.clone(), document.save().into());
+        let message = DocumentMessage::Snapshot { key, payload, is_listed: true };
+        harness.observation.take(LINK, message, now).unwrap();
+    }
+    assert!(harness.observation.deferred_until().is_some());
+    harness.observation.disconnect(LINK, &Sample::default());
+    let outstanding = |harness: &mut Harness| {
+        let committed = harness.observation.output.committed();
+        harness.observation.devices.summarize(committed, now)[0].1.outstanding
+    };
+    assert_eq!(outstanding(&mut harness), 5);
+    while let Some(due) = harness.observation.deferred_until() {
+        harness.observation.process_deferred(due).unwrap();
+    }
+    harness.submit().await;
+    while harness.observation.output.committed() < harness.observation.output.newest_ticket() {
+        harness.settled().await;
+    }
+    assert_eq!(outstanding(&mut harness), 0);
+    assert!(keys.iter().all(|text| harness.journal.hashes(&app(), &key(text)).len() == 600));
 }

@@ -48,7 +48,7 @@ impl Output {
     }
 
     /// Returns the ticket of the newest item.
-    pub(super) fn newest_ticket(&self) -> u64 {
+    pub(crate) fn newest_ticket(&self) -> u64 {
         self.newest_ticket
     }
 
