@@ -32,7 +32,7 @@ test('a device shows its link, and waits for its budget', async ({ user, site })
   const north = start('north');
   north.write('cells:alpha', '{"weight":1}');
   await user.sees("this hour's budget is spent");
-  await expect(user.row('checking')).toContainText(/KiB.* ms.* %/s);
+  await expect(user.row('checking')).toContainText(/KiB.*\sms,.*%\sloss, 0\sreconnects/s);
   await user.click('Set budget…');
   await user.fill('Traffic per hour', '');
   await user.click('Save');

@@ -11,12 +11,12 @@
   import Time from '$lib/components/Time.svelte';
   import { orUnknown } from '$lib/components/tone';
   import { devicePage } from '$lib/devices/certificates';
-  import { checkLinks, dismissOutstanding, linkState, setBudget } from '$lib/formations/links';
+  import { checkLinks, dismissOutstanding, linkState, qualityOf, setBudget } from '$lib/formations/links';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { commandLine } from '$lib/text/shell';
   import { amount, byteSize, counted } from '$lib/text/units';
 
-  const NUMERIC = ['Outstanding', 'Traffic', 'Round trip', 'Loss', 'Reconnects'];
+  const NUMERIC = ['Outstanding', 'Traffic'];
 
   let { org_id, app_id }: InFormation = $props();
   const formation = $derived({ org_id, app_id });
@@ -37,9 +37,7 @@
         State: 'connected',
         Outstanding: 'outstanding',
         Traffic: 'bytes',
-        'Round trip': 'round_trip_ms',
-        Loss: 'loss',
-        Reconnects: 'reconnects',
+        Link: 'round_trip_ms',
         'Last check': 'checked_at',
       },
       shows: [
@@ -50,7 +48,7 @@
     }}
     source={read('/orgs/{org_id}/formations/{app_id}/links', formation, listQuery())}
     key={({ endpoint_id }) => endpoint_id}
-    columns={['Device', 'State', 'Since', ...NUMERIC, 'Last check']}
+    columns={['Device', 'State', ...NUMERIC, 'Link', 'Last check']}
     numeric={NUMERIC}
     empty={rejected
       ? `No devices are connected. The gateway rejected ${counted(rejected, 'device')} without a valid certificate.`
@@ -68,16 +66,15 @@
         {/if}
       </td>
       <td><State {...orUnknown(linkState(link))} /></td>
-      <td><Time at={link.connected_since ?? link.last_seen} only="age" /></td>
       <td>{amount(link.outstanding)}</td>
       <td>{byteSize(link.received_bytes + link.sent_bytes)}</td>
-      <td>{typeof link.round_trip_ms === 'number' ? `${amount(link.round_trip_ms)} ms` : '–'}</td>
-      <td>{typeof link.loss === 'number' ? `${amount(link.loss * 100)} %` : '–'}</td>
-      <td>{amount(link.reconnects)}</td>
+      <td>{qualityOf(link)}</td>
       <td><Time at={link.checked_at} only="age" /></td>
     {/snippet}
     {#snippet details(link)}
       <dl>
+        <dt>{link.connected ? 'Connected since' : 'Last seen'}</dt>
+        <dd><Time at={link.connected_since ?? link.last_seen} /></dd>
         <dt>Address</dt>
         <dd>{link.addresses.join(', ') || 'unknown'}</dd>
         <dt>Traffic</dt>

@@ -6,7 +6,7 @@ import type { Tone } from '$lib/components/tone';
 import type { Act } from '$lib/forms/acts.svelte';
 import { commandLine } from '$lib/text/shell';
 import { clockTime } from '$lib/text/time';
-import { BYTE_UNITS, amount, exactQuantity } from '$lib/text/units';
+import { BYTE_UNITS, amount, counted, exactQuantity } from '$lib/text/units';
 
 export type Link = Schemas['LinkView'];
 
@@ -20,6 +20,16 @@ function nameOf({ node_id, endpoint_id }: Link): string {
 export function linkState({ connected, checking, outstanding }: Link): { tone: Tone; text: string } {
   if (!connected) return { tone: outstanding ? 'warn' : 'off', text: 'offline' };
   return checking ? { tone: 'off', text: 'checking' } : { tone: 'well', text: 'connected' };
+}
+
+export function qualityOf({ round_trip_ms, loss, reconnects }: Link): string {
+  if (typeof round_trip_ms !== 'number') return '–';
+  const parts = [
+    `${amount(round_trip_ms)} ms`,
+    `${amount((loss ?? 0) * 100)} % loss`,
+    counted(reconnects, 'reconnect'),
+  ];
+  return parts.map((part) => part.replaceAll(' ', '\u00a0')).join(', ');
 }
 
 /** Describes what the gateway still needs from a device, like `formation completeness`. */
