@@ -63,6 +63,14 @@ struct Flight {
     news: u64,
 }
 
+impl Flight {
+    /// Returns the background time that the request has used. An outage prolongs it without using the link.
+    fn cost(&self, meter: &Meter, now: Instant) -> Duration {
+        let elapsed = now - self.sent_at;
+        meter.transfer_time(self.listed).map_or(elapsed, |time| time.min(elapsed))
+    }
+}
+
 /// The document for spot checks. Ordered so that the best is the least.
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) struct Sentinel {
@@ -162,7 +170,7 @@ impl Checker {
         };
         let (is_listing_all, page_remainder) = (check.is_listing_all(), check.page_remainder());
         if flight.is_background {
-            self.schedule.charge(now - flight.sent_at, flight.listed, flight.news);
+            self.schedule.charge(flight.cost(meter, now), flight.listed, flight.news);
         }
         meter.is_unreliable |= undelivered > 0;
         // In case the device was only slow when it seemed to ignore them.
@@ -273,7 +281,7 @@ impl Checker {
         if has_timed_out {
             self.requests = sample.stats.reconciliations;
         } else if flight.is_background {
-            self.schedule.charge(now - flight.sent_at, flight.listed, flight.news);
+            self.schedule.charge(flight.cost(meter, now), flight.listed, flight.news);
         }
         self.flight = None;
         match outcome {
@@ -309,7 +317,7 @@ impl Checker {
         let checked_at = if has_more { pass.started_at } else { pass.restarted_at };
         let checked_at = pass.check.is_full.then_some(checked_at);
         if pass.check.is_full {
-            self.schedule.documents = pass.check.documents() as u64;
+            self.schedule.finish_check(pass.check.documents() as u64);
         }
         pass.started_at = pass.restarted_at;
         self.pass.take_if(|_| !has_more);

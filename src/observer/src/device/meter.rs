@@ -234,6 +234,13 @@ impl Meter {
             * u32::try_from(pages).unwrap_or(u32::MAX).min(DELAYED_PAGES_MAX)
     }
 
+    /// Returns how long a list with this many entries occupies the link, but at least as long as a page; `None` on a
+    /// local network.
+    pub(super) fn transfer_time(&self, entries: u64) -> Option<Duration> {
+        let pages = entries.saturating_mul(self.entry_bytes) as f64 / self.page_bytes()? as f64;
+        Some(PAGE_TIME.mul_f64(pages.clamp(1.0, DELAYED_PAGES_MAX.into())))
+    }
+
     /// Returns how many replies may be in flight: half a page of documents, each with its acknowledgment.
     pub(super) fn window(&self) -> Option<usize> {
         Some((self.page_bytes()? / self.document_bytes).max(2) as usize)
@@ -277,6 +284,16 @@ mod tests {
             }
             assert!(meter.page_bytes() >= Some(capacity * 2), "{capacity} per second");
         }
+    }
+
+    #[test]
+    fn list_takes_the_time_of_its_size_however_long_an_outage_delays_it() {
+        let mut meter = Meter::new();
+        meter.connect(Duration::from_millis(400));
+        let entries = 4 * meter.page_bytes().unwrap();
+        meter.entry_bytes = 1;
+        assert_eq!(meter.transfer_time(0), Some(PAGE_TIME));
+        assert_eq!(meter.transfer_time(entries), Some(4 * PAGE_TIME));
     }
 
     #[test]

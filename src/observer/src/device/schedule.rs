@@ -32,6 +32,8 @@ const BURST_PUSHES: u64 = 90;
 const BURST_ROUND_PUSHES_MIN: u64 = 25;
 /// The changes in a round that suggest a bulk write. A device's limiter refills in steps of this size.
 const BULK_CHANGES_MIN: u64 = 10;
+/// How long after a check a polling device offers its documents again, because listing them has reset their sync states.
+const REOFFER_TIME: Duration = Duration::from_secs(10);
 /// Maximum number of responses that are expected at once. Many replies get none.
 const RESPONSES_EXPECTED_MAX: u64 = 256;
 
@@ -63,6 +65,8 @@ pub(super) struct Schedule {
     /// The number of documents that the device had at its last check.
     pub(super) documents: u64,
     checked_at: Instant,
+    /// Until when polls are a consequence of the last check, and so no reason for another.
+    reoffers_until: Instant,
     /// Whether the last check followed a connect.
     was_first: bool,
     /// The changes that the device has pushed since then.
@@ -87,6 +91,7 @@ impl Schedule {
             need: Need::None,
             documents: 0,
             checked_at: now,
+            reoffers_until: now,
             was_first: false,
             changes: 0,
             round: Traffic::default(),
@@ -131,7 +136,9 @@ impl Schedule {
         let has_overflowed = pushes >= BURST_PUSHES || run.0 >= BURST_PUSHES && !self.is_bursting;
         if has_overflowed && run.1 >= BULK_CHANGES_MIN {
             self.raise(Need::Owed);
-        } else if run.0 >= BURST_PUSHES || round.pushes >= BULK_CHANGES_MIN {
+        } else if run.0 >= BURST_PUSHES && now >= self.reoffers_until
+            || round.pushes >= BULK_CHANGES_MIN
+        {
             self.raise(Need::Precaution);
         }
     }
@@ -173,6 +180,11 @@ impl Schedule {
     pub(super) fn start_check(&mut self, is_first: bool, now: Instant) {
         (self.checked_at, self.was_first) = (now, is_first);
         self.forget_traffic();
+    }
+
+    /// Records the end of a full check, which found this many documents.
+    pub(super) fn finish_check(&mut self, documents: u64) {
+        (self.documents, self.reoffers_until) = (documents, self.ran_at + REOFFER_TIME);
     }
 
     /// Records that a check covers everything that the device has sent so far.
@@ -257,6 +269,20 @@ mod tests {
             (0..100).for_each(|_| schedule.record_message(false, false));
             schedule.record_round(frames_sent, false, now);
             assert_eq!(schedule.need, need);
+        }
+    }
+
+    #[test]
+    fn poll_that_a_check_causes_does_not_cause_another_check() {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(0, start);
+        schedule.finish_check(500);
+        for (round, offers, need) in
+            [(4, 100, Need::None), (5, 0, Need::None), (14, 100, Need::Precaution)]
+        {
+            (0..offers).for_each(|_| schedule.record_message(false, false));
+            schedule.record_round(0, false, start + SECOND * round);
+            assert_eq!(schedule.need, need, "round {round}");
         }
     }
 
