@@ -282,6 +282,23 @@ fn reconnect_fetches_new_documents_cheaply_and_checks_the_rest_within_the_budget
 }
 
 #[test]
+fn budget_that_was_set_while_no_device_was_connected_applies_to_the_first_request() {
+    run(Shape::UNLIMITED, async |site| {
+        site.formation("budget", &["--per-hour", "0"]);
+        site.connect().await;
+        // Reports come from rounds, and the first round would have sent the request.
+        site.until_link(|link| link["received_bytes"].as_u64() > Some(0)).await;
+        // A disconnect brings the report up to date.
+        site.device.set_online(false).await.expect("the device goes offline");
+        let link = site.until_link(|link| link["connected"] == false).await;
+        assert!(link["checked_at"].is_null() && link["budget_spent_bytes"] == 0, "{link}");
+        site.formation("budget", &["--remove"]);
+        site.connect().await;
+        site.until_checked().await;
+    });
+}
+
+#[test]
 fn new_leader_gets_a_new_document_without_fetching_the_others() {
     run(Shape::UNLIMITED, async |site| {
         site.fill("tracks", 1000);

@@ -16,7 +16,7 @@ async function formationOf(site: Site, org_id: string, names: string[]) {
     const options = ['--name', name, '--bind', addresses.get(name)!, '--credentials', file];
     const node = site.run(name, [BINARY, 'mesh-node', ...options, '--stdin', '--history', 'fresh']);
     const write = (key: string, json: string) => node.stdin!.write(`{"key":"${key}","json":${json}}\n`);
-    return { write, stop: () => end(node) };
+    return { write, stop: () => end(node, 'SIGTERM') };
   };
   return { path, start };
 }

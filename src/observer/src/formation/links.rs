@@ -10,7 +10,7 @@ use peat_gateway_mesh::link::LinkStats;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use tokio::sync::watch;
 
-use crate::device::Action;
+use crate::device::{Action, Devices};
 use crate::journal::Journal;
 use crate::link::connection::{CloseReason, LinkHandle};
 use crate::link::peers::ConnectedPeer;
@@ -112,6 +112,13 @@ impl Links {
         {
             observation.devices.attach(successor, handle.traits, handle.sample(), Instant::now());
             observation.devices.suspect(successor, Instant::now());
+        }
+    }
+
+    /// Sets each link's pace without waiting for the next round.
+    pub(super) fn update_paces(&self, devices: &mut Devices) {
+        for (link, open) in &self.open {
+            open.handle.outbox.set_pace(devices.pace(*link));
         }
     }
 

@@ -30,12 +30,14 @@ const BATCH_FRAMES_MAX: usize = 64;
 /// How often the links are measured.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Work that reads the disk or runs Automerge.
+/// Work that reads the disk or runs Automerge. It starts by reading the operators' settings if they have changed.
 enum Work {
     /// Process these frames, after any deferred snapshot that is due.
     Frames(VecDeque<Arrival>),
-    /// Build these reminders, and read the operators' settings if they have changed.
-    Round(Reminders),
+    /// Run a round that has to wait for new settings.
+    Round,
+    /// Build these reminders.
+    Remind(Reminders),
 }
 
 /// An observation with its queues and links.
@@ -47,6 +49,8 @@ pub(super) struct ObservationTask<J> {
     progress: Progress,
     /// The value of [`Journal::settings_counter`] at which the settings were read; `None` if they must be read again.
     settings_counter: Option<u64>,
+    /// Whether a link has closed since the last round. Its device may have been revoked.
+    has_closed_link: bool,
     arrivals: mpsc::Receiver<Arrival>,
     /// Arrivals that were delayed by backpressure. They are handled before new ones.
     backlog: VecDeque<Arrival>,
@@ -80,6 +84,7 @@ impl<J: Journal> ObservationTask<J> {
             links,
             progress,
             settings_counter: None,
+            has_closed_link: false,
             arrivals,
             backlog: VecDeque::new(),
             growth: Growth::default(),
@@ -126,16 +131,22 @@ impl<J: Journal> ObservationTask<J> {
                     }
                 }
                 () = self.rounds.tick(), if self.observation.devices.is_active() => {
-                    let reminders = self.links.run_round(&mut self.observation);
-                    self.publish_progress();
-                    if !reminders.is_empty() || self.has_new_settings() {
-                        return Some(Work::Round(reminders));
+                    if std::mem::take(&mut self.has_closed_link) {
+                        self.settings_counter = None;
+                    }
+                    if self.has_new_settings() {
+                        return Some(Work::Round);
+                    }
+                    let reminders = self.run_round();
+                    if !reminders.is_empty() {
+                        return Some(Work::Remind(reminders));
                     }
                 }
                 () = sleep_until(deferred_until) => return Some(Work::Frames(VecDeque::new())),
                 Some(arrival) = next(&mut self.backlog, &mut self.arrivals), if has_room => {
                     let frames = self.gather(arrival);
-                    if !frames.is_empty() {
+                    // An idle formation runs no rounds, so a new link may be the first to need a change of settings.
+                    if !frames.is_empty() || self.has_new_settings() {
                         return Some(Work::Frames(frames));
                     }
                 }
@@ -144,6 +155,7 @@ impl<J: Journal> ObservationTask<J> {
     }
 
     fn work(&mut self, work: Work) -> Result<(), ReadError> {
+        self.read_settings()?;
         match work {
             Work::Frames(mut frames) => {
                 drop_superseded_snapshots(&mut frames);
@@ -151,18 +163,23 @@ impl<J: Journal> ObservationTask<J> {
                 frames.into_iter().rev().for_each(|left| self.backlog.push_front(left));
                 Ok(())
             }
-            Work::Round(reminders) => {
-                for (link, document) in reminders {
-                    self.observation.remind(link, document)?;
-                }
-                self.read_settings()
+            Work::Round => {
+                let reminders = self.run_round();
+                self.remind(reminders)
             }
+            Work::Remind(reminders) => self.remind(reminders),
         }
     }
 
-    fn publish_progress(&mut self) {
+    fn run_round(&mut self) -> Reminders {
+        let reminders = self.links.run_round(&mut self.observation);
         let committed = self.observation.output.committed();
         self.progress.publish(self.observation.devices.summarize(committed, Instant::now()));
+        reminders
+    }
+
+    fn remind(&mut self, reminders: Reminders) -> Result<(), ReadError> {
+        reminders.into_iter().try_for_each(|(link, key)| self.observation.remind(link, key))
     }
 
     fn has_new_settings(&self) -> bool {
@@ -184,6 +201,7 @@ impl<J: Journal> ObservationTask<J> {
                 devices.dismiss(&key);
             }
         }
+        self.links.update_paces(devices);
         Ok(())
     }
 
@@ -224,8 +242,7 @@ impl<J: Journal> ObservationTask<J> {
                 }
                 Arrival::Closed { link } => {
                     self.links.remove(link, &mut self.observation);
-                    // The device may have been revoked.
-                    self.settings_counter = None;
+                    self.has_closed_link = true;
                     self.progress.record_link_change();
                 }
                 frame => frames.push_back(frame),
