@@ -352,12 +352,20 @@ fn command_waits_for_at_most_ten_seconds_of_a_backlog() {
 }
 
 #[test]
-fn known_device_that_no_longer_dials_is_dialed() {
-    run(Shape::radio(256_000, 0.0), async |site| {
+fn known_device_that_no_longer_dials_is_dialed_and_unanswered_dials_are_not_loss() {
+    run(Shape::UNLIMITED, async |site| {
         site.put("reports:1", 10);
         site.connect().await;
         site.until_checked().await;
         site.disconnect().await;
+        site.until_link(|link| link["connected"] == false).await;
+        site.link.reset_traffic();
+        site.link.set_up(true);
+        wait_for("unanswered dials", TIMEOUT, || async {
+            let traffic = site.link.traffic();
+            if traffic.received > 3000 { Ok(()) } else { Err(format!("{traffic:?}")) }
+        })
+        .await;
         // peat-node gives up on a peer that is unreachable when it starts.
         site.config.peers.clear();
         site.device =
@@ -365,6 +373,8 @@ fn known_device_that_no_longer_dials_is_dialed() {
         site.put("reports:2", 10);
         site.connect().await;
         site.until_stored("reports:2").await;
+        let link = site.until_link(|link| link["reconnects"] != 0).await;
+        assert_eq!(link["loss"], 0.0, "{link}");
     });
 }
 

@@ -28,7 +28,7 @@ pub struct LinkReport {
     /// The latest smoothed round-trip time.
     #[n(5)]
     pub round_trip_ms: Option<u64>,
-    /// The rate at which the device's latest long transfer arrived.
+    /// The highest rate at which data has recently arrived from the device.
     #[n(6)]
     pub capacity_bytes_per_second: Option<u64>,
     /// Unix time in ms at which the latest finished check of all documents began.

@@ -38,7 +38,7 @@ pub struct LinkView {
     pub loss: Option<f64>,
     /// The number of connections after the first.
     pub reconnects: u64,
-    /// The rate at which the device's latest long transfer arrived.
+    /// The highest rate at which data has recently arrived from the device. The link may carry more.
     pub capacity_bytes_per_second: Option<u64>,
     /// The device's own budget or else the formation's; null if it is unlimited.
     pub hourly_budget_bytes: Option<u64>,

@@ -188,6 +188,11 @@ impl Meter {
         self.round_trips.back().copied().unwrap_or_default()
     }
 
+    /// Returns the latest round-trip time in ms; `None` before the first connection.
+    pub(super) fn round_trip_ms(&self) -> Option<u64> {
+        self.round_trips.back().map(|latest| latest.as_millis() as u64)
+    }
+
     fn base_round_trip(&self) -> Duration {
         self.round_trips.iter().min().copied().unwrap_or_default()
     }

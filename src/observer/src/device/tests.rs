@@ -99,6 +99,18 @@ fn whatever_was_not_stored_survives_a_disconnect_until_another_device_delivers_i
 }
 
 #[test]
+fn round_trip_time_outlasts_the_connection_and_the_leader() {
+    let Fixture { mut devices, sample, now } = Fixture::new();
+    devices.disconnect(LINK, &sample, now);
+    let (_, mut summary) = devices.summarize(0, now).remove(0);
+    assert_eq!(summary.report.round_trip_ms, Some(300));
+    summary.outstanding = 1;
+    let mut successor = Devices::new(MemoryBudget::of_bytes(1 << 30));
+    successor.restore(KEY, summary);
+    assert_eq!(successor.summarize(0, now)[0].1.report.round_trip_ms, Some(300));
+}
+
+#[test]
 fn burst_that_ends_in_silence_is_cut_short() {
     for (last_bytes, outstanding) in [(0, 1), (60, 0)] {
         let mut fixture = Fixture::new();

@@ -452,9 +452,8 @@ impl Tracker {
             Some(_) => self.checker.is_owed() || self.account.requested_check().is_some(),
             None => self.awaited_until.is_some_and(|until| now < until),
         };
-        if connection.is_some() {
-            report.round_trip_ms = Some(self.meter.round_trip().as_millis() as u64);
-        }
+        // A device that hasn't connected to this leader keeps the figures that an earlier one measured.
+        report.round_trip_ms = self.meter.round_trip_ms().or(report.round_trip_ms);
         report.capacity_bytes_per_second =
             self.meter.capacity().or(report.capacity_bytes_per_second);
         DeviceSummary {

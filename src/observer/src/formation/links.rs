@@ -83,12 +83,16 @@ impl Links {
             }
         }
         observation.connect(link, PublicKey(*handle.id.as_bytes()));
-        observation.devices.attach(link, handle.traits, handle.sample(), Instant::now());
+        let (sample, mut stats) = (handle.sample(), LinkStats::default());
+        // A dial goes unanswered until the device is reachable, which says nothing about the link's loss.
+        stats.sent_packets = sample.stats.sent_packets;
+        stats.lost_packets = sample.stats.lost_packets;
+        observation.devices.attach(link, handle.traits, sample, Instant::now());
         handle.outbox.set_pace(observation.devices.pace(link));
         self.roster.send_modify(|roster| drop(roster.insert(link, handle.clone())));
         let open = OpenLink {
             handle,
-            stats: LinkStats::default(),
+            stats,
             peer_streams: PEER_STREAMS_MAX,
             successor: None,
             active_at: Instant::now(),

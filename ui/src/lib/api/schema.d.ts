@@ -5410,7 +5410,7 @@ export interface components {
             budget_spent_bytes: number;
             /**
              * Format: int64
-             * @description The rate at which the device's latest long transfer arrived.
+             * @description The highest rate at which data has recently arrived from the device. The link may carry more.
              */
             capacity_bytes_per_second?: number | null;
             /**

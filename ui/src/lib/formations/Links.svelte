@@ -82,7 +82,7 @@
         <dt>Capacity</dt>
         <dd>
           {link.capacity_bytes_per_second
-            ? `${amount((link.capacity_bytes_per_second * 8) / 1000)} kbit/s`
+            ? `at least ${amount((link.capacity_bytes_per_second * 8) / 1000)} kbit/s`
             : 'not measured'}
         </dd>
         <dt>Budget</dt>
