@@ -80,13 +80,22 @@ fn health_reports_providers_until_they_can_be_reached_and_trusted() {
         let metrics = api.get("/metrics").await.unwrap().body;
         assert!(metrics.contains(r#"peat_idp_up{idp="corp",org="acme"} 0"#), "{metrics}");
         let trusted = Certificate::from_pem(ca.pem.as_bytes()).unwrap();
-        let mut browser = Browser::with(Client::builder().tls_certs_only([trusted]));
         let login = format!("{url}/session/login/sso");
-        assert_response(&browser.visit(&login, &[]).await, 503, "");
+        let sign_in = async || {
+            let mut browser = Browser::with(Client::builder().tls_certs_only([trusted.clone()]));
+            (browser.visit(&login, &[]).await, browser)
+        };
+        assert_response(&sign_in().await.0, 503, "");
 
         write(&private, "ca-bundle.pem", &ca.pem);
         wait_for_health(&api, "identity_providers", false).await;
-        assert_response(&browser.visit(&login, &[]).await, 303, "");
+        // Sign-ins share a failed fetch for a second, and the health probe may succeed sooner.
+        let (response, mut browser) = wait_for("the failed fetch to expire", TIMEOUT, || async {
+            let (response, browser) = sign_in().await;
+            if response.status == 503 { Err(response) } else { Ok((response, browser)) }
+        })
+        .await;
+        assert_response(&response, 303, "");
         let session = browser.send(&Step::get(&format!("{url}/session"))).await;
         assert_response(&session, 200, "platform-admin");
 
