@@ -136,6 +136,13 @@ impl Site {
         printed.stdout
     }
 
+    /// peat-node gives up on a peer that is unreachable when it starts.
+    async fn restart_device_without_peers(&mut self) {
+        self.config.peers.clear();
+        self.device =
+            wait_for("the device's port", TIMEOUT, || MeshNode::start(self.config.clone())).await;
+    }
+
     async fn restart_gateway(&mut self) {
         self.cluster.nodes[0].kill();
         self.cluster.nodes[0].start();
@@ -352,7 +359,21 @@ fn command_waits_for_at_most_ten_seconds_of_a_backlog() {
 }
 
 #[test]
-fn known_device_that_no_longer_dials_is_dialed_and_unanswered_dials_are_not_loss() {
+fn known_device_that_no_longer_dials_is_dialed() {
+    run(Shape::radio(256_000, 0.0), async |site| {
+        site.put("reports:1", 10);
+        site.connect().await;
+        site.until_checked().await;
+        site.disconnect().await;
+        site.restart_device_without_peers().await;
+        site.put("reports:2", 10);
+        site.connect().await;
+        site.until_stored("reports:2").await;
+    });
+}
+
+#[test]
+fn unanswered_dials_are_not_loss() {
     run(Shape::UNLIMITED, async |site| {
         site.put("reports:1", 10);
         site.connect().await;
@@ -366,10 +387,7 @@ fn known_device_that_no_longer_dials_is_dialed_and_unanswered_dials_are_not_loss
             if traffic.received > 3000 { Ok(()) } else { Err(format!("{traffic:?}")) }
         })
         .await;
-        // peat-node gives up on a peer that is unreachable when it starts.
-        site.config.peers.clear();
-        site.device =
-            wait_for("the device's port", TIMEOUT, || MeshNode::start(site.config.clone())).await;
+        site.restart_device_without_peers().await;
         site.put("reports:2", 10);
         site.connect().await;
         site.until_stored("reports:2").await;
