@@ -368,3 +368,25 @@ impl Checker {
         Some((Action::Request(frame), bytes))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outage_is_not_charged_as_background_time() {
+        let (sent_at, mut meter) = (Instant::now(), Meter::new());
+        meter.connect(Duration::from_millis(400));
+        let flight = Flight {
+            sent_at,
+            is_background: true,
+            entries_before: 0,
+            quiet_since: sent_at,
+            progress_at: sent_at,
+            listed: 1,
+            news: 0,
+        };
+        let cost = |seconds| flight.cost(&meter, sent_at + Duration::from_secs(seconds)).as_secs();
+        assert_eq!([cost(1), cost(40)], [1, 3]);
+    }
+}

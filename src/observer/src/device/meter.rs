@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn list_takes_the_time_of_its_size_however_long_an_outage_delays_it() {
+    fn list_takes_the_time_of_its_size_and_at_least_that_of_a_page() {
         let mut meter = Meter::new();
         meter.connect(Duration::from_millis(400));
         let entries = 4 * meter.page_bytes().unwrap();
