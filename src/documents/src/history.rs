@@ -70,13 +70,14 @@ impl LoadedDocument<'_> {
         let stored_in = self.state.stored_in();
         let (mut page, mut bytes, began) = (Vec::new(), 0, Instant::now());
         for (number, change, heads) in wanted {
-            let patches =
-                match stored_in.and_then(|field| wrapped_at(document, field, &[change.hash])) {
-                    Some((content, writer)) if writer == change.hash => {
-                        patches::replacing(&content, stored_in, "[]")
-                    }
-                    _ => patches::to_json(&document.diff(&change.deps, &[change.hash])),
-                };
+            let patches = match stored_in
+                .and_then(|field| wrapped_at(document, field, &[change.hash]))
+            {
+                Some((content, writer)) if writer == change.hash => {
+                    patches::replacing(&content, stored_in, "[]")
+                }
+                _ => patches::of_document(document, &document.diff(&change.deps, &[change.hash])),
+            };
             bytes += patches.len();
             page.push(DocumentChange {
                 number,

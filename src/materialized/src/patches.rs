@@ -16,7 +16,7 @@ use crate::json::scalar;
 use crate::marks::{self, Span};
 use crate::object::{Body, Content, Entry, Kind, Object, Slot};
 use crate::output::Output;
-use crate::paths::{Visibility, path};
+use crate::paths::{Visibility, is_in_text, path};
 use crate::sequence::{Element, Sequence};
 
 /// Returns the patches of the change that was just applied.
@@ -56,7 +56,7 @@ fn encode_objects(
         }
         let exposed = diff.shown.into_iter().filter(|id| edited.is_none() || !edits.includes(id));
         pending.extend(exposed.map(|id| (id, None)));
-        if !diff.patches.is_empty() {
+        if !diff.patches.is_empty() && !is_in_text(document, id) {
             let path = path(document, id).unwrap_or_default();
             diff.patches.into_iter().try_for_each(|patch| output.push(&patch.into_json(&path)))?;
         }
@@ -177,11 +177,10 @@ impl<'d> Diff<'d> {
             _ => self.delete(index, before.width),
         }
         let Some(winner) = winner.filter(|_| element.width > 0) else { return };
-        let value = self.show(winner);
-        // A map in a text is a block marker, which Automerge reports as an insertion.
-        if sequence.is_text() && !matches!(winner.content, Content::Object(Kind::Map)) {
+        if sequence.is_text() {
             return self.splice(index, winner.as_text(), element.width);
         }
+        let value = self.show(winner);
         match self.patches.last_mut() {
             Some(Patch::Insert { index: start, values }) if *start + values.len() == index => {
                 values.push(value);

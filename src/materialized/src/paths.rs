@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::document::{Document, root_id};
 use crate::object::{Object, Slot};
+use crate::sequence::Sequence;
 
 /// Returns the path to where an object is or was; `None` if it or one of its ancestors was dropped.
 pub(crate) fn path<'d>(document: &'d Document, mut id: &'d OpId) -> Option<Vec<Value>> {
@@ -17,6 +18,13 @@ pub(crate) fn path<'d>(document: &'d Document, mut id: &'d OpId) -> Option<Vec<V
     }
     path.reverse();
     (*id == root_id()).then_some(path)
+}
+
+/// Whether an object is in a text, where the JSON shows one character for it. Block markers are such objects.
+pub(crate) fn is_in_text(document: &Document, id: &OpId) -> bool {
+    let parent = |object: &&Object| document.object(&object.parent.as_ref()?.0);
+    let mut ancestors = std::iter::successors(document.object(id), parent).skip(1);
+    ancestors.any(|object| object.sequence().is_some_and(Sequence::is_text))
 }
 
 /// Returns a slot's key or index.

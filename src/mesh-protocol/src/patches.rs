@@ -22,14 +22,16 @@
 //!
 //! Applied in order, the patches turn the old document into the new one. New objects appear empty
 //! (`{}`, `[]`, `""`); their content follows in further patches. Text indexes count Unicode code
-//! points.
+//! points. A block marker in rich text is the character U+FFFC, and its attributes cause no patches.
 //!
 //! A `conflict` patch doesn't change the document. Its `value` is what the change wrote and lost to a
 //! concurrent change: a scalar, a whole map, list or text, or a whole wrapped document.
 
 use std::collections::BTreeSet;
 
-use automerge::{Automerge, Change, ObjType, Patch, PatchAction, Prop, ScalarValueRef};
+use automerge::{
+    Automerge, Change, ObjType, Patch, PatchAction, Prop, ReadDoc as _, ScalarValueRef,
+};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
@@ -39,6 +41,9 @@ use crate::json::{self, WRAPPING_KEY, scalar};
 
 #[doc(hidden)]
 pub use crate::compat::patches::*;
+
+/// What a text shows for an object in it, such as a block marker.
+const OBJECT_IN_TEXT: &str = "\u{fffc}";
 
 /// Returns patches as a JSON array, in the same order. Patches are serialized one at a time, so only the
 /// output text is held in memory.
@@ -72,7 +77,36 @@ pub fn of_change(document: &Automerge, change: &Change, patches: &[Patch]) -> St
         paths.contains(path.as_slice())
     };
     let kept = patches.iter().filter(|patch| !is_superseded(patch));
-    array(kept.map(|patch| patch_to_json(patch).to_string()).chain(conflicts))
+    array(kept.filter_map(|patch| visible_patch(document, patch)).chain(conflicts))
+}
+
+/// Like [`to_json`], for patches of `document`, which tells texts from lists.
+#[must_use]
+pub fn of_document(document: &Automerge, patches: &[Patch]) -> String {
+    array(patches.iter().filter_map(|patch| visible_patch(document, patch)))
+}
+
+/// Encodes a patch for the document's JSON, where an object in a text is one character without content.
+fn visible_patch(document: &Automerge, patch: &Patch) -> Option<String> {
+    let is_text = |object| matches!(document.object_type(object), Ok(ObjType::Text));
+    if patch.path.iter().any(|(object, step)| matches!(step, Prop::Seq(_)) && is_text(object)) {
+        return None;
+    }
+    let encoded = match &patch.action {
+        PatchAction::Insert { index, values } if is_text(&patch.obj) => {
+            let path: Value = patch
+                .path
+                .iter()
+                .map(|(_, step)| prop_to_json(step))
+                .chain([(*index).into()])
+                .collect();
+            let text: String =
+                values.iter().map(|(value, ..)| value.as_str().unwrap_or(OBJECT_IN_TEXT)).collect();
+            json!({"action": "splice_text", "path": path, "value": text})
+        }
+        _ => patch_to_json(patch),
+    };
+    Some(encoded.to_string())
 }
 
 /// Like [`of_replacement`] for [`WRAPPING_KEY`], but takes JSON text so that numbers stay as written.
@@ -208,6 +242,24 @@ mod tests {
     use automerge::{ActorId, AutoCommit, ObjId, PatchLog, ROOT, ScalarValue};
 
     use super::*;
+
+    #[test]
+    fn block_marker_is_a_character_without_content() {
+        let mut doc = AutoCommit::new();
+        let text = doc.put_object(ROOT, "note", ObjType::Text).unwrap();
+        doc.splice_text(&text, 0, 0, "ab").unwrap();
+        let before = doc.get_heads();
+        let block = doc.split_block(&text, 1).unwrap();
+        doc.put(block, "type", "paragraph").unwrap();
+        let after = doc.get_heads();
+        let logged = doc.diff(&before, &after);
+        let encoded: Value = serde_json::from_str(&of_document(doc.document(), &logged)).unwrap();
+        assert_eq!(
+            encoded,
+            json!([{"action": "splice_text", "path": ["note", 1], "value": "\u{fffc}"}])
+        );
+        assert_eq!(json::document(doc.document()), json!({"note": "a\u{fffc}b"}));
+    }
 
     /// Applies `change` to `doc` and returns the resulting patches.
     fn patches(doc: &mut AutoCommit, change: impl FnOnce(&mut AutoCommit)) -> Value {

@@ -37,10 +37,9 @@ fn apply(document: &mut Value, patch: &Value) -> Option<()> {
         ("insert", Value::Array(items)) => {
             drop(items.splice(at..at, patch["values"].as_array()?.clone()))
         }
-        (_, Value::String(text)) => {
-            let blocks = "\u{fffc}".repeat(patch["values"].as_array().map_or(0, Vec::len));
+        ("splice_text" | "delete", Value::String(text)) => {
             let mut characters: Vec<char> = text.chars().collect();
-            characters.splice(at..end, value.as_str().unwrap_or(&blocks).chars());
+            characters.splice(at..end, value.as_str().unwrap_or_default().chars());
             *text = characters.into_iter().collect();
         }
         _ => return None,

@@ -121,15 +121,23 @@ pub(super) struct Runs<'a> {
     data: &'a [u8],
     /// The number of literal values that follow.
     single: u64,
+    /// Whether differences keep their sign, in two's complement.
+    is_signed: bool,
 }
 
 impl<'a> Runs<'a> {
     pub(super) fn new(name: u64, data: &'a [u8]) -> Self {
-        Self { kind: Kind::of(name), data, single: 0 }
+        Self { kind: Kind::of(name), data, single: 0, is_signed: false }
+    }
+
+    /// Makes the values of a column of differences add up, with wrapping, instead of giving their sizes.
+    pub(super) fn signed(self) -> Self {
+        Self { is_signed: true, ..self }
     }
 
     fn value(&mut self) -> Result<u64, ChunkError> {
         match self.kind {
+            Kind::Difference if self.is_signed => signed(&mut self.data).map(i64::cast_unsigned),
             Kind::Difference => signed(&mut self.data).map(i64::unsigned_abs),
             Kind::Text => field(&mut self.data).map(|text| text.len() as u64),
             _ => unsigned(&mut self.data),

@@ -21,8 +21,12 @@ const STEP_BYTES: u64 = 128;
 
 const OBJECT_ACTOR: u64 = 0x01;
 const OBJECT_COUNTER: u64 = 0x02;
+const ELEMENT_ACTOR: u64 = 0x11;
+const ELEMENT_COUNTER: u64 = 0x13;
 const KEY: u64 = 0x15;
 const ACTION: u64 = 0x42;
+/// The action that writes a scalar.
+const SET: u64 = 1;
 
 /// Checks that the patches of `change` fit the memory limit. `document` must contain its dependencies.
 ///
@@ -33,6 +37,9 @@ pub(crate) fn check_size(document: &Automerge, change: &Change) -> Result<(), Ch
     let body = ChangeBody::read(chunk.body)?;
     let mut objects = Rows::of(&body, OBJECT_ACTOR).zip(Rows::of(&body, OBJECT_COUNTER));
     let mut keys = Rows::of(&body, KEY);
+    let (mut element_actors, mut element_steps) =
+        (Rows::of(&body, ELEMENT_ACTOR), Rows::of(&body, ELEMENT_COUNTER));
+    let (mut element, mut was_set) = (0_u64, false);
     // Size in bytes of the path to each object, by actor and counter.
     let mut paths = HashMap::new();
     let mut bytes = 0_u64;
@@ -47,7 +54,16 @@ pub(crate) fn check_size(document: &Automerge, change: &Change) -> Result<(), Ch
                 _ => 0,
             };
             let key = keys.next().transpose()?.flatten().unwrap_or(0);
-            bytes = bytes.saturating_add(PATCH_BYTES + path + key);
+            let element_actor = element_actors.next().transpose()?.flatten();
+            element =
+                element.wrapping_add(element_steps.next().transpose()?.flatten().unwrap_or(0));
+            // A character or value that follows the previous operation's extends that operation's patch.
+            let is_set = run.value == Some(SET);
+            let extends = std::mem::replace(&mut was_set, is_set)
+                && is_set
+                && element_actor == Some(0)
+                && element.wrapping_add(1) == counter;
+            bytes = bytes.saturating_add(PATCH_BYTES + if extends { 0 } else { path + key });
             if bytes > PATCHES_BYTES_MAX {
                 return Err(ChunkError::TooLarge("more patches than allowed per change"));
             }
@@ -91,7 +107,10 @@ struct Rows<'a> {
 
 impl<'a> Rows<'a> {
     fn of(body: &ChangeBody<'a>, name: u64) -> Self {
-        Self { runs: Runs::new(name, body.column(name)), run: Run { rows: 0, value: None } }
+        Self {
+            runs: Runs::new(name, body.column(name)).signed(),
+            run: Run { rows: 0, value: None },
+        }
     }
 }
 

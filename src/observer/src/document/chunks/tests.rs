@@ -241,3 +241,25 @@ fn text_of_a_million_characters_fits_in_one_change() {
     assert_eq!(found[0].hash(), change.hash());
     patches::check_size(&Automerge::new(), &found[0]).unwrap();
 }
+
+#[test]
+fn text_is_charged_for_its_path_once_per_insertion() {
+    let mut document = AutoCommit::new();
+    let inner =
+        (0..30).fold(ROOT, |inner, _| document.put_object(&inner, "k", ObjType::Map).unwrap());
+    let text = document.put_object(inner, "text", ObjType::Text).unwrap();
+    document.splice_text(&text, 0, 0, &"a".repeat(200_000)).unwrap();
+    let whole = document.get_changes(&[]).remove(0);
+    patches::check_size(&Automerge::new(), &whole).unwrap();
+
+    // The same characters, each in a place of its own, are as many patches.
+    let (before, mut base) = (document.get_heads(), document.fork());
+    for at in 0..150_000 {
+        document.splice_text(&text, 2 * at + 1, 0, "b").unwrap();
+    }
+    let scattered = document.get_changes(&before).remove(0);
+    assert!(matches!(
+        patches::check_size(base.document(), &scattered),
+        Err(ChunkError::TooLarge(_))
+    ));
+}
