@@ -94,6 +94,9 @@ fn responses_decode_into_their_types_without_loss() {
             verify_audit("acme"), get_audit_status("acme"), get_audit_forwarding("acme"),
             get_cluster(), get_keys(), get_keys_in_use(), get_settings(), list_vitals(), list_backups(),
             list_schemas(), get_schema("state-event.json"),
+            set_policies("acme", "field", &typed(json!({"preset": true}))), list_document_totals(),
+            get_document_status("acme", "field", "orders:1"), get_application_key("acme", "field"),
+            get_sink_decoding("acme", &sink), get_audit_retention("acme"),
             health(),
         );
         let dry_run = requests::delete_sink("acme", &sink).query(&query::DryRunQuery { dry_run: Some(true) });

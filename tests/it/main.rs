@@ -27,7 +27,7 @@ mod client;
 mod command_line;
 mod compat;
 mod completeness;
-mod content_fidelity;
+mod content;
 mod crash_delivery;
 mod cryptography;
 mod delivery;

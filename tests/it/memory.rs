@@ -37,7 +37,7 @@ async fn wait_metric(api: &Api, prefix: &str, accepts: impl Fn(u64) -> bool) {
 }
 
 /// Returns a process's resident memory without mapped files, such as its binary.
-fn anonymous_kib(pid: u32) -> u64 {
+pub fn anonymous_kib(pid: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the node runs");
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
     line.and_then(|line| line.split_whitespace().next()?.parse().ok()).expect("a size in KiB")

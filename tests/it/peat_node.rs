@@ -14,7 +14,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::content_fidelity::replay;
+use crate::content::replay;
 use crate::membership::run_page_in;
 use crate::support::cli::{self, CommandOutput, text};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster};

@@ -46,6 +46,7 @@ HEALTHY = {
     'peat_sinks{state="off"}': 0, LETTERS: 0, "peat_sink_dead_letters_all": 0, f"0:{LAG}": 299,
     "peat_cdc_lag_max_seconds": 0, "peat_ingress_up": 1, 'peat_ingress_dead_letters{org="acme"}': 0,
     "peat_ingress_dead_letters_all": 0, "peat_rollout_waiting": 0, "peat_idps_failing": 0,
+    "peat_formations_near_document_quota": 0,
 }
 
 
@@ -133,6 +134,9 @@ CASES = {
         | {"peat_certificates_expiring": 5}, minutes=HOUR,
         CertificateExpiring=[expiring(certificate) for certificate in ["peer", "peer CA", "API"]],
         DeviceCertificatesExpiring=("Device certificates that expire within 7 days: 5.", {})),
+    "a formation fills up": case(
+        {"peat_formations_near_document_quota": 2},
+        DocumentQuota=("Formations that use at least 80 % of their document quota: 2.", {})),
     "problems of a tenant": case(
         PROBLEMS, minutes=HOUR,
         TokenExpiring=("The API token ci of acme expires within 14 days.", {"org": "acme", "kind": "api", "name": "ci"}),

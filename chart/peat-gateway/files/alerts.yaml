@@ -180,6 +180,15 @@ groups:
           summary: "A CRL on {{ $labels.pod }} is missing or out of date, so smart cards may be rejected."
           description: "`peat_crl_ok == 0` names the provider, and `peat-gateway idp check` shows the cause."
           runbook_url: "RUNBOOK#a-crl-is-missing-or-out-of-date"
+      - alert: PeatGatewayDocumentQuota
+        expr: |-
+          max by (namespace, service) (peat_formations_near_document_quota{SCOPE} and on (pod) peat_cluster_is_ready{SCOPE} == 1) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Formations that use at least 80 % of their document quota: {{ $value }}."
+          description: "`GET /document-totals` names them. Let documents expire with `peat-gateway formation policy`, or raise the quota."
+          runbook_url: "RUNBOOK#a-formation-nears-its-document-quota"
       - alert: PeatGatewayFormationIncomplete
         expr: |-
           max by (namespace, service, org, formation) (

@@ -66,7 +66,8 @@ macro_rules! spaces {
 
 // Bytes are never reused: a retired space keeps its number as a comment here.
 spaces! {
-    /// key: a [`crate::record::ClusterKey`] byte; value: the cluster's settings, epoch and clock.
+    /// key: a [`crate::record::ClusterKey`] byte; value: the cluster's settings, epoch and clock. Since version 9,
+    /// also the rows of [`crate::keys::OwnedRow`].
     Cluster = 0x01 in Records, "cluster";
     /// key: node ID (16 hexadecimal digits as text); value: [`crate::record::RemovedNode`]: retired IDs.
     RemovedNode = 0x02 in Records, "removed_node";
@@ -77,12 +78,13 @@ spaces! {
     OrganizationCounters = 0x11 in Records, "organization_counters";
     /// key: `org app`; value: [`crate::record::Formation`].
     Formation = 0x12 in Records, "formation";
-    /// key: `org app`; value: [`crate::record::SealedSecret`]: the formation's genesis.
+    /// key: `org app`; value: [`crate::record::SealedSecret`]: the formation's genesis. Since version 9, also
+    /// [`crate::keys::application_key`].
     Genesis = 0x13 in Records, "genesis";
     /// key: mesh ID (8 ASCII bytes); value: [`crate::record::MeshIdOwner`]. Mesh IDs are unique in the cluster.
     MeshId = 0x14 in Records, "mesh_id";
     /// key: `org app` + peer ID; value: [`crate::record::Peer`]: where a mesh node was last seen. Since version 9,
-    /// [`crate::keys::link_report`] and [`crate::keys::link_settings`] follow a formation's peers.
+    /// a formation's peers are followed by its links, collection policies, document requests and document totals.
     Peer = 0x15 in Records, "peer";
     /// key: `org app node`; value: [`crate::record::Certificate`]: the newest one of that mesh node.
     Certificate = 0x16 in Records, "certificate";
@@ -117,7 +119,8 @@ spaces! {
     Letter = 0x23 in Records, "letter";
     /// key: as above; value: [`crate::record::JournalRow`] of that one event.
     LetterEvent = 0x24 in Journal, "letter_event";
-    /// key: `org` + sink ID; value: [`crate::record::SinkHistory`].
+    /// key: `org` + sink ID; value: [`crate::record::SinkHistory`]. Since version 9, also
+    /// [`crate::keys::sink_decoding`].
     SinkHistory = 0x25 in Records, "sink_history";
     /// key: node ID (16 hexadecimal digits as text); value: [`crate::record::NodeKeys`]: which keys a node
     /// can use.
@@ -224,10 +227,12 @@ spaces! {
     /// checkpoint at its floor.
     DocumentBase = 0x62 in Documents, "document_base";
     /// key: `org app document` + 32-byte change hash; value: be64 document sequence, then a
-    /// [`crate::record::Arrival`] if known. Outlives the journal; deleted only by history retention.
+    /// [`crate::record::Arrival`] if known. Outlives the journal; deleted by history retention, and with a forgotten
+    /// document. Since version 9, also the queue of [`crate::keys::deletion`].
     ChangeIndex = 0x63 in Documents, "change_index";
-    /// key: `org app` + event ID (32 bytes); value: empty. Snapshots and tombstones, which are not
-    /// identified by a change hash. A document with a floor gets rows only for tombstones.
+    /// key: `org app document` + event ID (32 bytes), or before version 9, `org app` + event ID; value: empty. Snapshots
+    /// and tombstones, which are not identified by a change hash. A document with a floor gets rows only for tombstones.
+    /// The key `org app document` holds the [`crate::record::DocumentNotes`].
     EventIndex = 0x64 in Documents, "event_index";
     /// key: `org app document` + 32-byte staging ID + be32 part; value: one part of a payload too
     /// large for one command, kept until used.

@@ -3,14 +3,15 @@
 use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{
-    DocumentChangesQuery, DocumentFilterQuery, DocumentForm, DocumentOrder, DocumentOrderQuery,
-    DocumentQuery, ListQuery, PageQuery,
+    DocumentChangesQuery, DocumentDecodingQuery, DocumentFilterQuery, DocumentForm, DocumentOrder,
+    DocumentOrderQuery, DocumentQuery, ListQuery, PageQuery,
 };
 use peat_gateway_api_types::{DocumentChange, DocumentCounts, DocumentView, SummaryView};
 use peat_gateway_control::Error;
 use peat_gateway_control::documents::listing::{Position, Selection};
 use peat_gateway_control::documents::{Form, ReadOptions};
 use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::record::Decoding;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -112,15 +113,15 @@ async fn count_documents(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}",
     tag = "documents",
-    params(DocumentQuery),
+    params(DocumentQuery, DocumentDecodingQuery),
     responses((status = 200, body = DocumentView))
 )]
 async fn get_document(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    request: ReadRequest<DocumentQuery>,
+    request: ReadRequest<(DocumentQuery, DocumentDecodingQuery)>,
 ) -> HandlerResult<DocumentView> {
-    let DocumentQuery { form, heads, fields } = request.parameters;
+    let (DocumentQuery { form, heads, fields }, decoding) = request.parameters;
     let heads: Result<_, _> = heads
         .iter()
         .flat_map(|heads| heads.split(','))
@@ -134,10 +135,13 @@ async fn get_document(
         DocumentForm::Stored => Form::Stored,
     };
     let options = ReadOptions { form, heads, with_fields: fields == Some(true) };
-    Ok(ApiResponse::of(
-        api.service.documents.get(&request.call, &org, &app, &key, options).await?,
-        |document| document,
-    ))
+    let decoding = Decoding::new(decoding.decode == Some(true), decoding.decrypt == Some(true));
+    let reply = api
+        .service
+        .documents
+        .get_decoded(&request.call, (&org, &app), &key, (options, decoding))
+        .await?;
+    Ok(ApiResponse::of(reply, |document| document))
 }
 
 /// Lists a document's retained changes, newest first. A deleted document has none.

@@ -26,6 +26,7 @@ mod client_certificate;
 mod cluster;
 mod compat;
 mod connections;
+mod content;
 mod convert;
 mod cookie;
 mod deletion;
@@ -272,6 +273,7 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(inbox::routes())
         .merge(presence::routes())
         .merge(links::routes())
+        .merge(content::routes())
         .merge(disconnections::routes())
         .merge(overview::routes())
         .merge(vitals::routes())

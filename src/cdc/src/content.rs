@@ -13,7 +13,9 @@ use std::collections::BTreeMap;
 use peat_gateway_materialized::State;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::query::{self, DocumentContent, JournaledEvent};
-use peat_gateway_state::record::{Document, EventKind, JournalEvent, Provenance, Sink, event_id};
+use peat_gateway_state::record::{
+    DeletionReason, Document, EventKind, JournalEvent, Provenance, Sink, event_id,
+};
 use peat_gateway_state::{ReadError, Reader, Space};
 use sha2::{Digest, Sha256};
 
@@ -83,9 +85,13 @@ pub(crate) fn document(
     let change_hash =
         Hash32(heads.chain_update(head.document_sequence.to_be_bytes()).finalize().into());
     let name = |device: &PublicKey| query::device_name(view, org, app, device);
-    let versions = head.divergence.as_ref().map(|all| summary((&head.heads, &patches), all, name));
+    let content = if head.deleted { "null" } else { &patches };
+    let versions = head.divergence.as_ref().map(|all| summary((&head.heads, content), all, name));
+    let notes = head.deleted.then(|| query::document_notes(view, (org, app), key)).transpose()?;
+    let reason = notes.and_then(|notes| notes.deletion).map(|deletion| deletion.reason);
+    let reason = reason.filter(|reason| *reason != DeletionReason::Tombstone);
     let provenance = Provenance {
-        received_from: head.holder.as_ref().map(name).transpose()?,
+        received_from: head.holder.as_ref().filter(|_| reason.is_none()).map(name).transpose()?,
         diverged: versions.is_some(),
         versions: versions.transpose()?,
     };
@@ -97,10 +103,11 @@ pub(crate) fn document(
         change_hash,
         document_sequence: head.document_sequence,
         observed_at: head.last_modified,
-        actor: String::new(),
+        actor: reason.map(DeletionReason::actor).unwrap_or_default(),
         patches: patches.into_bytes(),
         // If the document's latest event predates cluster version 8, its encoding must not change.
-        provenance: Some(provenance).filter(|known| *known != Provenance::default()),
+        provenance: Some(provenance)
+            .filter(|known| reason.is_some() || *known != Provenance::default()),
         wrapping: loaded.as_ref().and_then(unwrap::wrapping_of),
         images: None,
     };

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::query::JournaledEvent;
-use peat_gateway_state::record::{EventKind, Payload};
+use peat_gateway_state::record::{DeletionReason, EventKind, Payload};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use sha2::{Digest, Sha256};
@@ -54,6 +54,9 @@ struct Tail<'a> {
 struct ProvenanceFields<'a> {
     received_from: Option<&'a str>,
     diverged: bool,
+    /// Why the gateway deleted the document.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'static str>,
 }
 
 /// Returns an event's JSON object.
@@ -78,6 +81,7 @@ pub(crate) fn encode(org: &OrgId, stored: &JournaledEvent) -> Bytes {
         provenance: event.provenance.as_ref().map(|provenance| ProvenanceFields {
             received_from: provenance.received_from.as_deref(),
             diverged: provenance.diverged,
+            reason: event.deletion_reason().map(DeletionReason::word),
         }),
     });
     let versions = event.provenance.as_ref().and_then(|from| from.versions.as_ref());
@@ -147,6 +151,7 @@ pub(crate) fn encode_state(org: &OrgId, stored: &JournaledEvent, state: &State<'
             provenance: Some(ProvenanceFields {
                 received_from: provenance.and_then(|from| from.received_from.as_deref()),
                 diverged: provenance.is_some_and(|from| from.diverged),
+                reason: event.deletion_reason().map(DeletionReason::word),
             }),
         },
     });

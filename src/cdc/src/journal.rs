@@ -16,10 +16,13 @@ use peat_gateway_state::command::{
     IDENTITY_FROM, PART_BYTES_MAX, REPAIR_FROM, ReportSink, SettleDeadLetters, SinkUpdate,
     StagePart, StagedDeadLetter, TrimJournal,
 };
-use peat_gateway_state::ids::{Epoch, Hash32, OrgId, SinkId};
+use peat_gateway_state::ids::{AppId, Epoch, Hash32, OrgId, SinkId};
+use peat_gateway_state::keys;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{self, JournaledEvent};
-use peat_gateway_state::record::{Cursor, DeadLetter, JournalEvent, JournalRow, Sink, SinkHistory};
+use peat_gateway_state::record::{
+    Cursor, DeadLetter, Decoding, JournalEvent, JournalRow, Sink, SinkHistory,
+};
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, Rejection, RejectionKind, codec};
 use sha2::{Digest, Sha256};
 use thiserror::Error;
@@ -188,6 +191,18 @@ pub(crate) trait Journal: Send + Sync + 'static {
     fn credentials(
         &self,
         sink: &Sink,
+    ) -> impl Future<Output = Result<Option<Zeroizing<Vec<u8>>>, CredentialsError>> + Send;
+
+    /// Returns which encoded content a sink receives as JSON.
+    fn decoding(&self, sink: &Sink) -> Result<Decoding, ReadError> {
+        query::sink_decoding(self.view().as_ref(), &sink.org_id, &sink.sink_id)
+    }
+
+    /// Decrypts a formation's application key; `None` if it has none.
+    fn application_key(
+        &self,
+        org: &OrgId,
+        app: &AppId,
     ) -> impl Future<Output = Result<Option<Zeroizing<Vec<u8>>>, CredentialsError>> + Send;
 }
 
@@ -411,6 +426,30 @@ impl Journal for ReplicatedJournal {
             org: sink.org_id.as_str(),
             kind: SecretKind::SinkCredentials,
             record: sink.sink_id.as_str(),
+            version: encrypted.record_version,
+        };
+        Ok(Some(self.work.keyring.open(&binding, &encrypted.envelope).await?))
+    }
+
+    async fn application_key(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, CredentialsError> {
+        let (encrypted, settings) = {
+            let view = self.work.handle.local_view();
+            (query::application_key(&view, org, app)?, query::settings(&view)?)
+        };
+        let Some(encrypted) = encrypted else { return Ok(None) };
+        let (seal_domain, record) = (
+            settings.ok_or(CredentialsError::NotInitialized)?.seal_domain,
+            keys::application_key_record(app),
+        );
+        let binding = Binding {
+            seal_domain,
+            org: org.as_str(),
+            kind: SecretKind::Genesis,
+            record: &record,
             version: encrypted.record_version,
         };
         Ok(Some(self.work.keyring.open(&binding, &encrypted.envelope).await?))

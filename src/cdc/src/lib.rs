@@ -42,6 +42,7 @@ mod compat;
 pub mod content;
 mod dead_letter_sync;
 mod dead_letters;
+mod decoder;
 mod encoder;
 mod feed;
 mod gate;

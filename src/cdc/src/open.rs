@@ -1,12 +1,15 @@
 //! Builds a sink's destination and renderer from its stored settings and credentials.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use peat_gateway_mesh::decode::ApplicationKey;
 use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, query};
 use thiserror::Error;
 
 use super::content;
+use super::decoder::Decoder;
 use super::journal::{CredentialsError, Journal};
 use super::render::Renderer;
 use super::sinks::credentials::{DecodeError, SinkCredentials};
@@ -68,7 +71,8 @@ async fn open<J: Journal>(
     let credentials = journal.credentials(sink).await?;
     let credentials = credentials.map(|plaintext| SinkCredentials::from_json(&plaintext));
     let credentials = credentials.transpose()?.unwrap_or_default();
-    let renderer = Arc::new(Renderer::new(sink, &credentials)?);
+    let renderer =
+        Arc::new(Renderer::new(sink, &credentials, decoder(journal.as_ref(), sink).await?)?);
     let (reader, preparer, org) = (Arc::clone(journal), Arc::clone(&renderer), sink.org_id.clone());
     let context = OpenContext {
         org: &sink.org_id,
@@ -91,4 +95,18 @@ async fn open<J: Journal>(
         lineage,
     };
     Ok(Opened { destination: SinkType::read(&sink.sink_type)?.open(&context)?, renderer })
+}
+
+async fn decoder<J: Journal>(journal: &J, sink: &Sink) -> Result<Decoder, OpenError> {
+    let decoding = journal.decoding(sink)?;
+    let mut keys = BTreeMap::new();
+    if decoding.decrypt {
+        let formations =
+            query::formations(journal.view().as_ref(), &sink.org_id, None, usize::MAX)?;
+        for app in formations.into_iter().map(|formation| formation.app_id) {
+            let key = journal.application_key(&sink.org_id, &app).await?;
+            keys.extend(key.and_then(|key| ApplicationKey::new(&key)).map(|key| (app, key)));
+        }
+    }
+    Ok(Decoder::new(decoding, keys))
 }

@@ -1,4 +1,5 @@
-//! Turns journaled events into one sink's deliveries, according to its payload, unwrapping and redaction.
+//! Turns journaled events into one sink's deliveries, according to its decoding, payload, unwrapping and
+//! redaction.
 
 use std::borrow::Cow;
 
@@ -7,6 +8,7 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{EventKind, JournalEvent, Payload, Sink};
 
+use super::decoder::Decoder;
 use super::encoder::{self, State};
 use super::redaction::Redactor;
 use super::sinks::credentials::SinkCredentials;
@@ -19,11 +21,16 @@ pub(crate) struct Renderer {
     payload: Payload,
     unwrap_value: Option<bool>,
     redactor: Option<Redactor>,
+    pub(crate) decoder: Decoder,
 }
 
 impl Renderer {
     /// Builds a sink's renderer. Fails if its redaction settings are invalid.
-    pub(crate) fn new(sink: &Sink, credentials: &SinkCredentials) -> Result<Self, Invalid> {
+    pub(crate) fn new(
+        sink: &Sink,
+        credentials: &SinkCredentials,
+        decoder: Decoder,
+    ) -> Result<Self, Invalid> {
         let redactor = sink.redaction.as_ref();
         let redactor = redactor
             .map(|fields| Redactor::new(fields, credentials.hash_key.as_ref()))
@@ -34,21 +41,24 @@ impl Renderer {
             // Fields inside the wrapper's text would escape redaction.
             unwrap_value: if redactor.is_some() { Some(true) } else { sink.unwrap_value },
             redactor,
+            decoder,
         })
     }
 
     /// Whether a journaled event was recorded without the images that this sink needs.
     pub(crate) fn lacks_images(&self, event: &JournalEvent) -> bool {
-        event.images.is_none() && (self.payload == Payload::State || self.redactor.is_some())
+        event.images.is_none()
+            && (self.payload == Payload::State || self.redactor.is_some() || self.decoder.is_on())
     }
 
-    /// Returns an event with its patches and versions unwrapped and redacted.
+    /// Returns an event with its patches and versions decoded, unwrapped and redacted.
     pub(crate) fn prepare(&self, stored: &JournaledEvent) -> JournaledEvent {
-        self.prepared(stored).into_owned()
+        self.prepared(&self.decoder.event(stored, self.unwrap_value == Some(true))).into_owned()
     }
 
     /// Encodes an event for delivery.
     pub(crate) fn delivery(&self, stored: &JournaledEvent, is_letter: bool) -> Delivery {
+        let stored = &*self.decoder.event(stored, self.unwrap_value == Some(true));
         let event = &stored.event;
         let body = match self.payload {
             Payload::Patches => encoder::encode(&self.org, &self.prepared(stored)),
@@ -136,7 +146,7 @@ impl Renderer {
 }
 
 /// Returns the document after an event as the journal stores it; empty for a tombstone.
-fn stored_after(event: &JournalEvent) -> &[u8] {
+pub(crate) fn stored_after(event: &JournalEvent) -> &[u8] {
     match (event.kind, &event.images) {
         (EventKind::Snapshot, _) => &event.patches,
         (EventKind::Change, Some(images)) => &images.after,

@@ -44,9 +44,18 @@ pub fn summary(
 
 /// Removes peat-node's wrapper from each version in a [`summary`]. Returns `None` if the text is malformed.
 pub(super) fn unwrapped(summary: &str) -> Option<String> {
+    rewritten(summary, value_wrapper::unwrap_content)
+}
+
+/// Replaces the content of each version in a [`summary`] for which `rewrite` returns any. Returns `None` if the text is
+/// malformed.
+pub(super) fn rewritten(
+    summary: &str,
+    rewrite: impl Fn(&[u8]) -> Option<String>,
+) -> Option<String> {
     let mut versions: Vec<Version> = serde_json::from_str(summary).ok()?;
     for content in versions.iter_mut().filter_map(|version| version.content.as_mut()) {
-        if let Some(inner) = value_wrapper::unwrap_content(content.get().as_bytes()) {
+        if let Some(inner) = rewrite(content.get().as_bytes()) {
             *content = RawValue::from_string(inner).ok()?;
         }
     }

@@ -1,21 +1,25 @@
 //! `document`: the documents in a formation's mesh.
 
+use std::time::{Duration, Instant};
+
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::{
-    DocumentChangesQuery, DocumentFilterQuery, DocumentForm, DocumentOrder, DocumentOrderQuery,
-    DocumentQuery, PageQuery,
+    DocumentChangesQuery, DocumentDecodingQuery, DocumentFilterQuery, DocumentForm, DocumentOrder,
+    DocumentOrderQuery, DocumentQuery, PageQuery,
 };
 use peat_gateway_api_types::{
-    CollectionCount, DocumentChange, DocumentCounts, DocumentField, DocumentView, SummaryView,
+    CollectionCount, DocumentChange, DocumentCounts, DocumentField, DocumentStatus, DocumentView,
+    Resolution, SummaryView,
 };
 use peat_gateway_client::{Request, requests};
 use peat_gateway_config::Process;
+use serde_json::json;
 
 use super::fields::{columns, field};
 use super::names::FormationArgument;
 use super::newest::Pages;
 use super::output::{Column, Format};
-use super::{Connection, Exit, Failure, output};
+use super::{Connection, Context, Exit, Failure, confirm, output};
 
 /// Arguments of `document`.
 #[derive(Args, Debug)]
@@ -55,6 +59,24 @@ enum Verb {
         /// Maximum number of changes to list
         #[arg(short = 'n', long, default_value_t = 50)]
         lines: usize,
+    },
+    /// Show why a document is deleted, and whether an erasure or a resolution is in progress
+    Status(Target),
+    /// End a document's divergence in favor of one version
+    Resolve {
+        #[command(flatten)]
+        target: Target,
+        /// Comma-separated heads of the version to keep, as `document get` lists them [default: the current version]
+        #[arg(long, value_name = "HASHES", value_delimiter = ',')]
+        heads: Option<Vec<String>>,
+    },
+    /// Remove a document's content from every node, and send a deletion to the sinks
+    Erase {
+        #[command(flatten)]
+        target: Target,
+        /// Don't ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
     },
 }
 
@@ -111,6 +133,12 @@ struct Version {
     /// Show the document as of these comma-separated change hashes
     #[arg(long, value_name = "HASHES")]
     heads: Option<String>,
+    /// Show an attachment record, or the payload of a message of peat-node's NATS bridge, as JSON
+    #[arg(long)]
+    decode: bool,
+    /// Decrypt an `ENC:v1:` value with the formation's application key
+    #[arg(long)]
+    decrypt: bool,
 }
 
 const COLUMNS: &[Column] = columns! { SummaryView:
@@ -136,6 +164,19 @@ const FIELD_COLUMNS: &[Column] = columns! { DocumentField:
     ("CHANGED", (current).change?.observed_at),
     ("FROM", (current).change?.received_from),
 };
+const STATUS_COLUMNS: &[Column] = columns! { DocumentStatus:
+    ("DELETED", deleted),
+    ("REASON", reason),
+    ("DIVERGED", diverged),
+    ("ERASING", erasing),
+    ("RESOLVING", resolving),
+};
+/// How long `erase` and `resolve` wait for the leader, and how often they poll.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const ERASURE_NOTE: &str = "The bytes leave each node's disk later, when its Raft log is purged and its files are compacted; see \
+                            docs/operations/document-lifecycle.md. Devices, earlier backups, and events that sinks have \
+                            already received keep their copies.";
 const CHANGE_COLUMNS: &[Column] = columns! { DocumentChange:
     ("NUMBER", number),
     ("TIME", (origin).observed_at),
@@ -170,6 +211,34 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 (Format::Table, Some(rows)) => context.rows(COUNT_COLUMNS, rows),
                 _ => output::json(&counts),
             }
+        }
+        Verb::Status(target) => {
+            let (app, document) = target.ids()?;
+            context.record(
+                STATUS_COLUMNS,
+                client.send(requests::get_document_status(org, app, document)).await?.json(),
+            )
+        }
+        Verb::Resolve { target, heads } => {
+            let ((app, document), mut body) = (target.ids()?, Resolution::default());
+            body.heads = heads;
+            let status =
+                client.call(requests::resolve_document(org, &app, &document, &body)).await?;
+            context.record(
+                STATUS_COLUMNS,
+                &json!(wait(&context, (org, &app, &document), status).await?),
+            )
+        }
+        Verb::Erase { target, yes } => {
+            let (app, document) = target.ids()?;
+            eprintln!(
+                "This permanently removes the content and the history of {document}, and deletes it from the sinks."
+            );
+            confirm::ask(yes)?;
+            let status = client.call(requests::erase_document(org, &app, &document)).await?;
+            let status = wait(&context, (org, &app, &document), status).await?;
+            eprintln!("{ERASURE_NOTE}");
+            context.record(STATUS_COLUMNS, &json!(status))
         }
         Verb::Get(version) => {
             format!("{:#}\n", client.send(version.request(org, false)?).await?.exact())
@@ -208,6 +277,28 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(output::write(&text)?)
 }
 
+/// Waits until the leader has carried out a request, and says so if it takes longer.
+async fn wait(
+    context: &Context,
+    (org, app, document): (&str, &str, &str),
+    mut status: DocumentStatus,
+) -> Result<DocumentStatus, Failure> {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    while status.erasing || status.resolving {
+        if Instant::now() >= deadline {
+            let cause = match status.erasing {
+                true => "the journal is large or full, or the formation isn't being observed",
+                false => "the chosen version has to come from a device that holds it",
+            };
+            eprintln!("still pending: {cause}; `document status` shows when it has finished");
+            break;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        status = context.client.call(requests::get_document_status(org, app, document)).await?;
+    }
+    Ok(status)
+}
+
 impl Selection {
     fn query(self) -> DocumentFilterQuery {
         let Self { collection, prefix, diverged, .. } = self;
@@ -218,7 +309,10 @@ impl Selection {
 impl Version {
     fn request(self, org: &str, with_fields: bool) -> Result<Request<DocumentView>, Failure> {
         let (app, document) = self.target.ids()?;
-        Ok(requests::get_document(org, app, document).query(&DocumentQuery {
+        let mut decoding = DocumentDecodingQuery::default();
+        (decoding.decode, decoding.decrypt) =
+            (self.decode.then_some(true), self.decrypt.then_some(true));
+        Ok(requests::get_document(org, app, document).query(&decoding).query(&DocumentQuery {
             form: self.stored.then_some(DocumentForm::Stored),
             heads: self.heads,
             fields: with_fields.then_some(true),

@@ -1,5 +1,6 @@
 //! `formation`: manages formations, each of which is one mesh.
 
+use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
@@ -8,8 +9,8 @@ use clap::builder::TypedValueParser;
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::{AffectedDevicesQuery, ScopeQuery};
 use peat_gateway_api_types::{
-    Access, CredentialsView, EnrollmentBody, FormationSpec, FormationView, PeerView, Policy,
-    SecretText,
+    Access, CredentialsView, EnrollmentBody, FormationSpec, FormationView, PeerView, PoliciesBody,
+    Policy, SecretText,
 };
 use peat_gateway_client::requests::specs;
 use peat_gateway_client::{Error, requests};
@@ -24,7 +25,10 @@ use super::input::one_of;
 use super::names::FormationArgument;
 use super::output::{Column, Format};
 use super::overview::DryRun;
-use super::{Connection, Context, Exit, Failure, amount, completeness, links, output, peat_node};
+use super::{
+    Connection, Context, Exit, Failure, amount, completeness, decoding, links, output, peat_node,
+    policy,
+};
 
 /// Arguments of `formation`.
 #[derive(Args, Debug)]
@@ -133,6 +137,9 @@ enum Verb {
         /// certificate and must dial the gateway; can't be changed later
         #[arg(long)]
         shared_port: bool,
+        /// Apply Peat's own collection policies, so that documents expire as they do on the devices
+        #[arg(long)]
+        preset: bool,
     },
     /// List the organization's formations
     List,
@@ -188,6 +195,12 @@ enum Verb {
         #[command(flatten)]
         app: FormationArgument,
     },
+    /// Manage when each collection's documents expire, and how their versions are ordered
+    #[command(subcommand)]
+    Policy(policy::Verb),
+    /// Manage the key with which the devices encrypt their documents
+    #[command(subcommand)]
+    ApplicationKey(decoding::KeyVerb),
     /// List each device's traffic, link quality and outstanding documents
     Links {
         #[command(flatten)]
@@ -262,6 +275,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         return completeness::show(&context, &ScopeQuery { org_id, app_id }).await;
     }
     let org = &*context.org(arguments.org).await?;
+    let mut created = None;
     let request = match arguments.verb {
         Verb::List => return context.list(requests::list_formations(org), COLUMNS).await,
         Verb::Completeness { .. } => {
@@ -270,6 +284,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Peers { app } => {
             return context.list(requests::list_peers(org, app.id()), PEER_COLUMNS).await;
         }
+        Verb::Policy(verb) => return policy::run(&context, org, verb).await,
+        Verb::ApplicationKey(verb) => return decoding::key(&context, org, verb).await,
         Verb::Links { app } => return links::list(&context, org, &app.id()).await,
         Verb::Budget(budget) => return links::budget(&context, org, budget).await,
         Verb::Check(devices) => return links::check(&context, org, &devices).await,
@@ -293,7 +309,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             shared_key_file,
             device_app_id,
             shared_port,
+            preset,
         } => {
+            created = Some((app.id(), preset));
             let genesis = genesis_file.as_deref().map(read_genesis).transpose()?;
             let shared_key =
                 shared_key_file.as_deref().map(peat_node::read_shared_key).transpose()?;
@@ -336,6 +354,19 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     // Written to standard error, so that a script that discards or parses the output shows them too.
     for warning in field!(FormationView: warnings).items(&formation) {
         eprintln!("warning: {}", output::full_cell(Some(warning)));
+    }
+    match created {
+        Some((app, true)) => drop(
+            context
+                .client
+                .send(requests::set_policies(org, app, &PoliciesBody::new(Vec::new(), true)))
+                .await?,
+        ),
+        Some((app, false)) if std::io::stderr().is_terminal() => eprintln!(
+            "Documents never expire without a policy. For Peat's own defaults, run \
+             `peat-gateway formation policy preset {app} --org {org}`."
+        ),
+        _ => {}
     }
     Ok(())
 }

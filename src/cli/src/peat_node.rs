@@ -125,10 +125,19 @@ fn shell_word(text: &str) -> String {
 
 /// Reads a shared key from a file, or from stdin for `-`.
 pub(super) fn read_shared_key(path: &Path) -> Result<Zeroizing<String>, Failure> {
+    read_key("shared key", KEY_VARIABLE, path)
+}
+
+/// Reads the key that peat-node takes from `variable`, and that error messages call `name`.
+pub(super) fn read_key(
+    name: &str,
+    variable: &str,
+    path: &Path,
+) -> Result<Zeroizing<String>, Failure> {
     let failure = |reason: &dyn std::fmt::Display| {
         Failure::new(
             Exit::Usage,
-            format!("failed to read the shared key from {}: {reason}", path.display()),
+            format!("failed to read the {name} from {}: {reason}", path.display()),
         )
     };
     let mut bytes = Zeroizing::new(Vec::new());
@@ -140,19 +149,19 @@ pub(super) fn read_shared_key(path: &Path) -> Result<Zeroizing<String>, Failure>
     if read.map_err(|error| failure(&error))? as u64 > KEY_FILE_BYTES_MAX {
         return Err(failure(&"the file is over 64 KiB"));
     }
-    find_shared_key(&bytes).map_err(|reason| failure(&reason))
+    find_key(&bytes, variable).map_err(|reason| failure(&reason))
 }
 
 /// Finds the key in a file that holds only the key, or in peat-node's environment file.
-fn find_shared_key(file: &[u8]) -> Result<Zeroizing<String>, &'static str> {
+fn find_key(file: &[u8], variable: &str) -> Result<Zeroizing<String>, String> {
     let text = decode(file).map_err(|_| "the file is not text; it must hold the key in base64")?;
     // As in a shell, the last assignment wins.
     let assigned = text.lines().rev().find_map(|line| {
         let (name, value) = line.split_once('=')?;
-        (name.trim().trim_start_matches("export ").trim() == KEY_VARIABLE).then_some(value)
+        (name.trim().trim_start_matches("export ").trim() == variable).then_some(value)
     });
     if assigned.is_none() && text.contains("PEAT_NODE_") {
-        return Err("the file doesn't set PEAT_NODE_SHARED_KEY");
+        return Err(format!("the file doesn't set {variable}"));
     }
     let key = assigned.map_or(&*text, |value| value.split('#').next().unwrap_or_default());
     Ok(Zeroizing::new(key.trim().trim_matches(['"', '\'']).split_ascii_whitespace().collect()))
@@ -173,9 +182,9 @@ mod tests {
             "# PEAT_NODE_SHARED_KEY=\nPEAT_NODE_APP_ID=a\r\nPEAT_NODE_SHARED_KEY=AQID+w==\r\n",
             "export PEAT_NODE_SHARED_KEY = \"AQID+w==\" # field\n",
         ] {
-            assert_eq!(*find_shared_key(file.as_bytes()).unwrap(), "AQID+w==", "{file:?}");
+            assert_eq!(*find_key(file.as_bytes(), KEY_VARIABLE).unwrap(), "AQID+w==", "{file:?}");
         }
-        assert!(find_shared_key(b"# PEAT_NODE_SHARED_KEY=AQID\n").is_err());
+        assert!(find_key(b"# PEAT_NODE_SHARED_KEY=AQID\n", KEY_VARIABLE).is_err());
     }
 
     #[test]

@@ -72,6 +72,8 @@ operations! {
     count_cluster_audit(): GET "/cluster/audit/count" => AuditCountView;
     get_cluster_audit_entry(number): GET "/cluster/audit/entries/{number}" => AuditEntryView;
     export_cluster_audit(): GET "/cluster/audit/export" => Stream;
+    get_cluster_audit_retention(): GET "/cluster/audit/retention" => AuditRetentionView;
+    set_cluster_audit_retention(): PUT "/cluster/audit/retention" body AuditRetentionBody => AuditRetentionView;
     end_cluster_audit_forwarding(): DELETE "/cluster/audit/forwarding" => ();
     get_cluster_audit_forwarding(): GET "/cluster/audit/forwarding" => ForwardingAnswer;
     set_cluster_audit_forwarding(): PUT "/cluster/audit/forwarding" body ForwardingBody => ForwardingAnswer;
@@ -82,6 +84,8 @@ operations! {
     count_audit(org_id): GET "/orgs/{org_id}/audit/count" => AuditCountView;
     get_audit_entry(org_id, number): GET "/orgs/{org_id}/audit/entries/{number}" => AuditEntryView;
     export_audit(org_id): GET "/orgs/{org_id}/audit/export" => Stream;
+    get_audit_retention(org_id): GET "/orgs/{org_id}/audit/retention" => AuditRetentionView;
+    set_audit_retention(org_id): PUT "/orgs/{org_id}/audit/retention" body AuditRetentionBody => AuditRetentionView;
     end_audit_forwarding(org_id): DELETE "/orgs/{org_id}/audit/forwarding" => ();
     get_audit_forwarding(org_id): GET "/orgs/{org_id}/audit/forwarding" => ForwardingAnswer;
     set_audit_forwarding(org_id): PUT "/orgs/{org_id}/audit/forwarding" body ForwardingBody => ForwardingAnswer;
@@ -147,6 +151,17 @@ operations! {
     get_mesh_credentials(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/credentials" => CredentialsView;
     get_gateway_identity(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/gateway" => GatewayIdentity;
     list_peers(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/peers" => Vec<PeerView>;
+    get_policies(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/policies" => PoliciesView;
+    set_policies(org_id, app_id): PUT "/orgs/{org_id}/formations/{app_id}/policies" body PoliciesBody => PoliciesView;
+    list_document_totals(): GET "/document-totals" => Vec<DocumentTotalsView>;
+    get_document_status(org_id, app_id, document_id): GET "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/status" => DocumentStatus;
+    erase_document(org_id, app_id, document_id): POST "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/erase" => DocumentStatus;
+    resolve_document(org_id, app_id, document_id): POST "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/resolve" body Resolution => DocumentStatus;
+    get_application_key(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/application-key" => ApplicationKeyView;
+    set_application_key(org_id, app_id): PUT "/orgs/{org_id}/formations/{app_id}/application-key" body ApplicationKeyBody => ApplicationKeyView;
+    delete_application_key(org_id, app_id): DELETE "/orgs/{org_id}/formations/{app_id}/application-key" => ();
+    get_sink_decoding(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/decoding" => SinkDecoding;
+    set_sink_decoding(org_id, sink_id): PUT "/orgs/{org_id}/sinks/{sink_id}/decoding" body SinkDecoding => SinkDecoding;
     list_links(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/links" => Vec<LinkView>;
     get_link_budget(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/links/budget" => LinkBudget;
     set_link_budget(org_id, app_id): PUT "/orgs/{org_id}/formations/{app_id}/links/budget" body LinkBudget => LinkBudget;

@@ -22,6 +22,7 @@
 //! It returns a [`Reply`], which holds the value and a log index at which the state contains it.
 
 pub mod audit;
+pub mod cleanup;
 mod compat;
 pub mod completeness;
 pub mod disconnections;

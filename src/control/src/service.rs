@@ -263,7 +263,7 @@ impl Resources {
             disconnections: Disconnections::new(store.clone()),
             completeness: Completeness::new(store.clone(), nodes.clone(), port_range.clone()),
             port_range,
-            documents: Documents::new(store.clone(), access_log.clone()),
+            documents: Documents::new(store.clone(), access_log.clone(), keyring.clone()),
             journal: Journal::new(store.clone(), authenticator.clone(), access_log.clone()),
             sinks,
             dead_letters: DeadLetters::new(store.clone(), access_log.clone()),

@@ -128,7 +128,10 @@ fn of_formation(
     Ok(FormationUsage {
         app_id: formation.app_id.to_string(),
         certificates: quota(certificates, quotas.max_peers_per_formation),
-        documents: quota(formation.documents, quotas.max_documents_per_formation),
+        documents: quota(
+            query::live_documents(reader, formation)?,
+            quotas.max_documents_per_formation,
+        ),
         connected: connected(reader, formation)?,
         waiting,
         tokens,

@@ -21,7 +21,9 @@ impl LoadedDocument<'_> {
             heads: texts(&self.record.heads),
             current: true,
             held_by: self.device_names(&divergence.holders)?,
-            content: Some(raw(self.state.unwrapped_text())?),
+            content: (!self.record.deleted)
+                .then(|| raw(self.state.unwrapped_text()))
+                .transpose()?,
         }];
         for alternative in &divergence.alternatives {
             versions.push(DocumentVersion {

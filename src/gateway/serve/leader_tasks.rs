@@ -80,6 +80,7 @@ impl LeaderTasks {
                     work.shutdown
                         .run_until_cancelled(service.checkpoints.run_schedule(checkpoint_interval)),
                     service.audit_forwarding.clone().run(work.clone(), sinks, problems.clone()),
+                    peat_gateway_control::cleanup::run(work.clone()),
                     commands,
                 );
             }

@@ -8,6 +8,7 @@ mod input;
 mod membership;
 mod over_http;
 mod saved_state;
+mod write_log;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -33,6 +34,7 @@ use diagnosis::Diagnosis;
 use emulation::EmulationOptions;
 use input::Input;
 use membership::{Applicant, Certified, JoinOptions, Member};
+use write_log::WriteLog;
 
 /// Minimum interval between write batches. Below it, the timer would cost more than the writes.
 const WRITE_INTERVAL_MIN: Duration = Duration::from_millis(5);
@@ -76,6 +78,9 @@ pub struct Arguments {
     /// Seed for the generated changes; defaults to the saved seed, or a random one
     #[arg(long)]
     seed: Option<u64>,
+    /// Append a JSON line with the key, heads and content that each generated change results in
+    #[arg(long, value_name = "FILE", conflicts_with = "stdin")]
+    log_writes: Option<PathBuf>,
     /// Directory in which documents and enrollment results are saved between runs [default: under
     /// ./peat-devices, if the node enrolls]
     #[arg(long, value_name = "DIR")]
@@ -126,6 +131,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let config = arguments.node_config(&member)?;
     let mut diagnosis = Diagnosis::new(config.peers.clone(), enrolled);
     let mut progress = arguments.progress()?;
+    let mut log = WriteLog::open(arguments.log_writes.as_deref())?;
     let mut node =
         MeshNode::start(config).await.map_err(|error| Failure::new(Exit::Failed, chain(&error)))?;
     if let Some(Certified { certificate, .. }) = &member.certified
@@ -142,11 +148,9 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         tokio::select! {
             () = shutdown.cancelled() => break Ok(()),
             count = writer.due() => {
-                for change in writer.changes.by_ref().take(count) {
-                    // A change to a document that a peer has deleted is rejected. Continue with the next one.
-                    if let Err(error) = node.write(&change) {
-                        tracing::debug!(%error, "failed to write a change");
-                    }
+                let mut changes = writer.changes.by_ref().take(count);
+                if let Err(error) = changes.try_for_each(|change| log.write(&node, &change)) {
+                    break Err(error.into());
                 }
                 progress.written += count as u64;
             }

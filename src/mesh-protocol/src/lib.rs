@@ -29,6 +29,7 @@ mod compat;
 mod conflicts;
 mod counters;
 pub mod credentials;
+pub mod decode;
 mod derive;
 pub mod dialect;
 pub mod endpoint;

@@ -4,12 +4,13 @@
 //! Only committed changes were acknowledged, so the devices resend whatever the cluster lacks.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::record::Formation;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -94,6 +95,7 @@ impl<J: Journal> Organization<J> {
             compactions,
             observer: self.observer.clone(),
             shutdown: shutdown.clone(),
+            revised: Arc::default(),
         };
         let mut observed: BTreeMap<AppId, Observed> = BTreeMap::new();
         let mut closing = BTreeMap::new();
@@ -140,19 +142,26 @@ impl<J: Journal> Organization<J> {
             same
         });
         for formation in wanted {
-            if observed.contains_key(&formation.app_id) {
+            if let Some(running) = observed.get_mut(&formation.app_id) {
+                if std::mem::replace(&mut running.revision, formation.revision)
+                    != formation.revision
+                {
+                    running.revised.notify_one();
+                }
                 continue;
             }
             let close = context.shutdown.child_token();
-            let ended = CancellationToken::new();
+            let (ended, revised) = (CancellationToken::new(), Arc::new(Notify::new()));
             let running = Observed {
                 identity: Identity::of(&formation),
+                revision: formation.revision,
+                revised: revised.clone(),
                 close: close.clone(),
                 ended: ended.clone(),
             };
             let before = closing.remove(&formation.app_id);
             observed.insert(formation.app_id.clone(), running);
-            let context = FormationContext { shutdown: close, ..context.clone() };
+            let context = FormationContext { shutdown: close, revised, ..context.clone() };
             tasks.spawn(async move {
                 let _ended = ended.drop_guard();
                 if let Some(before) = before {
@@ -167,6 +176,8 @@ impl<J: Journal> Organization<J> {
 
 struct Observed {
     identity: Identity,
+    revision: u64,
+    revised: Arc<Notify>,
     close: CancellationToken,
     /// Canceled when its task has exited.
     ended: CancellationToken,

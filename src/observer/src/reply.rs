@@ -6,6 +6,9 @@ use peat_gateway_state::ids::DocumentKey;
 /// Identifies a connection to a device within its formation.
 pub(super) type LinkId = u64;
 
+/// Stands for the link of events that no device has caused. Links are numbered from 1.
+pub(crate) const GATEWAY: LinkId = 0;
+
 /// A sync message about one document, addressed to one link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SyncReply {

@@ -15,6 +15,7 @@ mod membership;
 mod observer;
 mod old_documents;
 pub(crate) mod random;
+mod relays;
 mod released_versions;
 mod retention;
 mod snapshots;

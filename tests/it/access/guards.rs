@@ -134,6 +134,8 @@ async fn guarded_actions_need_an_exact_approval(site: &Site, ids: &tenant::Ids) 
         ("PATCH /orgs/acme/idps/login", json!({ "issuer_url": "https://127.0.0.1:8" }), None),
         (GRANT, binding("enrollment-officer", "acme:login", "eve"), None),
         ("DELETE /orgs/acme/audit/forwarding", Value::Null, None),
+        ("PUT /orgs/acme/audit/retention", json!({ "max_age_ms": 86_400_000 }), None),
+        ("PUT /orgs/acme/sinks/{sink_id}/decoding", json!({ "decrypt": true }), None),
         ("POST /orgs/acme/sinks/{sink_id}/seek", json!({ "to": "end" }), Some(sink("skip_events"))),
         (
             "POST /orgs/acme/sinks/{sink_id}/dead-letters/discard",

@@ -189,3 +189,38 @@ fn mesh_access_that_disconnects_a_device_needs_a_flag() {
         assert_eq!(site.api.read(formation).await["enrollment"]["mesh_access"], "certified");
     });
 }
+
+#[test]
+fn collection_policies_round_trip_and_those_that_delete_need_a_flag() {
+    support::runtime().block_on(async {
+        let site = Site::start(false).await;
+        let file = |after_ms: u64| {
+            let policies = format!("[{{collection: 'nats.*', expire_after_ms: {after_ms}}}]");
+            let entry = format!(
+                "collection_policies: [{{app_id: field, preset: true, policies: {policies}}}]"
+            );
+            acme(&["formations: [{app_id: field}]", &entry])
+        };
+        site.write("acme.yaml", file(60_000));
+        site.ok("apply -f acme.yaml");
+        let stored = site.api.read("/orgs/acme/formations/field/policies").await;
+        assert_eq!(
+            stored["policies"][0],
+            json!({"collection": "nats.*", "expire_after_ms": 60_000})
+        );
+        assert_eq!(stored["policies"][1]["collection"], "beacons");
+        site.write("exported.yaml", site.ok("export"));
+        for name in ["acme", "exported"] {
+            assert_eq!(site.ok(&format!("diff -f {name}.yaml")), "No changes.\n");
+        }
+
+        site.write("acme.yaml", file(1));
+        assert_has(
+            &site.run("apply -f acme.yaml").stderr,
+            &["expire_after_ms must be at least 1000 ms"],
+        );
+        site.write("acme.yaml", file(30_000));
+        assert_has(&site.run("apply -f acme.yaml").stderr, &["--delete-history"]);
+        site.ok("apply -f acme.yaml --delete-history");
+    });
+}

@@ -16,7 +16,7 @@ use peat_gateway_mesh::node::profile::{PeatMesh, PeerProfile};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig, Pacing};
 use serde_json::{Value, json};
 
-use crate::content_fidelity::replay;
+use crate::content::replay;
 use crate::support::cluster::Cluster;
 use crate::support::{deliveries, ports, wait_for};
 

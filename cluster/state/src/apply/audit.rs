@@ -164,6 +164,26 @@ impl Subject {
             Command::Extension(Extension::ChangeLinks(c)) => {
                 formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
             }
+            Command::Extension(Extension::SetPolicies(c)) => {
+                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
+            }
+            Command::Extension(Extension::SetApplicationKey(c)) => {
+                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
+            }
+            Command::Extension(Extension::ChangeDocument(c)) => in_formation(
+                Action::UpdateFormation,
+                "document",
+                &c.org_id,
+                &c.app_id,
+                c.document.as_str(),
+            ),
+            Command::Extension(Extension::SetSinkDecoding(c)) => {
+                sink(Action::UpdateSink, &c.org_id, c.sink_id.as_str())
+            }
+            Command::Extension(Extension::SetAuditRetention(c)) => {
+                let chain = c.org_id.as_ref();
+                (super::audit_retention::action(chain), c.org_id.clone(), chain_target(chain))
+            }
             Command::StartJob(c) => jobs(c.owner()),
             Command::CancelJob(c) => jobs(c.org_id.as_ref()),
             Command::ReportKeys(c) => (Action::ReportKeys, None, format!("node/{}", c.node)),
@@ -206,7 +226,9 @@ impl Subject {
             | Command::CommitCursors(_)
             | Command::TrimJournal(_)
             | Command::RememberPeers(_)
-            | Command::Extension(Extension::ReportLinks(_))
+            | Command::Extension(
+                Extension::ReportLinks(_) | Extension::ContinueErasure(_) | Extension::TrimAudit(_),
+            )
             | Command::RaiseVersion(_)
             | Command::RecordMembership(_)
             | Command::SettleLetters(_)
@@ -313,7 +335,7 @@ pub(super) fn append_detailed(
     Ok(head.number)
 }
 
-/// Truncates the actor's fields, because audit entries are never deleted.
+/// Truncates the actor's fields, because audit entries are kept indefinitely by default.
 fn bounded(actor: &Actor) -> Actor {
     Actor {
         principal: truncated(&actor.principal).to_owned(),

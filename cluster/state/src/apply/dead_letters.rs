@@ -104,11 +104,20 @@ pub(super) fn discard(work: &mut ApplyContext<'_>, command: &DiscardDeadLetters)
         return reject(Message::DiscardReasonLength);
     }
     let of = (org_id, sink_id);
-    jobs::finish_redrives(work, org_id)?;
     let letters = selected(work, of, choice)?;
-    let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
+    remove_all(work, of, &letters)
+}
+
+/// Deletes these dead letters of a sink.
+pub(super) fn remove_all(
+    work: &mut ApplyContext<'_>,
+    of: (&OrgId, &SinkId),
+    letters: &[DeadLetter],
+) -> Decided {
+    jobs::finish_redrives(work, of.0)?;
+    let mut cursor = query::cursor(&work.rows, of.0, of.1)?.unwrap_or_default();
     let mut count = cursor.letters.unwrap_or_default();
-    for letter in &letters {
+    for letter in letters {
         remove(work, of, letter.sequence, &mut count)?;
     }
     cursor.letters = Some(count).filter(|count| count.letters > 0);

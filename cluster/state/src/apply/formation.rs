@@ -121,6 +121,10 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> 
     }
     super::access::delete_rules(work, org_id, app_id)?;
     super::access::delete_grants(work, org_id, Some(app_id))?;
+    if query::application_key(&work.rows, org_id, app_id)?.is_some() {
+        work.rows.delete(Space::Genesis, keys::application_key(org_id, app_id))?;
+        super::content::reopen_decrypting_sinks(work, org_id)?;
+    }
     cascade::delete_formation_rows(&mut work.rows, &keys::formation_range(org_id, app_id))?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.formations = counters.formations.saturating_sub(1);
@@ -158,7 +162,7 @@ fn existing(work: &ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<Format
     })
 }
 
-fn write(work: &mut ApplyContext<'_>, formation: Formation) -> Decided {
+pub(super) fn write(work: &mut ApplyContext<'_>, formation: Formation) -> Decided {
     let key = keys::formation(&formation.org_id, &formation.app_id);
     work.rows.put_record(Space::Formation, key, &formation)?;
     work.effects.configuration = true;

@@ -110,11 +110,12 @@ pub(super) fn forget(work: &mut ApplyContext<'_>, command: &ForgetChanges) -> De
             continue;
         }
         work.rows.delete(Space::ChangeIndex, keys::change_index(&row, hash))?;
-        // The event index doesn't record documents or times, but the ID of a snapshot with this change as
+        // The event index doesn't record times, but the ID of a snapshot with this change as
         // its only head can be derived. That covers nearly all snapshots.
         let snapshot = sha256([&hash.0[..]]);
         let id = event_id(org_id, app_id, document, EventKind::Snapshot, &snapshot);
         work.rows.delete(Space::EventIndex, keys::event_index(org_id, app_id, &id))?;
+        work.rows.delete(Space::EventIndex, keys::document_event(&row, &id))?;
     }
     Ok(Outcome::Done)
 }

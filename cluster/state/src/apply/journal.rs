@@ -7,22 +7,23 @@
 
 use std::collections::BTreeMap;
 
+use super::documents::lifecycle::{self, Status};
 use super::documents::{Extension, OpenDocument};
-use super::staging;
-use super::version;
 use super::work::{ApplyContext, Decided, reject};
+use super::{erasure, staging, version};
 use crate::codec;
 use crate::command::{
-    AppendChanges, DELIVERY_FROM, DIVERGENCE_FROM, DocumentBatch, EventBody, NewEvent, RowForm,
-    SequencedEvent,
+    AppendChanges, DELIVERY_FROM, DIVERGENCE_FROM, DocumentBatch, EventBody, NewEvent,
+    POLICIES_FROM, RowForm, SequencedEvent,
 };
-use crate::ids::{AppId, Hash32, OrgId};
+use crate::hash::sha256;
+use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
-    Arrival, EventRun, Formation, FormationStatus, JournalRow, Organization, Provenance, RunEvent,
-    StoredChange, event_id,
+    Arrival, Deletion, DeletionReason, Erasure, EventKind, EventRun, Formation, FormationStatus,
+    Images, JournalRow, Organization, Provenance, RunEvent, StoredChange, event_id,
 };
 use crate::rejection::Message;
 use crate::space::Space;
@@ -37,40 +38,90 @@ struct Batch {
     /// Sequence of the newest event so far; `None` before the cluster version in which documents
     /// record a sequence.
     newest: Option<u64>,
-    /// Whether the cluster version records where events came from.
-    has_provenance: bool,
+    /// The cluster's version.
+    version: u16,
+    /// The documents that the command erases.
+    erasures: Vec<Erasure>,
 }
 
 /// A formation, and whether its record must be written.
 struct NamedFormation {
     formation: Formation,
     changed: bool,
+    has_deletions: bool,
+}
+
+impl From<Formation> for NamedFormation {
+    fn from(formation: Formation) -> Self {
+        Self { formation, changed: false, has_deletions: false }
+    }
 }
 
 /// Journals the events that are new.
 pub(super) fn append(work: &mut ApplyContext<'_>, command: AppendChanges) -> Decided {
     let AppendChanges { org_id, batches, rows: RowForm::Shared, .. } = command;
-    let organization = work.parent_organization(&org_id)?;
-    let formations = BTreeMap::new();
+    append_batches(work, &org_id, None, batches)
+}
+
+/// Erases a document of a suspended formation, which no leader has a copy of.
+pub(super) fn append_erasure(
+    work: &mut ApplyContext<'_>,
+    formation: Formation,
+    document: &DocumentKey,
+) -> Decided {
+    let (org, app_id) = (formation.org_id.clone(), formation.app_id.clone());
+    let hash = sha256([&b"erased"[..], &work.entry.index.to_be_bytes()]);
+    let event = NewEvent::of_deletion(hash, &Deletion::by_gateway(DeletionReason::Erased), None);
+    let events = vec![SequencedEvent::Inline(event)];
+    let batch = DocumentBatch { app_id, document: document.clone(), events, sender: None };
+    append_batches(work, &org, Some(formation), vec![batch])?;
+    Ok(Outcome::Done)
+}
+
+/// Journals events. Their formations must be active, except for `suspended`.
+fn append_batches(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    suspended: Option<Formation>,
+    batches: Vec<DocumentBatch>,
+) -> Decided {
+    let organization = work.parent_organization(org)?;
+    let formations = suspended.into_iter().map(|one| (one.app_id.clone(), one.into())).collect();
     let version = version::current(&work.rows)?;
-    let has_provenance = version >= DIVERGENCE_FROM;
     let newest = match version >= DELIVERY_FROM {
-        true => Some(query::counters(&work.rows, &org_id)?.journal_last),
+        true => Some(query::counters(&work.rows, org)?.journal_last),
         false => None,
     };
-    let mut batch =
-        Batch { organization, formations, runs: Vec::new(), known: 0, newest, has_provenance };
+    let (runs, erasures) = (Vec::new(), Vec::new());
+    let mut batch = Batch { organization, formations, runs, known: 0, newest, version, erasures };
     for events in batches {
-        append_document(work, &mut batch, &org_id, events)?;
+        append_document(work, &mut batch, org, events)?;
     }
-    for (app_id, named) in &batch.formations {
+    for (app_id, named) in &mut batch.formations {
+        let forgotten = match named.has_deletions {
+            true => lifecycle::forget_excess(
+                work,
+                (org, app_id),
+                batch.organization.quotas.max_documents_per_formation,
+            )?,
+            false => 0,
+        };
+        named.formation.documents = named.formation.documents.saturating_sub(forgotten);
         // Keep the revision, because `If-Match` only covers writes by clients.
-        if named.changed {
-            let key = keys::formation(&org_id, app_id);
-            work.rows.put_record(Space::Formation, key, &named.formation)?;
+        if named.changed || forgotten > 0 {
+            work.rows.put_record(
+                Space::Formation,
+                keys::formation(org, app_id),
+                &named.formation,
+            )?;
         }
     }
-    write_row(work, &org_id, batch)
+    let erasures = std::mem::take(&mut batch.erasures);
+    let outcome = write_row(work, org, batch)?;
+    if !erasures.is_empty() {
+        erasure::begin(work, org, erasures)?;
+    }
+    Ok(outcome)
 }
 
 /// Adds the events of one document.
@@ -84,14 +135,16 @@ fn append_document(
     staging::check_document_key(&document)?;
     if !batch.formations.contains_key(&app_id) {
         let formation = active_formation(work, org, &app_id)?;
-        batch.formations.insert(app_id.clone(), NamedFormation { formation, changed: false });
+        batch.formations.insert(app_id.clone(), formation.into());
     }
     let mut runs: Vec<EventRun> = Vec::new();
     let mut open = OpenDocument::open(work, org, &app_id, &document)?;
+    let before = if open.existed { Status::of(&open.record) } else { Status::default() };
+    let (has_provenance, erasures) = (batch.version >= DIVERGENCE_FROM, batch.erasures.len());
     if let Some(sender) = sender {
         open.record_arrival(Arrival { at: work.entry.now, sender });
     }
-    let sender = sender.filter(|_| batch.has_provenance);
+    let sender = sender.filter(|_| has_provenance);
     let received_from =
         sender.map(|key| query::device_name(&work.rows, org, &app_id, &key)).transpose()?;
     for event in events {
@@ -102,8 +155,13 @@ fn append_document(
                 staged_event(work, id, &bytes)?
             }
         };
-        let kind = event.kind();
-        let NewEvent { change_hash, actor, patches, body, wrapping, too_deep, images } = event;
+        let deletion = event.deletion();
+        let reason = deletion.as_ref().map(|deletion| deletion.reason);
+        let is_about_deletion =
+            open.record.deleted && matches!(event.body, EventBody::Versions { .. });
+        let kind = if is_about_deletion { EventKind::Tombstone } else { event.kind() };
+        let NewEvent { change_hash, actor, mut patches, body, wrapping, too_deep, mut images } =
+            event;
         let id = || event_id(org, &app_id, &document, kind, &change_hash);
         let mut versions = None;
         let added = match body {
@@ -113,7 +171,7 @@ fn append_document(
             EventBody::Snapshot { heads, hashes, saved } => {
                 open.replace(work, &id(), heads, &hashes, &saved)?
             }
-            EventBody::Tombstone => open.add_tombstone(work, &id())?,
+            EventBody::Tombstone => open.add_tombstone(work, &id(), deletion)?,
             EventBody::Extension { heads, deps, hashes, changes } => {
                 let change = StoredChange { hash: change_hash, bytes: changes };
                 open.extend(work, &id(), Extension { heads, deps, hashes, change })?
@@ -130,13 +188,24 @@ fn append_document(
         batch.newest = batch.newest.map(|newest| newest + 1);
         open.record.sequence = batch.newest;
         open.record.too_deep = too_deep;
+        if reason.is_some() || is_about_deletion {
+            patches = b"[]".to_vec();
+        }
+        if reason == Some(DeletionReason::Erased) {
+            let (app_id, document, sequence) =
+                (app_id.clone(), document.clone(), batch.newest.unwrap_or(0));
+            batch.erasures.push(Erasure { app_id, document, sequence, done_through: 0 });
+            // A `before` image would carry the content to the sinks once more.
+            images = Some(Images::default());
+        }
         if versions.is_none() {
             open.record.holder = sender;
         }
-        let provenance = batch.has_provenance.then(|| Provenance {
+        let provenance = has_provenance.then(|| Provenance {
             received_from: received_from.clone(),
             diverged: open.record.divergence.is_some(),
-            versions,
+            // The schemas of events allow versions only in a snapshot.
+            versions: versions.filter(|_| !is_about_deletion),
         });
         let event = RunEvent { change_hash, patches, wrapping, images };
         match runs.last_mut() {
@@ -159,10 +228,17 @@ fn append_document(
         return Ok(());
     }
     batch.runs.append(&mut runs);
-    if !open.existed {
-        count_document(batch, &app_id)?;
+    let (after, existed) = (Status::of(&open.record), open.existed);
+    open.close(work)?;
+    if batch.version < POLICIES_FROM {
+        return count_document(work, batch, &app_id, [!existed, !existed, false]);
     }
-    open.close(work)
+    let is_erased = batch.erasures.len() > erasures;
+    if is_erased || before.is_diverged && !after.is_diverged {
+        lifecycle::finish_request(work, (org, &app_id), &document, is_erased)?;
+    }
+    let is_deletion = lifecycle::record(work, (org, &app_id), &document, (before, after))?;
+    count_document(work, batch, &app_id, [!existed, after.is_live && !before.is_live, is_deletion])
 }
 
 /// Decodes a staged event. Its content isn't visible in the command, so its version is checked here.
@@ -177,17 +253,23 @@ fn staged_event(work: &ApplyContext<'_>, id: Hash32, bytes: &[u8]) -> Decided<Ne
     Ok(event)
 }
 
-/// Counts a new document against the quota.
-fn count_document(batch: &mut Batch, app: &AppId) -> Decided<()> {
+/// Counts a document's events for its formation. `needs_room` is set if they make it count against the quota.
+fn count_document(
+    work: &ApplyContext<'_>,
+    batch: &mut Batch,
+    app: &AppId,
+    [is_new, needs_room, is_deletion]: [bool; 3],
+) -> Decided<()> {
     let max = batch.organization.quotas.max_documents_per_formation;
     let Some(named) = batch.formations.get_mut(app) else {
         return Ok(());
     };
-    if named.formation.documents >= max {
+    named.formation.documents = named.formation.documents.saturating_add(is_new.into());
+    named.changed |= is_new;
+    named.has_deletions |= is_deletion;
+    if needs_room && query::live_documents(&work.rows, &named.formation)? > max {
         return reject(Message::DocumentQuota { app: app.clone(), max });
     }
-    named.formation.documents += 1;
-    named.changed = true;
     Ok(())
 }
 

@@ -11,10 +11,12 @@
 
 mod access;
 mod audit;
+mod audit_retention;
 mod cascade;
 mod chain;
 mod clock;
 mod compaction;
+mod content;
 mod cursors;
 mod dead_letters;
 mod delivery;
@@ -22,6 +24,7 @@ mod details;
 mod documents;
 mod enrollment;
 mod epoch;
+mod erasure;
 mod evidence;
 mod fence;
 mod formation;
@@ -342,7 +345,16 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
         Command::ReportIngress(command) => ingress::report(work, command),
         Command::ChangeIngress(command) => ingress::change(work, actor, command),
         Command::ReportJob(command) => jobs::report(work, command),
-        Command::Extension(Extension::ChangeLinks(command)) => links::change(work, &command),
-        Command::Extension(Extension::ReportLinks(command)) => links::report(work, &command),
+        Command::Extension(extension) => match extension {
+            Extension::ChangeLinks(command) => links::change(work, &command),
+            Extension::ReportLinks(command) => links::report(work, &command),
+            Extension::SetPolicies(command) => content::set_policies(work, command),
+            Extension::ChangeDocument(command) => content::change_document(work, command),
+            Extension::ContinueErasure(command) => erasure::continue_erasure(work, &command),
+            Extension::SetApplicationKey(command) => content::set_application_key(work, command),
+            Extension::SetSinkDecoding(command) => content::set_decoding(work, &command),
+            Extension::SetAuditRetention(command) => audit_retention::set(work, &command),
+            Extension::TrimAudit(command) => audit_retention::trim(work, actor, &command),
+        },
     }
 }

@@ -2,7 +2,7 @@
 
 use super::work::{ApplyContext, Decided, reject};
 use super::{audit, documents, formation, settings, slots};
-use crate::command::{ACCESS_FROM, Actor, DELIVERY_FROM, RaiseVersion};
+use crate::command::{ACCESS_FROM, Actor, DELIVERY_FROM, POLICIES_FROM, RaiseVersion};
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{AuditAction, ClusterSettings};
@@ -27,6 +27,9 @@ pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseV
     if passed.contains(&slots::SLOTS_FROM) {
         slots::assign_all(&mut work.rows, command.version)?;
         work.effects.formations = true;
+    }
+    if passed.contains(&POLICIES_FROM) {
+        documents::lifecycle::count_all(work)?;
     }
     settings::write(work, &ClusterSettings { version: command.version, ..settings })?;
     let target = format!("version/{}", command.version);

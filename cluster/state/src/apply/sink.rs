@@ -168,6 +168,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteSink) -> Decid
     for space in [Space::Sink, Space::SinkCredentials, Space::Cursor, Space::SinkHistory] {
         work.rows.delete(space, keys::sink(org_id, sink_id))?;
     }
+    work.rows.delete(Space::SinkHistory, keys::sink_decoding(org_id, sink_id))?;
     cascade::delete_dead_letters(&mut work.rows, &keys::dead_letter_range(org_id, sink_id))?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.sinks = counters.sinks.saturating_sub(1);

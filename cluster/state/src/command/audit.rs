@@ -89,3 +89,44 @@ pub struct ReportForwarding {
     #[n(4)]
     pub failure: Option<String>,
 }
+
+/// Minimum age at which audit entries may be removed, in ms.
+pub const AUDIT_AGE_MS_MIN: u64 = 10_000;
+
+/// Sets or removes the retention of an audit chain. Rejected with: `organization_not_found`, `invalid_settings`.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct SetAuditRetention {
+    /// The chain's organization; `None` selects the cluster's chain.
+    #[n(0)]
+    pub org_id: Option<OrgId>,
+    /// The age at which entries are removed; `None` keeps them all.
+    #[n(1)]
+    pub max_age_ms: Option<u64>,
+}
+
+impl SetAuditRetention {
+    /// Creates the command.
+    pub fn new(org_id: Option<OrgId>, max_age_ms: Option<u64>) -> Self {
+        Self { org_id, max_age_ms }
+    }
+}
+
+/// Removes a bounded number of the entries that [`crate::query::removable_audit`] allows, and records that in the chain.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct TrimAudit {
+    /// The proposing leader's term and epoch.
+    #[n(0)]
+    pub fence: Fence,
+    /// The chain's organization; `None` selects the cluster's chain.
+    #[n(1)]
+    pub org_id: Option<OrgId>,
+}
+
+impl TrimAudit {
+    /// Creates the command.
+    pub fn new(fence: Fence, org_id: Option<OrgId>) -> Self {
+        Self { fence, org_id }
+    }
+}

@@ -3,8 +3,9 @@
 use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
+use crate::codec;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use crate::record::{Divergence, EventKind, Images, Wrapping};
+use crate::record::{Deletion, Divergence, EventKind, Images, Wrapping};
 
 /// Maximum size in bytes of one part of an event or saved form that is too large for one command.
 pub const PART_BYTES_MAX: usize = 900 << 10;
@@ -92,7 +93,7 @@ pub struct NewEvent {
     /// Automerge actor in hex; the deleting node for a tombstone; empty for a snapshot.
     #[n(1)]
     pub actor: String,
-    /// What changed, as JSON text.
+    /// What changed, as JSON text. Since version 9, a tombstone has its [`NewEvent::deletion`] here instead.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub patches: Vec<u8>,
     /// The data to store.
@@ -110,6 +111,28 @@ pub struct NewEvent {
 }
 
 impl NewEvent {
+    /// Returns the event of a deletion. `deleted_by` is the device that made a tombstone. Requires version 9.
+    pub fn of_deletion(
+        change_hash: Hash32,
+        deletion: &Deletion,
+        deleted_by: Option<String>,
+    ) -> Self {
+        Self {
+            change_hash,
+            actor: deleted_by.unwrap_or_else(|| deletion.reason.actor()),
+            patches: codec::encode(deletion),
+            body: EventBody::Tombstone,
+            wrapping: None,
+            too_deep: None,
+            images: None,
+        }
+    }
+
+    /// Returns the details of an event that [`NewEvent::of_deletion`] made.
+    pub fn deletion(&self) -> Option<Deletion> {
+        (self.body == EventBody::Tombstone).then(|| codec::decode_exact(&self.patches).ok())?
+    }
+
     /// Returns the kind that goes into the event's ID.
     pub fn kind(&self) -> EventKind {
         match self.body {
@@ -173,7 +196,8 @@ pub enum EventBody {
         changes: Vec<u8>,
     },
     /// Records which device holds which version, without changing the content. Sinks receive it as a
-    /// snapshot of the current content. Requires cluster version 8.
+    /// snapshot of the current content. Requires cluster version 8. Since version 9, a deleted document can be
+    /// diverged too, and sinks then receive a tombstone.
     #[n(4)]
     Versions {
         /// Hashes of a new alternative's changes, so that they are treated as known.

@@ -9,6 +9,7 @@
 mod access;
 mod audit;
 mod certificate;
+mod content;
 mod dead_letter;
 mod delivery;
 mod enrollment;
@@ -37,9 +38,15 @@ use serde::Serialize;
 pub use access::{
     ChangeAccess, CreateApiToken, EndProviderSessions, OpenSession, PutProvider, RotateApiToken,
 };
-pub use audit::{AccessRecord, RecordAccesses, ReportForwarding, SetForwarding, SignAudit};
+pub use audit::{
+    AUDIT_AGE_MS_MIN, AccessRecord, RecordAccesses, ReportForwarding, SetAuditRetention,
+    SetForwarding, SignAudit, TrimAudit,
+};
 pub use certificate::{
     Entitlement, IssueCertificate, RenewCertificate, RevokeCertificate, SignedCertificate,
+};
+pub use content::{
+    ChangeDocument, ContinueErasure, SetApplicationKey, SetPolicies, SetSinkDecoding,
 };
 pub use dead_letter::{
     DeadLetterReport, DiscardDeadLetters, REPORT_ENTRIES_MAX, RedriveDeadLetters, RejectedEvent,
@@ -84,7 +91,7 @@ pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 pub use version::{
     ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION,
     IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, LIFECYCLE_FROM, LINKS_FROM, MESSAGE_IDS_FROM,
-    ORIGIN_FROM, PEAT_NODE_FROM, RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
+    ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
 };
 
 use crate::ids::Hash32;

@@ -19,7 +19,8 @@
 //!               records, document images, redaction, checkpoints, repairs and verification of sinks,
 //!               the shared port, adopted certificates, unsigned enrollment, checkpoints of documents,
 //!               history retention, stable identities of callers
-//!   version 9   measurements of links, their budgets, requests for checks
+//!   version 9   measurements of links, their budgets, requests for checks, a quota of live documents,
+//!               collection policies, reasons of deletions, erasure, application keys, audit retention
 //! ```
 //!
 //! # Adding a command or a new form of one
@@ -92,6 +93,9 @@ pub const ADOPTION_FROM: u16 = 8;
 pub const ORIGIN_FROM: u16 = 8;
 /// The first cluster version that stores the measurements and settings of links to devices.
 pub const LINKS_FROM: u16 = 9;
+/// The first cluster version in which the quota counts live documents, deletions have reasons and are forgotten, and
+/// formations have collection policies and application keys. It also has erasure and audit retention.
+pub const POLICIES_FROM: u16 = 9;
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.
@@ -320,6 +324,7 @@ impl NewEvent {
     /// Returns the version that a cluster must have for this event.
     pub fn minimum_version(&self) -> u16 {
         match self.body {
+            _ if self.deletion().is_some() => POLICIES_FROM,
             _ if self.images.is_some() => IMAGES_FROM,
             _ if self.wrapping.is_some() || self.too_deep.is_some() => PEAT_NODE_FROM,
             EventBody::Change { .. } | EventBody::Snapshot { .. } | EventBody::Tombstone => {

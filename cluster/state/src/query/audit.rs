@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use super::{organization, organization_row, record, scan_records};
+use super::{audit_floor, organization, organization_row, record, scan_records};
 use crate::audit::entry_hash;
-use crate::ids::{Hash32, OrgId};
+use crate::ids::OrgId;
 use crate::keys;
 use crate::record::{AuditAction, AuditEntry, AuditHead};
 use crate::space::{ReadError, Reader, Space};
@@ -119,7 +119,8 @@ pub fn audit_number_at(
     chain: Option<&OrgId>,
     time_ms: u64,
 ) -> Result<u64, ReadError> {
-    let (mut low, mut high) = (1_u64, audit_head(reader, chain)?.number + 1);
+    let mut low = audit_floor(reader, chain)?.number + 1;
+    let mut high = audit_head(reader, chain)?.number + 1;
     while low < high {
         let middle = low.midpoint(high);
         match audit_entry(reader, chain, middle)? {
@@ -155,11 +156,11 @@ pub fn audited_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadErro
     Ok(found)
 }
 
-/// Verifies a whole chain from its first entry to its head, reading one entry at a time.
+/// Verifies a whole chain from its first remaining entry to its head, reading one entry at a time.
 pub fn verify_audit(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<AuditVerdict, ReadError> {
-    let mut end = AuditHead { number: 0, hash: Hash32::default() };
+    let mut end = audit_floor(reader, chain)?;
     let mut broken = None;
-    let range = keys::audit_range(chain);
+    let range = keys::after(keys::audit_range(chain), &keys::audit(chain, end.number));
     scan_records(reader, Space::Audit, &range, false, &mut |_, entry: AuditEntry| {
         let number = end.number + 1;
         broken = AuditFault::of(&entry, end).map(|fault| AuditVerdict::Broken { number, fault });

@@ -6,7 +6,9 @@
 
 mod access;
 mod audit;
+mod audit_retention;
 mod cluster;
+mod content;
 mod dead_letter;
 mod directory;
 mod document;
@@ -34,7 +36,14 @@ pub use audit::{
     AuditFault, AuditVerdict, audit_entries, audit_entry, audit_head, audit_number_at,
     audited_organizations, creation_entry, scan_audit, verify_audit,
 };
+pub use audit_retention::{
+    audit_floor, audit_retention, audit_retentions, first_own_entry, removable_audit,
+};
 pub use cluster::{clock, epoch, idempotency_record, is_initialized, origin, settings};
+pub use content::{
+    application_key, collection_policies, document_notes, document_requests, document_totals,
+    erasing_organizations, erasures, has_event, live_documents, sink_decoding,
+};
 pub use dead_letter::{dead_letter, dead_letter_event, dead_letters};
 pub use directory::{
     account, accounts, directory_entry, indexed_entries, indexed_ids, provisioning, scan_directory,
@@ -150,7 +159,8 @@ where
     Ok(found)
 }
 
-fn decode<T>(space: Space, bytes: &[u8]) -> Result<T, ReadError>
+/// Decodes a row.
+pub(crate) fn decode<T>(space: Space, bytes: &[u8]) -> Result<T, ReadError>
 where
     T: for<'b> Decode<'b, ()>,
 {

@@ -63,7 +63,8 @@ pub struct Formation {
     /// endpoint ID is derived from its name.
     #[n(7)]
     pub static_peers: Vec<String>,
-    /// Documents that exist, deleted ones included; checked against the quota.
+    /// Documents that exist, including the deleted ones that are remembered. Since version 9, only live ones count
+    /// against the quota.
     #[n(8)]
     pub documents: u32,
     /// Certificate issuance settings; `None` uses the defaults.

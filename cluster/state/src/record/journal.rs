@@ -52,7 +52,8 @@ pub struct JournalEvent {
     pub document_sequence: u64,
     /// Unix time in ms when the leader observed the event.
     pub observed_at: u64,
-    /// Automerge actor in hex; the deleting node for a tombstone; empty for a snapshot.
+    /// Automerge actor in hex; the deleting node or [`super::DeletionReason::actor`] for a tombstone; empty for a
+    /// snapshot.
     pub actor: String,
     /// What changed, as JSON text generated once by the observing leader.
     pub patches: Vec<u8>,

@@ -8,6 +8,7 @@ mod checkpoint;
 mod cluster;
 mod credential;
 mod dead_letter;
+mod deletion;
 mod delivery;
 mod directory;
 mod divergence;
@@ -28,6 +29,7 @@ mod link;
 mod membership;
 mod organization;
 mod payload;
+mod policy;
 mod provider;
 mod role;
 mod rule;
@@ -53,6 +55,10 @@ pub use credential::{
 pub use dead_letter::{
     DEAD_LETTER_BYTES_MAX, DEAD_LETTERS_MAX, DeadLetter, DeadLetterCount, DeadLetterSelector,
     DeadLetterState, RESPONSE_BYTES_MAX, ResponseHeader,
+};
+pub use deletion::{
+    DOCUMENT_REQUESTS_MAX, Deletion, DeletionReason, DocumentAction, DocumentNotes,
+    DocumentRequests, DocumentTotals, Erasure,
 };
 pub use delivery::{
     ATTEMPTS_KEPT, Attempt, DeliveryFailure, Halt, HaltCause, REPAIRS_KEPT, Repair, SinkHistory,
@@ -103,6 +109,10 @@ pub use link::{DeviceLinkSettings, LinkReport, LinkSettings};
 pub use membership::RemovedNode;
 pub use organization::{Organization, OrganizationCounters, OrganizationQuotas, OrganizationRow};
 pub use payload::{Payload, Redaction};
+pub use policy::{
+    ABSENCE_MS_DEFAULT, CollectionPolicies, CollectionPolicy, Decoding, POLICIES_MAX,
+    POLICY_DURATION_MS_MIN, POLICY_TEXT_BYTES_MAX, VERSION_FIELDS_MAX, may_remove_more,
+};
 pub use provider::{GROUPS_MAX, PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Person, Provider};
 pub use role::{
     BINDINGS_MAX, Grant, GrantError, Grantee, PERSON_NAME_BYTES_MAX, Role, RoleBinding, Stamp,

@@ -78,7 +78,7 @@ pub struct OrganizationQuotas {
     /// Maximum number of valid certificates per formation.
     #[n(1)]
     pub max_peers_per_formation: u32,
-    /// Maximum number of documents per formation. An additional one is not acknowledged and raises an alarm.
+    /// Maximum number of live documents per formation. An additional one is not acknowledged and raises an alarm.
     #[n(2)]
     pub max_documents_per_formation: u32,
     /// Maximum number of sinks.

@@ -230,6 +230,12 @@ messages! {
 
     // Links
     250 PeerNotFound { 0 key: PublicKey } => NotFound, NOT_FOUND;
+
+    // Collection policies, requests about documents, and audit retention
+    251 InvalidPolicies => Invalid, INVALID_SETTINGS;
+    252 DocumentVersionNotFound { 0 document: DocumentKey } => NotFound, NOT_FOUND;
+    253 TooManyDocumentRequests => TooMany, QUOTA_EXCEEDED;
+    254 AuditAgeTooShort { 0 age_ms: u64 } => Invalid, INVALID_SETTINGS;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

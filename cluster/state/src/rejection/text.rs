@@ -310,6 +310,15 @@ pub(super) fn render(message: &Message) -> String {
             "there is no ingress dead letter {id}; it may have been replayed or discarded";
         PeerNotFound { key } =>
             "no device with endpoint ID {key} has connected; `formation links` lists those that have";
+        InvalidPolicies =>
+            "a formation has at most {} collection policies, and each must be valid", crate::record::POLICIES_MAX;
+        DocumentVersionNotFound { document } =>
+            "{document} has no version with these heads; `document get` lists its versions";
+        TooManyDocumentRequests =>
+            "{} erasures or resolutions are already pending; retry when they have finished",
+            crate::record::DOCUMENT_REQUESTS_MAX;
+        AuditAgeTooShort { age_ms } =>
+            "audit entries must be kept for at least {} ms, not {age_ms}", crate::command::AUDIT_AGE_MS_MIN;
         StagedRowMalformed { id } => "could not decode staged payload {id} as a journal row";
     }
 }

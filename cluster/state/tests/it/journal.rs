@@ -152,8 +152,8 @@ fn full_journal_rejects_new_events_and_accepts_duplicates() {
 }
 
 #[test]
-fn document_quota_counts_deleted_documents_and_exempts_known_ones() {
-    let mut cluster = Cluster::with_acme();
+fn document_quota_of_version_8_counts_deleted_documents_and_exempts_known_ones() {
+    let mut cluster = Cluster::with_acme_at(8);
     let quotas = QuotaChanges { max_documents_per_formation: Some(1), ..QuotaChanges::default() };
     cluster.done(make::set_quotas("acme", quotas));
     append(&mut cluster, vec![make::batch("alpha", "a", vec![make::tombstone("t")])]);

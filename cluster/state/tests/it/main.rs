@@ -1,8 +1,10 @@
 //! Tests the guarantees of the replicated state against in-memory rows.
 
 mod access;
+mod audit_retention;
 mod callers;
 mod chains;
+mod content;
 mod cursors;
 mod dead_letters;
 mod delivery;

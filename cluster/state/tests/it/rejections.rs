@@ -38,7 +38,7 @@ fn prepared() -> Cluster {
         QuotaChanges {
             max_formations: Some(2),
             max_cdc_sinks: Some(1),
-            max_documents_per_formation: Some(2),
+            max_documents_per_formation: Some(1),
             ..QuotaChanges::default()
         },
     ));

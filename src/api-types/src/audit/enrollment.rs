@@ -28,7 +28,8 @@ pub enum AuditDecision {
 /// Returns the formation that an entry's target belongs to.
 pub(super) fn app_id(entry: &AuditEntry) -> Option<String> {
     match entry.target.split('/').collect::<Vec<_>>()[..] {
-        ["formation", _, app] | ["certificate" | "token" | "document", _, app, _, ..] => {
+        ["formation", _, app]
+        | ["certificate" | "token" | "document" | "plaintext", _, app, _, ..] => {
             Some(app.to_owned())
         }
         _ => None,

@@ -59,6 +59,21 @@ pub struct DocumentQuery {
     pub fields: Option<bool>,
 }
 
+/// Options for reading a document's encoded content as JSON. They apply to `content` and `versions`.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct DocumentDecodingQuery {
+    /// Decodes an attachment record, or the payload of a message of peat-node's NATS bridge.
+    #[param(default = false)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decode: Option<bool>,
+    /// Decrypts an `ENC:v1:` value with the formation's application key. Requires `formation:export-credentials`.
+    #[param(default = false)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decrypt: Option<bool>,
+}
+
 /// The representation of a document's content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

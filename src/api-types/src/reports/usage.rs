@@ -36,7 +36,7 @@ pub struct FormationUsage {
     pub app_id: String,
     /// Valid certificates, against `max_peers_per_formation`.
     pub certificates: QuotaUse,
-    /// Documents, including deleted ones, against `max_documents_per_formation`.
+    /// Live documents, against `max_documents_per_formation`.
     pub documents: QuotaUse,
     /// The number of devices that are connected to the gateway.
     pub connected: u64,

@@ -1,6 +1,7 @@
 //! Routes for audit chains. Each route for an organization's chain also exists for the cluster's chain.
 
 mod forwarding;
+mod retention;
 mod search;
 
 use axum::extract::State;
@@ -24,6 +25,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_admission))
         .merge(search::routes())
         .merge(forwarding::routes())
+        .merge(retention::routes())
 }
 
 /// Serves and documents the routes under `/orgs/{org_id}/audit` under `/cluster/audit` as well.

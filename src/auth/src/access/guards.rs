@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_state::command::{
-    ChangeAccess, ChangeIngress, ChangeLifecycle, Guard, IngressChange, PutProvider, SeekSink,
-    SeekTarget, SetForwarding,
+    ChangeAccess, ChangeIngress, ChangeLifecycle, Extension, Guard, IngressChange, PutProvider,
+    SeekSink, SeekTarget, SetForwarding,
 };
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::record::{
-    ApiToken, Grant, GuardedAction, Identity, Provider, Role, SinkStart,
+    ApiToken, DocumentAction, Grant, GuardedAction, Identity, Provider, Role, SinkStart,
+    may_remove_more,
 };
 use peat_gateway_state::{Command, Reader, query};
 use serde_json::Value;
@@ -81,6 +82,10 @@ pub(crate) async fn guard_of(
             };
             (Some(org_id), Some(GuardedAction::Change(description)))
         }
+        Command::Extension(extension) => {
+            let description = content(store, extension).await?;
+            (extension.organization(), description.map(GuardedAction::Change))
+        }
         Command::ChangeAccess(change) => {
             let description = match &**change {
                 ChangeAccess::PutProvider(put) => provider(state().await?.reader(), put)?,
@@ -114,6 +119,50 @@ pub(crate) async fn guard_of(
         _ => (None::<&OrgId>, None),
     };
     Ok(action.map(|action| Guard { org_id: org.cloned(), action }))
+}
+
+/// Describes a command that deletes documents or audit entries, or that reveals encrypted content.
+async fn content(store: &Store, extension: &Extension) -> Result<Option<String>, Error> {
+    let state = async || store.read_linearizable(0).await;
+    Ok(match extension {
+        Extension::ChangeDocument(c) if c.action == DocumentAction::Erase => {
+            Some(format!("erase the document {} of {}", quoted(c.document.as_str()), c.app_id))
+        }
+        Extension::SetPolicies(c) => {
+            let (snapshot, org, app) = (state().await?, &c.org_id, &c.app_id);
+            let has_documents =
+                query::formation(snapshot.reader(), org, app)?.is_some_and(|one| one.documents > 0);
+            let stored = query::collection_policies(snapshot.reader(), org, app)?.policies;
+            let policies: Vec<String> = c.policies.iter().map(ToString::to_string).collect();
+            (has_documents && may_remove_more(&stored, &c.policies)).then(|| {
+                format!("set the collection policies of {app} to {}", quoted(&policies.join(", ")))
+            })
+        }
+        Extension::SetSinkDecoding(c) if c.decoding.decrypt => {
+            let stored = query::sink_decoding(state().await?.reader(), &c.org_id, &c.sink_id)?;
+            (!stored.decrypt)
+                .then(|| format!("deliver decrypted content to the sink {}", c.sink_id))
+        }
+        Extension::SetAuditRetention(c) => {
+            let stored = query::audit_retention(state().await?.reader(), c.org_id.as_ref())?;
+            let shorter =
+                c.max_age_ms.filter(|age_ms| stored.is_none_or(|stored| *age_ms < stored));
+            shorter.map(|age_ms| format!("remove audit entries after {age_ms} ms"))
+        }
+        _ => None,
+    })
+}
+
+/// Quotes text for a description. Long text is cut, with a hash that keeps different texts different.
+fn quoted(text: &str) -> String {
+    let (start, _) = text.split_at(text.floor_char_boundary(SHOWN_BYTES_MAX));
+    let quoted = format!("{start:?}").replace('`', "\\u{60}");
+    match start.len() == text.len() {
+        true => quoted,
+        false => {
+            format!("{quoted}… (SHA-256 {})", hex::encode(Sha256::digest(text)))
+        }
+    }
 }
 
 fn can_approve(role: Role) -> bool {

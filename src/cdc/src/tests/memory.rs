@@ -10,8 +10,8 @@ use peat_gateway_state::command::{CursorAdvance, DeadLetterReport, SinkUpdate};
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
-    CURSOR_RANGES_MAX, Cursor, DeadLetter, DeadLetterState, EventKind, JournalEvent, Sink,
-    SinkFilter, SinkHistory, SinkKind, event_id,
+    CURSOR_RANGES_MAX, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind, JournalEvent,
+    Sink, SinkFilter, SinkHistory, SinkKind, event_id,
 };
 use peat_gateway_state::{ReadError, Reader, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};
@@ -400,6 +400,18 @@ impl Journal for MemoryJournal {
         state.events.retain(|event| event.sequence > target);
         state.trimmed = target;
         Ok(())
+    }
+
+    fn decoding(&self, _: &Sink) -> Result<Decoding, ReadError> {
+        Ok(Decoding::default())
+    }
+
+    async fn application_key(
+        &self,
+        _: &OrgId,
+        _: &AppId,
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, CredentialsError> {
+        Ok(None)
     }
 
     async fn credentials(

@@ -41,7 +41,7 @@ pub(crate) fn fast_retry_policy() -> RetryPolicy {
 
 /// Returns the source of a sink's events.
 pub(crate) fn source(sink: &Sink) -> Source {
-    let renderer = Renderer::new(sink, &SinkCredentials::default()).unwrap();
+    let renderer = Renderer::new(sink, &SinkCredentials::default(), Default::default()).unwrap();
     Source { sink: sink.clone(), renderer: Arc::new(renderer) }
 }
 

@@ -30,6 +30,8 @@ pub(super) struct Checks {
     pub(super) next_at: Option<Instant>,
     /// The number of consecutive failed checks.
     failures: u32,
+    /// The warnings of the latest check that succeeded.
+    warnings: Option<Vec<String>>,
     /// A loss that a check or a delivery has found, with its reason. It stops the worker.
     pub(super) loss: Option<(String, Loss)>,
 }
@@ -59,8 +61,8 @@ impl<J: Journal> Worker<J> {
         let mut delay = self.policy.check_interval;
         match result {
             Ok(warnings) => {
-                self.checks.failures = 0;
-                self.attempt_log.set_warnings(warnings);
+                (self.checks.failures, self.checks.warnings) = (0, Some(warnings));
+                self.report_warnings();
                 if self.checkpoint() != self.submitted_checkpoint {
                     self.schedule_submit();
                 }
@@ -75,6 +77,14 @@ impl<J: Journal> Worker<J> {
             }
         }
         self.checks.next_at = Some(Instant::now() + delay);
+    }
+
+    /// Reports the destination's warnings, together with those about values that couldn't be decrypted.
+    pub(super) fn report_warnings(&self) {
+        if let Some(warnings) = &self.checks.warnings {
+            self.attempt_log
+                .set_warnings([warnings.clone(), self.source.renderer.decoder.warnings()].concat());
+        }
     }
 
     /// Remembers the loss that a failure reports, if any.

@@ -420,6 +420,9 @@ impl<J: Journal> Worker<J> {
     }
 
     fn tick(&mut self) {
+        if self.source.renderer.decoder.is_on() {
+            self.report_warnings();
+        }
         if self.evidence.presume_bad(self.policy.overlap_wait) {
             self.release_held();
         }

@@ -2,6 +2,7 @@
 
 mod forward;
 mod offline;
+mod retention;
 mod search;
 
 use clap::{Args, Subcommand};
@@ -36,6 +37,18 @@ enum Verb {
     Show {
         /// Entry number within the chain
         number: u64,
+    },
+    /// Show or set the age at which entries are removed, once they have been forwarded
+    Retention {
+        /// Remove entries that are older than this, such as `400d`
+        #[arg(long, value_name = "DURATION", value_parser = crate::amount::milliseconds)]
+        max_age: Option<u64>,
+        /// Keep all entries from now on
+        #[arg(long, conflicts_with = "max_age")]
+        off: bool,
+        /// Don't ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Show who admitted a device, and when
     Device {
@@ -120,6 +133,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Count(count) => return count.run(&context, org).await,
         Verb::Export(export) => return export.run(&context, org).await,
+        Verb::Retention { max_age, off, yes } => {
+            return retention::run(
+                &context,
+                org,
+                (max_age.is_some() || off).then_some(max_age),
+                yes,
+            )
+            .await;
+        }
         Verb::Forward(verb) => return verb.run(&context, org).await,
         Verb::Device { node, formation } => {
             let request = requests::get_admission(required_org(org)?, formation, node);

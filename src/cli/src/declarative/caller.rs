@@ -48,6 +48,7 @@ fn permissions(change: &Change<'_>) -> Vec<String> {
             (change.touches("sink_type") && !matches!(sink.sink_type, Some(SinkType::Webhook(_))))
                 .then_some("sink:reach-inside"),
         ),
+        Spec::CollectionPolicies(_) => ("formation:update".to_owned(), None),
         Spec::HistoryRetention(_) => ("organization:change-retention".to_owned(), None),
         Spec::Provider(_) => ("idp:change".to_owned(), None),
         Spec::Rule(_) => ("policy-rule:change".to_owned(), None),

@@ -133,6 +133,11 @@ fn guards(session: &SessionView, change: &Change<'_>, confirmed: Confirmations) 
                 .to_owned(),
         );
     }
+    if change.deletes_documents() && !confirmed.delete_history {
+        problems.push(
+            "the policies may delete stored documents; confirm with --delete-history".to_owned(),
+        );
+    }
     if let Some(how) = lockout(session, change).filter(|_| !confirmed.allow_lockout) {
         problems.push(format!("{how}, so this may lock you out; confirm with --allow-lockout"));
     }
@@ -162,7 +167,10 @@ fn quotas(desired: &Desired, live: &Live, plan: &Plan<'_>) -> Vec<String> {
             Kind::Provider => (PROVIDERS_MAX, ""),
             Kind::Rule => (RULES_MAX, ""),
             Kind::RoleBinding => (BINDINGS_MAX, ""),
-            Kind::Organization | Kind::HistoryRetention | Kind::TwoPersonRule => continue,
+            Kind::Organization
+            | Kind::CollectionPolicies
+            | Kind::HistoryRetention
+            | Kind::TwoPersonRule => continue,
         };
         let count = counts.entry(scope.clone()).or_insert_with(|| live.list(&scope).count());
         *count += 1;

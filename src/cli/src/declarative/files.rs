@@ -142,6 +142,7 @@ impl Desired {
         let (formations, providers) = (own.formations.take(), own.providers.take());
         let (rules, sinks, bindings) =
             (own.rules.take(), own.sinks.take(), own.role_bindings.take());
+        let policies = own.collection_policies.take();
         let retention = own.history_retention.take().map(Spec::HistoryRetention);
         let two_person_rule = own.two_person_rule.take().map(Spec::TwoPersonRule);
         let resource = Resource { org: None, spec: Spec::Organization(Box::new(own)) };
@@ -154,6 +155,13 @@ impl Desired {
         }
         for spec in retention.into_iter().chain(two_person_rule) {
             self.add(Resource { org: org.clone(), spec }, source.clone());
+        }
+        for item in policies.into_iter().flatten() {
+            let source = source_of(&file, &item);
+            self.add(
+                Resource { org: org.clone(), spec: Spec::CollectionPolicies(item.value) },
+                source,
+            );
         }
         let scope = |kind| (org.clone(), kind);
         self.add_list(&file, scope(Kind::Formation), formations, |one| {

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use peat_gateway_api_types::{
     BindingSubject, CertificateSettings, FormationSpec, HistoryRetentionBody, OidcSettings,
-    QuotasPatch, RuleBody, SamlSettings, SinkSpec, Spec as _, SpecUsage, UsedFor,
+    PoliciesBody, PolicyRule, QuotasPatch, RuleBody, SamlSettings, SinkSpec, Spec as _, SpecUsage,
+    UsedFor,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
@@ -76,6 +77,10 @@ pub(super) struct Organization {
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<FormationSpec>>)]
     pub(super) formations: List<FormationSpec>,
+    /// The collection policies of the organization's formations. Those of a formation without an entry are not managed.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Policies>>)]
+    pub(super) collection_policies: List<Policies>,
     /// The organization's identity providers.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<Provider>>)]
@@ -92,6 +97,26 @@ pub(super) struct Organization {
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<RoleBinding>>)]
     pub(super) role_bindings: List<RoleBinding>,
+}
+
+/// The collection policies of one formation.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Policies {
+    /// The formation's ID.
+    pub(super) app_id: String,
+    /// The policies. The first that matches a collection applies.
+    #[serde(default)]
+    pub(super) policies: Vec<PolicyRule>,
+    /// Appends Peat's own defaults, except for the patterns that `policies` has.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) preset: bool,
+}
+
+impl Policies {
+    pub(super) fn body(&self) -> PoliciesBody {
+        PoliciesBody::new(self.policies.clone(), self.preset)
+    }
 }
 
 /// An identity provider, with exactly one of `oidc`, `saml` and `certificate`. An omitted field has its default.

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::files::Desired;
-use super::format::{Organization, Provider, RoleBinding};
+use super::format::{Organization, Policies, Provider, RoleBinding};
 use super::permissions::partly_hidden;
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
 use super::secret::{CredentialName, SecretRef};
@@ -140,6 +140,33 @@ impl Live {
             Kind::Formation => {
                 for view in self.pages(client, requests::specs::list_formations(org)).await? {
                     self.add_formation(view);
+                }
+            }
+            Kind::CollectionPolicies => {
+                let is_wanted = |app: &str| {
+                    files.resources.is_empty()
+                        || files.get(&Key::new(owner, scope.1, app)).is_some()
+                };
+                for formation in
+                    client.list(requests::specs::list_formations(org)).await?.decode()?
+                {
+                    let app_id = formation.app_id().to_owned();
+                    if !is_wanted(&app_id) {
+                        continue;
+                    }
+                    let view = match client.call(requests::get_policies(org, &app_id)).await {
+                        // An earlier release has no such route.
+                        Err(error) if error.code() == Some("not_found") => continue,
+                        view => view?,
+                    };
+                    let policies =
+                        Policies { app_id: app_id.clone(), policies: view.policies, preset: false };
+                    self.add(
+                        scope.0.clone(),
+                        Spec::CollectionPolicies(policies),
+                        app_id,
+                        Some(view.revision),
+                    );
                 }
             }
             Kind::Provider => {

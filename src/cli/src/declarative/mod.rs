@@ -93,7 +93,8 @@ struct Confirmations {
     /// Let --prune delete formations and organizations, which permanently destroys their roots of trust
     #[arg(long, requires = "prune")]
     delete_roots_of_trust: bool,
-    /// Allow a stricter history_retention, which permanently deletes document history
+    /// Allow a stricter history_retention, which permanently deletes document history, and collection policies that may
+    /// delete stored documents
     #[arg(long)]
     delete_history: bool,
     /// Allow changes that take away your own roles or change the provider that you signed in through

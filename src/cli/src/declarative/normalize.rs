@@ -34,6 +34,13 @@ pub(super) fn normalize(resource: &mut Resource) -> Result<(), String> {
     match &mut resource.spec {
         Spec::Organization(spec) => organization(spec),
         Spec::Formation(spec) => formation(spec),
+        Spec::CollectionPolicies(spec) => {
+            let policies = spec.body().to_policies().map_err(|(pointer, rule)| {
+                format!("{} {rule}", pointer.trim_start_matches('/').replace('/', "."))
+            })?;
+            (spec.policies, spec.preset) = (policies.into_iter().map(Into::into).collect(), false);
+            Ok(())
+        }
         Spec::Provider(spec) => provider(spec),
         Spec::Rule(spec) => rule(spec),
         Spec::Sink(spec) => sink(spec),

@@ -142,6 +142,16 @@ impl<'s> Change<'s> {
         }
     }
 
+    /// Returns whether the change may make the gateway delete documents that it has kept so far.
+    pub(super) fn deletes_documents(&self) -> bool {
+        match (self.stored().map(|stored| &stored.resource.spec), &self.resource().spec) {
+            (Some(Spec::CollectionPolicies(from)), Spec::CollectionPolicies(to)) => {
+                crate::policy::deletes_more(&from.policies, &to.body())
+            }
+            _ => false,
+        }
+    }
+
     /// Prefixes a problem with the resource's name and, unless it is deleted, its position.
     pub(super) fn problem(&self, why: impl std::fmt::Display) -> String {
         match self.declared() {
@@ -168,6 +178,7 @@ impl<'s> Change<'s> {
 fn is_initial(spec: &Spec) -> bool {
     match spec {
         Spec::HistoryRetention(limits) => *limits == HistoryRetentionBody::default(),
+        Spec::CollectionPolicies(own) => own.policies.is_empty(),
         Spec::TwoPersonRule(enabled) => !enabled,
         _ => false,
     }

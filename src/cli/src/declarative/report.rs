@@ -178,6 +178,9 @@ fn remarks(change: &Change<'_>) -> Vec<String> {
         (Action::Delete(_), Kind::Provider, _) => {
             Some("also deletes its users' sessions and role bindings, in every organization")
         }
+        _ if change.deletes_documents() => {
+            Some("deletes the stored documents that the policies cover")
+        }
         _ if change.deletes_history() => Some("deletes the document history beyond the new limits"),
         (Action::Delete(_), Kind::Sink, _) => Some("also deletes its cursor and dead letters"),
         (Action::Create(_), Kind::Formation, _) => Some("generates a new root of trust"),

@@ -9,7 +9,7 @@ use peat_gateway_api_types::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::format::{Organization, Provider, RoleBinding, Sink};
+use super::format::{Organization, Policies, Provider, RoleBinding, Sink};
 use super::secret::SecretRef;
 
 /// A kind of resource. A resource refers only to kinds that precede its own.
@@ -18,6 +18,7 @@ use super::secret::SecretRef;
 pub(super) enum Kind {
     Organization,
     Formation,
+    CollectionPolicies,
     Provider,
     Rule,
     Sink,
@@ -28,8 +29,9 @@ pub(super) enum Kind {
 
 impl Kind {
     /// The kinds that an organization owns.
-    pub(super) const OF_ORGANIZATION: [Self; 7] = [
+    pub(super) const OF_ORGANIZATION: [Self; 8] = [
         Self::Formation,
+        Self::CollectionPolicies,
         Self::Provider,
         Self::Rule,
         Self::Sink,
@@ -71,6 +73,7 @@ fn describe(f: &mut fmt::Formatter<'_>, org: Option<&str>, kind: Kind, name: &st
             return write!(f, "history retention of {}", org.unwrap_or_default());
         }
         Kind::Formation => "formation",
+        Kind::CollectionPolicies => "collection policies of",
         Kind::Provider => "provider",
         Kind::Rule => "rule",
         Kind::Sink => "sink",
@@ -88,6 +91,7 @@ pub(super) enum Spec {
     /// Only the organization's own settings; the fields that other variants represent are `None`.
     Organization(Box<Organization>),
     Formation(Box<FormationSpec>),
+    CollectionPolicies(Policies),
     Provider(Box<Provider>),
     Rule(Box<RuleBody>),
     Sink(Box<Sink>),
@@ -116,6 +120,7 @@ impl Resource {
         match self.spec {
             Spec::Organization(_) => Kind::Organization,
             Spec::Formation(_) => Kind::Formation,
+            Spec::CollectionPolicies(_) => Kind::CollectionPolicies,
             Spec::Provider(_) => Kind::Provider,
             Spec::Rule(_) => Kind::Rule,
             Spec::Sink(_) => Kind::Sink,
@@ -129,6 +134,7 @@ impl Resource {
         match &self.spec {
             Spec::Organization(organization) => organization.org_id.clone(),
             Spec::Formation(formation) => formation.app_id.clone().unwrap_or_default(),
+            Spec::CollectionPolicies(policies) => policies.app_id.clone(),
             Spec::Provider(provider) => provider.idp_id.clone(),
             Spec::Rule(rule) => rule.label.clone(),
             Spec::Sink(sink) => sink.name.clone().unwrap_or_default(),
@@ -150,6 +156,7 @@ impl Resource {
         let (mut value, omitted) = match &self.spec {
             Spec::Organization(organization) => (json!(organization), "org_id"),
             Spec::Formation(formation) => (json!(formation), "app_id"),
+            Spec::CollectionPolicies(policies) => (json!(policies), "app_id"),
             Spec::Provider(provider) => (json!(provider), "idp_id"),
             Spec::Rule(rule) => (json!(rule), "label"),
             Spec::Sink(sink) => (json!(sink), "start"),
@@ -195,6 +202,7 @@ impl Resource {
     pub(super) fn references(&self) -> Vec<Key> {
         let org = self.org.as_deref();
         let (formations, provider) = match &self.spec {
+            Spec::CollectionPolicies(policies) => (std::slice::from_ref(&policies.app_id), None),
             Spec::Rule(rule) => {
                 (rule.app_id.as_slice(), rule.idp_id.as_deref().map(|id| (org, id)))
             }

@@ -146,7 +146,9 @@ impl Writer<'_> {
             Spec::Sink(_) => self.send(requests::delete_sink(org, id)).await,
             Spec::RoleBinding(_) => self.send(requests::delete_binding(id)).await,
             // These are settings, so no list covers them.
-            Spec::HistoryRetention(_) | Spec::TwoPersonRule(_) => Ok(()),
+            Spec::CollectionPolicies(_) | Spec::HistoryRetention(_) | Spec::TwoPersonRule(_) => {
+                Ok(())
+            }
         }
     }
 
@@ -155,6 +157,9 @@ impl Writer<'_> {
         match (&resource.spec, self.change.stored()) {
             (Spec::Organization(organization), _) => self.organization(organization).await,
             (Spec::Formation(formation), _) => self.formation(formation, confirmed).await,
+            (Spec::CollectionPolicies(own), _) => {
+                self.send(requests::set_policies(org, &own.app_id, &own.body())).await
+            }
             (Spec::Provider(provider), _) => self.provider(provider, secrets).await,
             (Spec::Sink(sink), _) => self.sink(sink, secrets).await,
             (Spec::Rule(rule), Some(stored)) => {

@@ -122,6 +122,8 @@ enum Verb {
         #[command(flatten)]
         dry_run: DryRun,
     },
+    /// Show or set which encoded or encrypted content a sink receives as JSON
+    Decode(crate::decoding::Decode),
     /// Show a sink's delivery position
     Cursor {
         /// Sink ID or name
@@ -182,6 +184,7 @@ impl Verb {
             | Self::Resume(target)
             | Self::Delete { target, .. }
             | Self::Seek { target, .. } => Some(&mut target.sink),
+            Self::Decode(decode) => Some(&mut decode.sink),
             Self::DeadLetters(verb) => Some(verb.sink()),
         }
     }
@@ -233,6 +236,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .show(requests::get_credential_names(org, sink), CREDENTIAL_COLUMNS)
                 .await;
         }
+        Verb::Decode(decode) => return crate::decoding::sink(&context, org, &decode).await,
         Verb::Cursor { sink } => return delivery::cursor(&context, org, &sink).await,
         Verb::Status { sink: Some(sink), .. } => {
             return delivery::status(&context, org, &sink).await;

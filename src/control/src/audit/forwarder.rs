@@ -238,10 +238,8 @@ fn backlogs(view: &dyn Reader, forwarding: &Forwarding) -> Result<Vec<Backlog>, 
         let first =
             match (query::audit_mark(view, owner, AuditMark::Forwarded(chain.as_ref()))?, owner) {
                 (Some(reached), _) => reached + 1,
-                (None, Some(org)) => {
-                    query::creation_entry(view, org)?.map_or(u64::MAX, |entry| entry.number)
-                }
-                (None, None) => 1,
+                (None, Some(org)) => query::first_own_entry(view, org)?.unwrap_or(u64::MAX),
+                (None, None) => query::audit_floor(view, chain.as_ref())?.number + 1,
             };
         backlogs.extend((first <= last).then_some(Backlog { chain, first, last }));
     }

@@ -7,6 +7,7 @@ pub mod admission;
 pub(crate) mod checkpoints;
 pub mod forwarder;
 pub mod forwarding;
+mod retention;
 pub mod search;
 
 use peat_gateway_api_types::audit::entry::AuditEntryView;
@@ -25,7 +26,7 @@ use super::{Call, Error, Reply, Snapshot, org_id};
 pub struct Chain {
     /// The chain's organization. `None` for the cluster.
     pub org: Option<OrgId>,
-    /// Entries before this number belong to a deleted organization with the same ID.
+    /// Entries before this number have been removed, or belong to a deleted organization with the same ID.
     pub first: u64,
     /// The newest entry.
     pub head: AuditHead,
@@ -101,11 +102,11 @@ async fn readable_chain(
     let org = org.map(org_id).transpose()?;
     let snapshot = store.read(call).await?;
     let head = query::audit_head(snapshot.reader(), org.as_ref())?;
-    let mut first = 1;
+    let mut first = query::audit_floor(snapshot.reader(), org.as_ref())?.number + 1;
     if let Some(org) = &org {
         let readable = match call.caller.may(Operation::ReadAudit, Resource::Platform) {
-            true => (head.number > 0).then_some(1),
-            false => query::creation_entry(snapshot.reader(), org)?.map(|entry| entry.number),
+            true => (head.number > 0).then_some(first),
+            false => query::first_own_entry(snapshot.reader(), org)?,
         };
         first = readable.ok_or_else(|| Error::not_found("organization", org.as_str()))?;
     }

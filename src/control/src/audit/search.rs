@@ -8,7 +8,7 @@ use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{Reader, query};
 
 use super::{Audit, Chain, authorize_reading, readable_chain};
-use crate::access::{Authenticator, Caller};
+use crate::access::{Authenticator, Caller, Operation, Resource};
 use crate::store::Store;
 use crate::{Call, Error, Reply, rejections};
 
@@ -126,13 +126,15 @@ impl Audit {
     ) -> Result<Reply<AuditPage>, Error> {
         let (org, app) = (org.to_owned(), search.app.take());
         let (snapshot, own) = readable_chain(&self.store, call, Some(&org), app.as_deref()).await?;
+        let sees_predecessors = call.caller.may(Operation::ReadAudit, Resource::Platform);
         let find = move |reader: &dyn Reader| {
-            if own.first > 1 {
+            let is_reused = own.first > 1 && !sees_predecessors;
+            if let Some(org) = own.org.as_ref().filter(|_| is_reused) {
                 // Rejections are written up to one window late, so those in the first window may belong to the
                 // previous organization with this ID.
                 let window_ms = rejections::WINDOW.as_secs() * 1000;
-                let creation = query::audit_entry(reader, own.org.as_ref(), own.first)?;
-                search.from = search.from.max(creation.map(|entry| entry.time + window_ms));
+                let created_at = query::organization(reader, org)?.map(|found| found.created_at);
+                search.from = search.from.max(created_at.map(|time| time + window_ms));
             }
             let chain = Chain { org: None, first: 1, head: query::audit_head(reader, None)? };
             AuditPage::begin(reader, chain, &search)?.fill(reader, true, limit, |entry| {

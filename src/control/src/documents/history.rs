@@ -29,7 +29,8 @@ impl Documents {
         before: Option<usize>,
         limit: usize,
     ) -> Result<Reply<Page<DocumentChange>>, Error> {
-        let read = self.with_document(call, formation, key, move |one| one.page(before, limit));
+        let read =
+            self.with_document(call, formation, (key, false), move |one| one.page(before, limit));
         Ok(read.await?.map(|ChangePage { items, more }| Page { items, more }))
     }
 }

@@ -1,12 +1,14 @@
-//! Authorizes and audits reads of documents.
+//! Authorizes and audits reads of documents, and manages how they end.
 
+mod decoding;
 pub mod history;
+pub mod lifecycle;
 pub mod listing;
 
 pub use peat_gateway_api_types::DocumentView;
 use peat_gateway_documents::{self as documents, LoadedDocument};
 pub use peat_gateway_documents::{Form, ReadOptions};
-use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_keys::Keyring;
 use peat_gateway_state::record::AuditAction;
 use peat_gateway_state::{Reader, query};
 
@@ -21,16 +23,17 @@ pub mod versions {
     pub use peat_gateway_api_types::DocumentVersion;
 }
 
-/// Reads documents and their history.
+/// Reads documents and their history, and manages how they end.
 #[derive(Clone)]
 pub struct Documents {
     store: Store,
     access_log: AccessLog,
+    keyring: Keyring,
 }
 
 impl Documents {
-    pub(crate) fn new(store: Store, access_log: AccessLog) -> Self {
-        Self { store, access_log }
+    pub(crate) fn new(store: Store, access_log: AccessLog, keyring: Keyring) -> Self {
+        Self { store, access_log, keyring }
     }
 
     /// Returns a document with its content.
@@ -42,7 +45,8 @@ impl Documents {
         key: &str,
         options: ReadOptions,
     ) -> Result<Reply<DocumentView>, Error> {
-        self.with_document(call, (org, app), key, move |loaded| loaded.view(&options)).await
+        self.with_document(call, (org, app), (key, false), move |loaded| loaded.view(&options))
+            .await
     }
 
     /// Loads a document, records the read for the audit log, and renders the document.
@@ -50,13 +54,13 @@ impl Documents {
         &self,
         call: &Call,
         (org, app): (&str, &str),
-        key: &str,
+        (key, is_decrypted): (&str, bool),
         render: impl FnOnce(LoadedDocument<'_>) -> Result<T, documents::Error> + Send + 'static,
     ) -> Result<Reply<T>, Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let (scope, target) =
-            (FormationRef::parse(org, app)?, format!("document/{org}/{app}/{key}"));
-        let key = DocumentKey::parse(key).map_err(|_| Error::not_found("document", key))?;
+        let kind = if is_decrypted { "plaintext" } else { "document" };
+        let (scope, target) = (FormationRef::parse(org, app)?, format!("{kind}/{org}/{app}/{key}"));
+        let key = lifecycle::document_key(key)?;
         let (snapshot, access_log, call) =
             (self.store.read(call).await?, self.access_log.clone(), call.clone());
         let load = move |reader: &dyn Reader| {

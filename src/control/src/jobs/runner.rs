@@ -84,8 +84,13 @@ impl Jobs {
 
 /// Verifies the next part of a chain.
 fn verify(view: &dyn Reader, job: &Job, head: AuditHead) -> Result<JobProgress, ReadError> {
-    let (chain, done) = (job.org_id.as_ref(), job.progress.done);
-    let hash = query::audit_entry(view, chain, done)?.map(|entry| entry.hash).unwrap_or_default();
+    let (chain, floor) = (job.org_id.as_ref(), query::audit_floor(view, job.org_id.as_ref())?);
+    // Retention verifies what it removes, and may overtake the job.
+    let (done, head) = (
+        job.progress.done.max(floor.number),
+        if floor.number > head.number { floor } else { head },
+    );
+    let hash = query::audit_entry(view, chain, done)?.map_or(floor.hash, |entry| entry.hash);
     let (mut end, mut fault) = (AuditHead { number: done, hash }, None);
     let last = head.number.min(done + VERIFY_STEP_ENTRIES);
     query::scan_audit(view, chain, done + 1..last + 1, false, &mut |entry| {

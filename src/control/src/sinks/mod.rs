@@ -1,6 +1,7 @@
 //! Sink management. A sink's credentials are encrypted before they are proposed, and are never shown again.
 
 pub mod dead_letters;
+pub(crate) mod decoding;
 pub(super) mod encryption;
 mod filter;
 mod imported;

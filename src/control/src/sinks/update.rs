@@ -43,6 +43,13 @@ impl Sinks {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let (org_id, sink_id) = (org_id(org)?, sink_id(sink_text)?);
         let spec = changes.spec;
+        if changes.sink_type.is_some()
+            || changes.filter.is_some()
+            || changes.credentials.is_some()
+            || spec.redact.is_some()
+        {
+            self.authorize_redirection(call, &org_id, &sink_id).await?;
+        }
         let mut is_constrained = spec.payload.is_some()
             || spec.redact.is_some()
             || spec.order.is_some()

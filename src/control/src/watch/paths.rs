@@ -49,6 +49,7 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
     use Operation::*;
     const USAGE: PathPattern = ("^/usage", ReadFormation);
     const HISTORY: PathPattern = ("~/history", ReadOrganization);
+    const TOTALS: PathPattern = ("/document-totals", ReadFormation);
     const DEVICES: PathPattern = ("/certificates", ReadCertificate);
     const INBOX: PathPattern = ("/enrollments*", ReadEnrollment);
     const KEYS: PathPattern = ("/cluster/keys*", ReadKeys);
@@ -74,13 +75,15 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
                 ("^/formations", ReadFormation),
                 ("~/peers", ReadFormation),
                 ("~/links", ReadFormation),
+                ("~/policies", ReadFormation),
+                TOTALS,
                 INBOX,
                 USAGE,
             ],
         ),
         Space::Peer => (
             Owner::Formation,
-            &[("~/peers", ReadFormation), ("~/links*", ReadFormation), DEVICES, USAGE],
+            &[("~/peers", ReadFormation), ("~/links*", ReadFormation), DEVICES, USAGE, TOTALS],
         ),
         Space::Certificate => (
             Owner::Formation,
@@ -98,7 +101,10 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
         Space::Document => {
             (Owner::Formation, &[("~/documents*", ReadDocument), ("~/collections", ReadDocument)])
         }
-        Space::Sink => (Owner::Sink, &[("~", ReadSink), ("^/sinks", ReadSink), STATUS]),
+        Space::Sink => (
+            Owner::Sink,
+            &[("~", ReadSink), ("^/sinks", ReadSink), ("~/decoding", ReadSink), STATUS],
+        ),
         Space::SinkCredentials => (Owner::Sink, &[("~/credentials", ReadSink), KEYS]),
         Space::Cursor => (Owner::Sink, &[("~/cursor", ReadSink), STATUS]),
         Space::Letter => (Owner::Sink, &[("~/dead-letters*", ReadSink), STATUS]),

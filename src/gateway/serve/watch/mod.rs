@@ -2,6 +2,7 @@
 
 mod completeness;
 mod crls;
+mod documents;
 mod expiry;
 mod history;
 mod providers;
@@ -32,6 +33,7 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(completeness::watch(context.clone()));
     tasks.spawn(crls::watch(context.clone()));
     tasks.spawn(expiry::watch(context.clone()));
+    tasks.spawn(documents::watch(context.clone()));
     tasks.spawn(history::watch(context.clone()));
     tasks.spawn(providers::watch(context.clone()));
     tasks.spawn(sinks::watch(context.clone()));

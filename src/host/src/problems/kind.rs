@@ -37,6 +37,8 @@ impl ProblemKind {
     pub const COMPLETENESS: Self = Self::cluster("completeness");
     /// CRLs are missing or out of date.
     pub const CRLS: Self = Self::node("crls");
+    /// Formations are close to their quota of documents.
+    pub const DOCUMENT_QUOTA: Self = Self::cluster("document_quota");
     /// Organizations exceed their history size limit.
     pub const HISTORY: Self = Self::cluster("history");
     /// Identity providers fail their probes.

@@ -4,6 +4,7 @@ use super::ALL;
 
 const OBSERVER: &str = "All; changes only on the leader";
 const FORMATIONS: &str = "All, for each active formation";
+const STORING: &str = "All, for each active formation with documents";
 const MEASURED: &str = "All, once the organization is measured";
 const SINKS: &str = "All, for each sink";
 const WORKER: &str = "The leader, for each sink that it delivers to";
@@ -59,6 +60,16 @@ catalog! { DATA:
             "Stored documents that were loaded because they were not cached.";
         MESH_REPLICA_EVICTIONS = COUNTER "peat_mesh_replica_evictions_total" [] OBSERVER,
             "Cached documents that were evicted to stay within the memory budget.";
+    }
+    "Documents" {
+        DOCUMENTS_LIVE = GAUGE "peat_documents_live" [org, formation] STORING,
+            "Documents that aren't deleted.";
+        DOCUMENTS_QUOTA = GAUGE "peat_documents_quota" [org, formation] STORING,
+            "Maximum number of live documents. Further ones stay in the mesh.";
+        FORMATIONS_NEAR_QUOTA = GAUGE "peat_formations_near_document_quota" [] "All",
+            "Active formations that use at least 80 % of their document quota.";
+        DOCUMENTS_DIVERGED = GAUGE "peat_documents_diverged" [org, formation] STORING,
+            "Documents of which devices hold conflicting versions.";
     }
     "History" {
         HISTORY_BYTES = GAUGE "peat_history_bytes" [org] MEASURED,

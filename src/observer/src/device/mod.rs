@@ -14,6 +14,7 @@
 mod account;
 mod check;
 mod checker;
+mod held;
 mod liveness;
 mod meter;
 mod outstanding;
@@ -26,6 +27,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use automerge::ChangeHash;
+use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::frame::Frame;
 use peat_gateway_mesh::link::LinkStats;
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
@@ -34,7 +36,7 @@ use peat_gateway_state::record::{LinkSettings, PEERS_PER_FORMATION_MAX};
 use crate::memory::MemoryBudget;
 use crate::reply::LinkId;
 use check::Check;
-pub(crate) use check::{Index, Response};
+pub(crate) use check::{Index, Response, position_of};
 pub(crate) use liveness::LinkTraits;
 pub(crate) use meter::{Pace, Sample};
 pub(crate) use outstanding::{Pending, Source};
@@ -48,18 +50,34 @@ const INDEX_RETENTION: Duration = Duration::from_secs(300);
 const RECONNECT_TIME: Duration = Duration::from_secs(15);
 /// The collections that Peat treats as critical, in both of the spellings that its releases use.
 const CRITICAL: [&str; 4] = ["alerts", "commands", "contact-reports", "contact_reports"];
-/// Collections whose documents expire on the devices.
-const EXPIRING: [&str; 6] =
-    ["beacons", "capabilities", "cells", "node_positions", "platforms", "tracks"];
+/// Collections whose documents expire on the devices, in both spellings.
+const EXPIRING: [&str; 8] = [
+    "beacons",
+    "capabilities",
+    "cells",
+    "node-positions",
+    "node_positions",
+    "nodes",
+    "platforms",
+    "tracks",
+];
+/// The same for the collections `fleet/<id>/…`, by their last part.
+const EXPIRING_OF_FLEET: [&str; 3] = ["heartbeat", "position", "task-state"];
 
 /// Whether a document is fetched before others.
 pub(crate) fn is_critical(document: &DocumentKey) -> bool {
-    CRITICAL.contains(&document.collection())
+    CRITICAL.contains(&document.collection()) || of_fleet(document) == Some("command")
 }
 
 /// Whether a device may silently drop a document after some time.
 pub(crate) fn expires(document: &DocumentKey) -> bool {
     EXPIRING.contains(&document.collection())
+        || of_fleet(document).is_some_and(|kind| EXPIRING_OF_FLEET.contains(&kind))
+}
+
+/// Returns the last part of a collection `fleet/<id>/<kind>`.
+fn of_fleet(document: &DocumentKey) -> Option<&str> {
+    document.collection().strip_prefix("fleet/")?.rsplit_once('/').map(|(_, kind)| kind)
 }
 
 /// What to do on a device's link.
@@ -120,12 +138,28 @@ pub(crate) struct Devices {
     /// The index, and when a check last needed it.
     index: Option<(Index, Instant)>,
     settings: Option<LinkSettings>,
+    tracks_held: bool,
+    vanished: Vec<(PublicKey, DocumentKey)>,
+    /// Unix time in ms.
+    started_at: u64,
 }
 
 impl Devices {
     pub(crate) fn new(memory: MemoryBudget) -> Self {
-        let (trackers, keys, absent, progressed, index, settings) = Default::default();
-        Self { memory, trackers, keys, absent, progressed, index, settings }
+        let (trackers, keys, absent, progressed, index, settings, tracks_held, vanished) =
+            Default::default();
+        Self {
+            memory,
+            trackers,
+            keys,
+            absent,
+            progressed,
+            index,
+            settings,
+            tracks_held,
+            vanished,
+            started_at: unix_ms(),
+        }
     }
 
     fn tracker(&mut self, key: PublicKey) -> &mut Tracker {
@@ -133,6 +167,7 @@ impl Devices {
             let mut tracker = Tracker::new(&self.memory, key.0[0], Instant::now());
             tracker.account.settings =
                 self.settings.as_ref().map(|all| all.of(&key)).unwrap_or_default();
+            tracker.held.is_tracked = self.tracks_held;
             tracker
         })
     }
@@ -174,6 +209,7 @@ impl Devices {
         {
             tracker.outstanding.clear();
             tracker.checker.abandon();
+            tracker.held.set(Some(Default::default()));
         }
     }
 
@@ -189,6 +225,7 @@ impl Devices {
         let tracker = self.tracker(key);
         tracker.links.push(link);
         tracker.account.report.connections += 1;
+        tracker.account.heard_at = unix_ms();
     }
 
     /// Requests the device's documents on this link from now on.
@@ -432,6 +469,7 @@ impl Devices {
         for key in keys {
             let Some(tracker) = self.trackers.get_mut(&key) else { continue };
             tracker.outstanding.remove_committed(committed);
+            self.vanished.extend(tracker.vanished.drain(..).map(|document| (key, document)));
             let summary = tracker.summary(now);
             if tracker.links.is_empty() && self.memory.has_excess_sync_state() {
                 let counted = tracker.checker.abandon();

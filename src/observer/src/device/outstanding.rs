@@ -142,9 +142,16 @@ impl Outstanding {
         );
     }
 
-    /// Removes the documents that a finished check didn't find on the device.
-    pub(super) fn remove_refetched(&mut self) {
+    /// Removes the documents that a finished check didn't find on the device, and returns them.
+    pub(super) fn remove_refetched(&mut self) -> Vec<DocumentKey> {
+        let removed = self
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.is_refetched)
+            .map(|(key, _)| key.clone())
+            .collect();
         self.remove_where(|entry| entry.is_refetched);
+        removed
     }
 
     pub(super) fn clear(&mut self) {

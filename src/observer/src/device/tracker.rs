@@ -8,6 +8,7 @@ use peat_gateway_state::record::LinkReport;
 use super::account::Account;
 use super::check::{Check, Index, Response, position_of};
 use super::checker::{Cause, Checker, Sentinel};
+use super::held::Held;
 use super::liveness::{LinkTraits, Liveness, Verdict};
 use super::meter::{Meter, Pace, Sample};
 use super::outstanding::{Outstanding, Pending, Source};
@@ -75,6 +76,9 @@ pub(super) struct Tracker {
     /// Until when a device that was connected to the previous leader counts as being checked.
     pub(super) awaited_until: Option<Instant>,
     pub(super) meter: Meter,
+    pub(super) held: Held,
+    /// The outstanding documents that a check didn't find on the device.
+    pub(super) vanished: Vec<DocumentKey>,
     connection: Option<Connection>,
 }
 
@@ -87,6 +91,8 @@ impl Tracker {
             links: Vec::new(),
             awaited_until: None,
             meter: Meter::new(),
+            held: Held::new(memory),
+            vanished: Vec::new(),
             connection: None,
         }
     }
@@ -377,8 +383,13 @@ impl Tracker {
         {
             self.outstanding.unnamed = 0;
         }
+        let is_complete =
+            |check: &&Check| self.held.is_tracked && check.is_full && check.is_finished();
+        if let Some(check) = self.checker.check().filter(is_complete) {
+            self.held.set(Some(check.positions().collect()));
+        }
         if let Some(checked_at) = self.checker.finish() {
-            self.outstanding.remove_refetched();
+            self.vanished.extend(self.outstanding.remove_refetched());
             actions.extend(self.checker.clear_if_empty());
             self.account.report.checked_at = checked_at.or(self.account.report.checked_at);
             self.meter.is_unreliable &= checked_at.is_none();

@@ -142,10 +142,10 @@ pub(crate) fn of_versions(
     }
 }
 
-/// Returns the event of a deletion; `payload` is the tombstone as received.
-pub(crate) fn of_tombstone(payload: &[u8], deleted_by: String) -> NewEvent {
+/// Returns the event of a tombstone for a cluster below version 9, which records no details.
+pub(crate) fn of_tombstone(change_hash: Hash32, deleted_by: String) -> NewEvent {
     NewEvent {
-        change_hash: tombstone_hash(payload),
+        change_hash,
         actor: deleted_by,
         patches: b"[]".to_vec(),
         body: EventBody::Tombstone,

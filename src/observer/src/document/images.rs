@@ -45,6 +45,11 @@ impl ImageRecorder {
         }
     }
 
+    /// Gives an event that leaves a deleted document deleted its empty images.
+    pub(crate) fn complete_deleted(&self, event: &mut NewEvent) {
+        event.images = self.is_on().then(Images::default);
+    }
+
     /// Completes the images of the document's next event. A change must already have its [`after`] image.
     pub(crate) fn complete(&mut self, event: &mut NewEvent) {
         let (previous, given) = (std::mem::take(self), event.images.take());
@@ -113,7 +118,7 @@ mod tests {
         let mut replica = Replica::default();
         replica.record_images(true);
         let mut events = replica.apply_all(document.get_changes(&[])).0;
-        events.push(event::of_tombstone(b"gone", String::new()));
+        events.push(event::of_tombstone(event::tombstone_hash(b"gone"), String::new()));
         events.iter_mut().for_each(|event| replica.images.complete(event));
         let all: Vec<_> = events.iter().map(before).collect();
         assert_eq!(all, [None, Some(r#"{"n":1}"#.to_owned()), Some(r#"{"n":20}"#.to_owned())]);
@@ -123,7 +128,7 @@ mod tests {
     fn event_that_would_exceed_the_limit_gets_no_images() {
         let text = vec![b'0'; STAGED_BYTES_MAX];
         let mut recorder = ImageRecorder::Content { text, is_wrapped: false };
-        let mut event = event::of_tombstone(b"gone", String::new());
+        let mut event = event::of_tombstone(event::tombstone_hash(b"gone"), String::new());
         recorder.complete(&mut event);
         assert_eq!(event.images, None);
         assert!(matches!(recorder, ImageRecorder::Absent));

@@ -2,6 +2,7 @@
 
 pub(super) mod chunks;
 pub(super) mod event;
+pub(super) mod fields;
 pub(super) mod graph;
 pub(super) mod images;
 pub(super) mod replica;

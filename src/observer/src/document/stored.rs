@@ -2,7 +2,7 @@
 
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use peat_gateway_state::query;
-use peat_gateway_state::record::Divergence;
+use peat_gateway_state::record::{Deletion, Divergence};
 use peat_gateway_state::space::{ReadError, Reader};
 
 /// A committed document.
@@ -14,6 +14,8 @@ pub(crate) struct StoredDocument {
     pub changes: Vec<Vec<u8>>,
     /// Whether a tombstone is its newest event.
     pub deleted: bool,
+    /// The details of a deleted document's deletion.
+    pub deletion: Option<Deletion>,
     /// The recorded holders of the current version, and the alternatives if the document is diverged.
     pub versions: Divergence,
     /// Size of the stored history, in bytes.
@@ -33,15 +35,18 @@ impl StoredDocument {
         let head = content.document;
         let mut holder = head.holder;
         // A document from before cluster version 8 has the sender in its change index.
-        if let (None, Some(newest)) = (holder, head.heads.first()) {
+        if let (None, Some(newest), false) = (holder, head.heads.first(), head.deleted) {
             holder =
                 query::arrival(view, (org, app), document, newest)?.map(|arrival| arrival.sender);
         }
+        let notes =
+            head.deleted.then(|| query::document_notes(view, (org, app), document)).transpose()?;
         let agreed = || Divergence { holders: Vec::from_iter(holder), alternatives: Vec::new() };
         Ok(Some(Self {
             base: content.base,
             changes: content.changes.into_iter().map(|change| change.bytes).collect(),
             deleted: head.deleted,
+            deletion: notes.and_then(|notes| notes.deletion),
             versions: head.divergence.unwrap_or_else(agreed),
             bytes: head.bytes,
         }))

@@ -7,6 +7,7 @@ use peat_gateway_materialized::{Document, LONG_HISTORY_CHANGES, State};
 use peat_gateway_mesh::json;
 
 use super::chunks;
+use super::fields::Content;
 use super::graph::{self, Node};
 use super::replica::{ApplyError, Replica, check_clocks};
 
@@ -99,6 +100,11 @@ impl Version {
         self.state.content_text()
     }
 
+    /// Returns the content for reading the fields that a policy names.
+    pub(crate) fn fields(&self) -> Content {
+        Content::parse(&self.state.unwrapped_text())
+    }
+
     /// Returns the content of the branch that ends in `head`.
     ///
     /// # Errors
@@ -140,7 +146,7 @@ impl Version {
     }
 
     /// Returns the version as Automerge chunks.
-    pub(super) fn save(&self) -> Vec<u8> {
+    pub(crate) fn save(&self) -> Vec<u8> {
         match (&self.state, &self.saved) {
             (State::Automerge(document), _) => document.save(),
             (State::Materialized(_), Some(saved)) => saved.clone(),

@@ -1,7 +1,9 @@
 //! The handles that an organization passes to each of its formations.
 
+use std::sync::Arc;
+
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use crate::journal::pipeline::Job;
@@ -16,4 +18,6 @@ pub(crate) struct FormationContext<J> {
     pub jobs: mpsc::Sender<Job>,
     pub compactions: mpsc::Sender<(AppId, DocumentKey)>,
     pub shutdown: CancellationToken,
+    /// Notified when the formation gets a new revision, which wakes an idle observation.
+    pub revised: Arc<Notify>,
 }

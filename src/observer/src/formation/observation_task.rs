@@ -38,6 +38,8 @@ enum Work {
     Round,
     /// Build these reminders.
     Remind(Reminders),
+    /// Look at the documents that are due.
+    Review,
 }
 
 /// An observation with its queues and links.
@@ -51,6 +53,8 @@ pub(super) struct ObservationTask<J> {
     settings_counter: Option<u64>,
     /// Whether a link has closed since the last round. Its device may have been revoked.
     has_closed_link: bool,
+    /// Whether the latest work was a review.
+    has_reviewed: bool,
     arrivals: mpsc::Receiver<Arrival>,
     /// Arrivals that were delayed by backpressure. They are handled before new ones.
     backlog: VecDeque<Arrival>,
@@ -85,6 +89,7 @@ impl<J: Journal> ObservationTask<J> {
             progress,
             settings_counter: None,
             has_closed_link: false,
+            has_reviewed: false,
             arrivals,
             backlog: VecDeque::new(),
             growth: Growth::default(),
@@ -117,6 +122,7 @@ impl<J: Journal> ObservationTask<J> {
             self.links.dispatch(&mut self.observation);
             let has_room = self.observation.output.has_room();
             let deferred_until = self.observation.deferred_until().filter(|_| has_room);
+            let review_due = self.observation.review_due().filter(|_| has_room);
             // Notices have priority: they free the capacity that arrivals wait for, and the pipeline blocks
             // if too many are unread.
             tokio::select! {
@@ -142,6 +148,11 @@ impl<J: Journal> ObservationTask<J> {
                         return Some(Work::Remind(reminders));
                     }
                 }
+                () = self.context.revised.notified() => return Some(Work::Review),
+                // Reviews take turns with frames, so that neither starves the other.
+                () = sleep_until(review_due), if !self.has_reviewed || self.backlog.is_empty() && self.arrivals.is_empty() => {
+                    return Some(Work::Review);
+                }
                 () = sleep_until(deferred_until) => return Some(Work::Frames(VecDeque::new())),
                 Some(arrival) = next(&mut self.backlog, &mut self.arrivals), if has_room => {
                     let frames = self.gather(arrival);
@@ -156,7 +167,9 @@ impl<J: Journal> ObservationTask<J> {
 
     fn work(&mut self, work: Work) -> Result<(), ReadError> {
         self.read_settings()?;
+        self.has_reviewed = matches!(work, Work::Review);
         match work {
+            Work::Review => self.observation.review(Instant::now()),
             Work::Frames(mut frames) => {
                 drop_superseded_snapshots(&mut frames);
                 observe(&mut self.observation, &mut frames, &self.context.observer.metrics)?;
@@ -202,7 +215,7 @@ impl<J: Journal> ObservationTask<J> {
             }
         }
         self.links.update_paces(devices);
-        Ok(())
+        self.observation.read_policies()
     }
 
     fn handle_notice(&mut self, notice: Notice) {
@@ -262,6 +275,8 @@ impl<J: Journal> ObservationTask<J> {
 /// Sleeps until `time`, or indefinitely if it is `None`.
 async fn sleep_until(time: Option<Instant>) {
     match time {
+        // A timer rounds up to the next millisecond, and frames that keep arriving would always win the race.
+        Some(time) if time <= Instant::now() => {}
         Some(time) => tokio::time::sleep_until(time.into()).await,
         None => std::future::pending().await,
     }

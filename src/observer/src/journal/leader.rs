@@ -7,7 +7,7 @@ use peat_gateway_leader::LeaderWork;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
-use peat_gateway_state::record::{Peer, Revocation, Sink};
+use peat_gateway_state::record::{Peer, Revocation};
 use peat_gateway_state::space::{ReadError, Reader};
 use peat_gateway_state::{Actor, Command, Outcome, query};
 use tokio::time::Instant;
@@ -108,8 +108,12 @@ impl Journal for LeaderJournal {
             return Ok(None);
         }
         // A paused sink counts too, because it resumes from the journal.
-        let sinks = query::sinks(&self.work.handle.local_view(), org, None, usize::MAX)?;
-        Ok(Some((newest, sinks.iter().any(Sink::needs_images))))
+        let (view, mut is_needed) = (self.work.handle.local_view(), false);
+        for sink in query::sinks(&view, org, None, usize::MAX)? {
+            is_needed |=
+                sink.needs_images() || query::sink_decoding(&view, org, &sink.sink_id)?.is_on();
+        }
+        Ok(Some((newest, is_needed)))
     }
 
     async fn genesis(&self, org: &OrgId, app: &AppId) -> Result<Genesis, String> {

@@ -15,10 +15,10 @@ use std::future::Future;
 use peat_gateway_cluster::ProposeError;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::command::Fence;
-use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::record::{Document, Peer, Revocation};
-use peat_gateway_state::space::{ReadError, Reader, Space};
-use peat_gateway_state::{Actor, Command, Outcome, keys, query};
+use peat_gateway_state::space::{ReadError, Reader};
+use peat_gateway_state::{Actor, Command, Outcome, query};
 use tokio::time::Instant;
 
 use crate::document::stored::StoredDocument;
@@ -84,11 +84,6 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
     /// Returns the name of a device, as events show it.
     fn device_name(&self, org: &OrgId, app: &AppId, key: &PublicKey) -> Result<String, ReadError>;
 
-    /// Whether a tombstone with this event ID is committed.
-    fn knows_event(&self, org: &OrgId, app: &AppId, event_id: &Hash32) -> Result<bool, ReadError> {
-        self.view().has(Space::EventIndex, &keys::event_index(org, app, event_id))
-    }
-
     /// Returns the formation's previously seen devices.
     fn stored_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError>;
 
@@ -111,7 +106,7 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         known: Option<u64>,
     ) -> Result<Option<(u64, Vec<Revocation>)>, ReadError>;
 
-    /// Returns a counter that advances when the settings of links change, and on each revocation. Never blocks.
+    /// Returns a counter that advances when the settings of links or documents change, and on each revocation. Never blocks.
     fn settings_counter(&self) -> u64;
 
     /// Returns whether any sink of the organization needs document images, with a counter that advances when sinks

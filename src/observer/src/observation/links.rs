@@ -4,12 +4,12 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use peat_gateway_mesh::frame::{Frame, FrameKind};
-use peat_gateway_state::ids::{DocumentKey, PublicKey};
+use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 
 use super::probes::Probes;
 use super::quarantine::Quarantine;
 use super::sync::{Exchange, ExchangeTable, OrphanBudget};
-use crate::device::Pace;
+use crate::device::{OPENING_TIME, Pace};
 use crate::memory::MemoryBudget;
 use crate::reply::LinkId;
 
@@ -21,7 +21,7 @@ pub(super) struct LinkState {
     /// The device's public key.
     pub(super) peer: PublicKey,
     pub(super) connected_at: Instant,
-    /// A closed link stays until its deferred snapshots are processed.
+    /// A closed link stays until its deferred snapshots and its doubts are processed.
     pub(super) is_closed: bool,
     pub(super) exchanges: ExchangeTable,
     pub(super) probes: Probes,
@@ -83,7 +83,25 @@ impl LinkStates {
     }
 
     pub(super) fn is_connected(&self, device: &PublicKey) -> bool {
-        self.states.values().any(|state| state.peer == *device && !state.is_closed)
+        self.link_of(device).is_some()
+    }
+
+    /// Returns an open link of a device.
+    pub(super) fn link_of(&self, device: &PublicKey) -> Option<LinkId> {
+        self.states
+            .iter()
+            .find(|(_, state)| state.peer == *device && !state.is_closed)
+            .map(|(link, _)| *link)
+    }
+
+    /// Whether a link is past the time in which its device pushes its backlog.
+    pub(super) fn is_live(&self, link: LinkId, now: Instant) -> bool {
+        self.get(link).is_some_and(|state| now >= state.connected_at + OPENING_TIME)
+    }
+
+    /// Returns the hash of the tombstone that a link's device has sent for a document.
+    pub(super) fn tombstone(&self, link: LinkId, document: &DocumentKey) -> Option<Hash32> {
+        self.get(link)?.probes.tombstone(document)
     }
 
     /// Returns a device's closed links.
@@ -152,6 +170,26 @@ impl LinkStates {
     pub(super) fn recheck(&mut self, link: LinkId, document: &DocumentKey, now: Instant) {
         if let Some(state) = self.states.get_mut(&link) {
             state.probes.request(document, now);
+        }
+    }
+
+    /// Like [`LinkStates::recheck`] for a connected device, but doesn't postpone a probe that is already scheduled.
+    pub(super) fn recheck_device(
+        &mut self,
+        device: &PublicKey,
+        document: &DocumentKey,
+        now: Instant,
+    ) {
+        let state = self.link_of(device).and_then(|link| self.states.get_mut(&link));
+        if let Some(state) = state.filter(|state| !state.probes.is_requested(document)) {
+            state.probes.request(document, now);
+        }
+    }
+
+    /// Cancels a recheck, because the device has reported its version.
+    pub(super) fn cancel_recheck(&mut self, link: LinkId, document: &DocumentKey) {
+        if let Some(state) = self.states.get_mut(&link) {
+            state.probes.cancel(document);
         }
     }
 

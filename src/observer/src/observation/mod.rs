@@ -16,6 +16,7 @@ mod probes;
 mod quarantine;
 mod rejections;
 mod replicas;
+mod review;
 mod snapshots;
 mod store;
 mod sync;
@@ -26,15 +27,13 @@ use std::time::{Instant, SystemTime};
 
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_mesh::negentropy;
-use peat_gateway_state::command::{NewEvent, PEAT_NODE_FROM};
+use peat_gateway_state::command::{EventBody, NewEvent, PEAT_NODE_FROM};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::space::ReadError;
 
-use crate::device::{Devices, Handling, Index, Mention, OPENING_TIME, Pending, Sample};
+use crate::device::{Devices, Handling, Index, Mention, Pending, Sample};
 use crate::document::chunks;
-use crate::document::event;
 use crate::document::replica::Replica;
-use crate::document::rule::Position;
 use crate::document_message::DocumentMessage;
 use crate::journal::item::Item;
 use crate::journal::pipeline::pieces;
@@ -47,11 +46,12 @@ use output::Output;
 use quarantine::Quarantine;
 use rejections::classify;
 use replicas::Replicas;
+use review::Reviews;
 use snapshots::DeferredSnapshots;
 use store::Store;
 #[cfg(test)]
 pub(crate) use sync::UNKNOWN_CHANGE;
-use versions::{Holdings, Origin, REVIVAL_DELAY, Transport, VersionError};
+use versions::{Doubts, Holdings, Origin, REVIVAL_DELAY, Suspects, Transport, VersionError};
 
 /// One formation's documents, and the state of syncing them with its devices.
 pub(crate) struct Observation<J> {
@@ -62,6 +62,9 @@ pub(crate) struct Observation<J> {
     replicas: Replicas,
     holdings: Holdings,
     deferred: DeferredSnapshots,
+    doubts: Doubts,
+    suspects: Suspects,
+    reviews: Reviews,
     /// The documents that can't be journaled.
     quarantine: Quarantine,
     metrics: Metrics,
@@ -81,6 +84,9 @@ impl<J: Journal> Observation<J> {
             replicas: Replicas::new(budget.clone()),
             holdings: Holdings::new(budget),
             deferred: DeferredSnapshots::new(budget.clone()),
+            doubts: Doubts::new(budget),
+            suspects: Suspects::new(),
+            reviews: Reviews::new(budget),
             quarantine: Quarantine::default(),
             metrics,
             received_at: None,
@@ -91,8 +97,7 @@ impl<J: Journal> Observation<J> {
     pub(crate) fn connect(&mut self, link: LinkId, peer: PublicKey) {
         // Its earlier snapshots must not follow newer ones. They stay outstanding, and are fetched again.
         for closed in self.links.closed_of(peer) {
-            self.deferred.forget_link(closed);
-            self.links.remove(closed);
+            self.forget_link(closed);
         }
         self.links.insert(link, peer);
         self.devices.connect(link, peer);
@@ -105,11 +110,25 @@ impl<J: Journal> Observation<J> {
         let Some(state) = self.links.get_mut(link) else { return successor };
         state.is_closed = true;
         let peer = state.peer;
-        if self.links.is_connected(&peer) || !self.deferred.has_link(link) {
-            self.deferred.forget_link(link);
-            self.links.remove(link);
+        match self.links.is_connected(&peer) {
+            true => self.forget_link(link),
+            false => self.release_if_closed(link),
         }
         successor
+    }
+
+    /// Removes a closed link, unless versions that it delivered are still waiting.
+    fn release_if_closed(&mut self, link: LinkId) {
+        let is_closed = self.links.get(link).is_some_and(|state| state.is_closed);
+        if is_closed && !self.deferred.has_link(link) && !self.doubts.has_link(link) {
+            self.links.remove(link);
+        }
+    }
+
+    fn forget_link(&mut self, link: LinkId) {
+        self.deferred.forget_link(link);
+        self.doubts.forget_link(link);
+        self.links.remove(link);
     }
 
     /// Processes one document message from a link, and records in the device's outstanding documents what became of it.
@@ -153,7 +172,9 @@ impl<J: Journal> Observation<J> {
             Some(Pending::Dropped(None))
         } else if let Some(exchange) = exchange {
             Some(Pending::Requested(exchange.requested().to_vec()))
-        } else if self.deferred.contains(link, document) {
+        } else if self.deferred.contains(link, document)
+            || self.doubts.get(link, document).is_some()
+        {
             Some(Pending::Deferred)
         } else if state.probes.is_requested(document) {
             Some(Pending::Dropped(Some(now + REVIVAL_DELAY)))
@@ -171,24 +192,38 @@ impl<J: Journal> Observation<J> {
         now: Instant,
     ) -> Result<(), ReadError> {
         let link = handling.source.link;
+        let is_live = self.links.is_live(link, now) && handling.may_be_live;
         let Some(state) = self.links.get_mut(link) else { return Ok(()) };
         if handling.probe_delay.is_zero() {
             state.probes.record_present(document);
         }
-        if [&state.rejected, &self.quarantine].iter().any(|one| one.until(document, now).is_some())
-        {
+        let (device, is_on_hold) = (state.peer, state.rejected.until(document, now).is_some());
+        if self.reviews.is_ignored(document) {
+            if let DocumentMessage::Sync { payload, is_listed: false, .. } = &message {
+                self.decline(handling, document, payload, now);
+            }
             return Ok(());
         }
-        let (device, is_live) = (state.peer, now >= state.connected_at + OPENING_TIME);
-        let holding =
-            self.holdings.mention(document, (device, link), is_live && handling.may_be_live);
+        if self.reviews.expires_unheld(document) {
+            self.devices.record_held(link, document);
+        }
+        if !self.suspects.is_empty() {
+            self.suspects.remove(&(device, document.clone()));
+        }
+        if is_on_hold || self.quarantine.until(document, now).is_some() {
+            return Ok(());
+        }
+        let holding = self.holdings.mention(document, (device, link), is_live);
         if mention.is_snapshot {
             holding.transport = Transport::Snapshot;
+        }
+        if self.repeats_doubt(link, document, &message) {
+            return Ok(());
         }
         let message = match message {
             DocumentMessage::Snapshot { key, payload, is_listed } => {
                 if self.is_current(document, &payload)? {
-                    self.holdings.settle(document, device, Position::Current);
+                    self.holdings.record_held(document, device);
                     self.metrics.snapshots_known.inc();
                     return Ok(());
                 }
@@ -200,34 +235,12 @@ impl<J: Journal> Observation<J> {
             DocumentMessage::Sync { ref payload, is_listed, .. }
                 if self.process_unchanged(handling, document, payload, is_listed, now)? =>
             {
-                self.holdings.settle(document, device, Position::Current);
+                self.holdings.record_held(document, device);
                 return Ok(());
             }
             message => message,
         };
         self.process_message((link, Some(handling)), document, message, now)
-    }
-
-    /// Processes a tombstone, even if its document is on hold: deletion fixes that, and a device announces it only once.
-    fn take_tombstone(
-        &mut self,
-        link: LinkId,
-        document: &DocumentKey,
-        message: DocumentMessage,
-        now: Instant,
-    ) -> Result<(), ReadError> {
-        let Some(state) = self.links.get_mut(link) else { return Ok(()) };
-        state.probes.record_deleted(document);
-        let device = state.peer;
-        // Devices resend all their tombstones. Loading a replica for each would evict the replicas of live documents.
-        if let DocumentMessage::Tombstone { payload, .. } = &message
-            && self.store.new_tombstone(document, payload)?.is_some()
-        {
-            self.process_message((link, None), document, message, now)?;
-            let pending = self.replicas.uncommitted_ticket(document).map(Pending::Uncommitted);
-            self.devices.record_pending((device, link), document, pending, now);
-        }
-        Ok(())
     }
 
     /// Processes a device's response to a reconciliation request.
@@ -244,7 +257,8 @@ impl<J: Journal> Observation<J> {
         let Ok(response) = negentropy::decode(payload) else { return Ok(()) };
         let load = |index: &mut Index| {
             self.store.scan(|key, head| {
-                if !head.deleted {
+                // Devices may still have a document that no device has deleted.
+                if !head.deleted || head.holder.is_none() {
                     index.insert(&key);
                 }
             })?;
@@ -262,23 +276,57 @@ impl<J: Journal> Observation<J> {
         message: DocumentMessage,
         now: Instant,
     ) -> Result<(), ReadError> {
+        let (link, handling) = source;
+        let Some(device) = self.links.device_of(link) else { return Ok(()) };
+        let origin = |transport| Origin { link, device, document, transport, now, waited: None };
+        self.with_replica(link, document, now, |this, replica| match (message, handling) {
+            (DocumentMessage::Tombstone { deleted_by, payload, .. }, _) => this
+                .process_tombstone(origin(Transport::Snapshot), replica, &payload, deleted_by)
+                .map(|()| true),
+            (DocumentMessage::Snapshot { payload, .. }, _) => {
+                this.process_snapshot(origin(Transport::Snapshot), replica, &payload).map(|()| true)
+            }
+            (DocumentMessage::Sync { payload, is_listed, .. }, Some(handling)) => {
+                this.store.load_replaced_hashes(document, replica)?;
+                let transport = this.holdings.of(document, device).transport;
+                this.process_sync(origin(transport), replica, &payload, (is_listed, handling))
+            }
+            _ => Ok(true),
+        })
+    }
+
+    /// Runs `work` on a document's replica, unless it can't be loaded. `work` returns whether the replica may be kept.
+    fn with_replica(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        now: Instant,
+        work: impl FnOnce(&mut Self, &mut Replica) -> Result<bool, VersionError>,
+    ) -> Result<(), ReadError> {
         self.received_at = peat_gateway_trace::now();
-        let Some(replica) = self.replica(document, now)? else { return Ok(()) };
-        // Automerge may panic on untrusted input. The closure owns the replica, so a half-changed
-        // replica is dropped.
-        let taken = catch_unwind(AssertUnwindSafe(|| {
-            self.apply_message(source, document, replica, message, now)
+        let Some(mut replica) = self.replica(document, now)? else { return Ok(()) };
+        let needs_images = self.store.needs_images()?;
+        // Automerge may panic on untrusted input, and a half-changed replica must be dropped.
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            replica.begin_message(self.store.aging(), self.output.committed());
+            replica.record_images(needs_images);
+            let is_kept = work(self, &mut replica)?;
+            self.apply_soft_deletion(document, &mut replica);
+            Ok(is_kept)
         }));
-        match taken {
-            Ok(Ok(Some(mut replica))) => {
+        match result {
+            Ok(Ok(true)) => {
                 replica.end_message();
                 self.replicas.put(document.clone(), replica, self.output.committed());
             }
-            Ok(Ok(None)) => {}
-            Ok(Err(error)) => return Err(error),
+            Ok(Ok(false)) => {}
+            Ok(Err(VersionError::Read(error))) => return Err(error),
+            Ok(Err(VersionError::Absorb(error))) => {
+                self.discard_replica(link, document, classify(&error), &error.to_string(), now);
+            }
             Err(_) => {
                 let detail = "Automerge panicked on the input";
-                self.discard_replica(source.0, document, GapReason::DocumentRejected, detail, now);
+                self.discard_replica(link, document, GapReason::DocumentRejected, detail, now);
             }
         }
         Ok(())
@@ -344,51 +392,6 @@ impl<J: Journal> Observation<J> {
         Some(text)
     }
 
-    /// Processes a message. Returns the replica, or `None` if it must be discarded.
-    fn apply_message(
-        &mut self,
-        (link, handling): (LinkId, Option<Handling>),
-        document: &DocumentKey,
-        mut replica: Replica,
-        message: DocumentMessage,
-        now: Instant,
-    ) -> Result<Option<Replica>, ReadError> {
-        let Some(device) = self.links.device_of(link) else { return Ok(Some(replica)) };
-        replica.begin_message(self.store.aging(), self.output.committed());
-        replica.record_images(self.store.needs_images()?);
-        let origin = |transport| Origin { link, device, document, transport, now };
-        let is_kept = match (message, handling) {
-            (DocumentMessage::Tombstone { deleted_by, payload, .. }, _) => {
-                let id = self.store.new_tombstone(document, &payload)?;
-                if id.is_some_and(|id| !replica.has_event(&id) && replica.record_event(id)) {
-                    replica.delete();
-                    self.holdings.supersede(document);
-                    self.forget_exchanges(document);
-                    let event = event::of_tombstone(&payload, deleted_by);
-                    self.enqueue(link, document, &mut replica, vec![event]);
-                }
-                Ok(true)
-            }
-            (DocumentMessage::Snapshot { payload, .. }, _) => self
-                .process_snapshot(origin(Transport::Snapshot), &mut replica, &payload)
-                .map(|()| true),
-            (DocumentMessage::Sync { payload, is_listed, .. }, Some(handling)) => {
-                self.store.load_replaced_hashes(document, &mut replica)?;
-                let transport = self.holdings.of(document, device).transport;
-                self.process_sync(origin(transport), &mut replica, &payload, (is_listed, handling))
-            }
-            _ => Ok(true),
-        };
-        match is_kept {
-            Ok(is_kept) => Ok(is_kept.then_some(replica)),
-            Err(VersionError::Read(error)) => Err(error),
-            Err(VersionError::Absorb(error)) => {
-                self.discard_replica(link, document, classify(&error), &error.to_string(), now);
-                Ok(None)
-            }
-        }
-    }
-
     /// Queues events for the pipeline in items that fit a command, and records the last ticket in the replica.
     fn enqueue(
         &mut self,
@@ -400,16 +403,24 @@ impl<J: Journal> Observation<J> {
         if events.is_empty() {
             return;
         }
-        match replica.is_deleted() {
-            true => self.devices.record_deleted(document),
-            false => self.devices.record_stored(document, |hash| replica.knows(hash)),
+        if !replica.is_deleted() {
+            self.devices.record_stored(document, |hash| replica.knows(hash));
+            self.reviews.record_content(document, &events);
         }
+        self.reviews.record_events(document, replica);
         let too_deep = self.update_gaps(link, document, replica, &events).then_some(true);
         match self.store.journal.version() >= PEAT_NODE_FROM {
             true => events.iter_mut().for_each(|event| event.too_deep = too_deep),
             false => events.iter_mut().for_each(|event| event.wrapping = None),
         }
-        events.iter_mut().for_each(|event| replica.images.complete(event));
+        for event in &mut events {
+            match event.body {
+                EventBody::Versions { .. } if replica.is_deleted() => {
+                    replica.images.complete_deleted(event)
+                }
+                _ => replica.images.complete(event),
+            }
+        }
         self.metrics.changes_observed.inc_by(events.len() as u64);
         let sender = self.links.device_of(link);
         if !replica.is_diverged() {

@@ -8,10 +8,10 @@
 //! Probes that find nothing new cause no event, and so no further probes. If the offer is a snapshot that is large for
 //! its link, there is only one probe, which waits until the link can afford it.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
-use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::ids::{DocumentKey, Hash32};
 
 use crate::device::{Pace, expires};
 
@@ -38,8 +38,9 @@ pub(super) struct Probes {
     followed_up: Schedule,
     /// The document for liveness probes. An early one is less likely to be written or deleted soon than a recent one.
     anchor: Option<DocumentKey>,
-    /// Documents whose tombstone the device sent. It ignores probes for them, even after it writes them again.
-    tombstones: HashSet<DocumentKey>,
+    /// The hashes of the tombstones that the device sent. It ignores probes for their documents, even after it writes
+    /// them again.
+    tombstones: HashMap<DocumentKey, Hash32>,
     /// Whether a change has expired without its probe.
     has_skipped: bool,
 }
@@ -84,7 +85,7 @@ impl Schedule {
 impl Probes {
     /// Records that the device has a document.
     pub(super) fn record_present(&mut self, document: &DocumentKey) {
-        if self.has_tombstone(document) {
+        if self.tombstone(document).is_some() {
             return;
         }
         // A probe renews a document's time to live, so one that doesn't expire is preferred.
@@ -93,18 +94,18 @@ impl Probes {
         }
     }
 
-    /// Records that the device has a tombstone, and so ignores probes for the document.
-    pub(super) fn record_deleted(&mut self, document: &DocumentKey) {
+    /// Records that the device has a tombstone, and so ignores probes for the document. Returns whether that is news.
+    pub(super) fn record_deleted(&mut self, document: &DocumentKey, hash: Hash32) -> bool {
         self.anchor.take_if(|anchor| anchor == document);
         if self.tombstones.len() >= TOMBSTONES_MAX {
             self.tombstones.clear();
         }
-        self.tombstones.insert(document.clone());
+        self.tombstones.insert(document.clone(), hash) != Some(hash)
     }
 
-    /// Whether the device has sent a tombstone for a document.
-    fn has_tombstone(&self, document: &DocumentKey) -> bool {
-        self.tombstones.contains(document)
+    /// Returns the hash of the tombstone that the device has sent for a document.
+    pub(super) fn tombstone(&self, document: &DocumentKey) -> Option<Hash32> {
+        self.tombstones.get(document).copied()
     }
 
     /// Returns the document for liveness probes.
@@ -115,6 +116,11 @@ impl Probes {
     /// Schedules a probe for a document about which a decision waits for another report.
     pub(super) fn request(&mut self, document: &DocumentKey, now: Instant) {
         self.requested.add(document, now);
+    }
+
+    /// Cancels [`Probes::request`].
+    pub(super) fn cancel(&mut self, document: &DocumentKey) {
+        self.requested.remove(document);
     }
 
     /// Whether a decision about a document waits for a probe.
@@ -196,7 +202,7 @@ mod tests {
     fn document_with_a_tombstone_is_never_used_for_liveness_probes() {
         let mut probes = Probes::default();
         probes.record_present(&key(1));
-        probes.record_deleted(&key(1));
+        probes.record_deleted(&key(1), Hash32::default());
         probes.record_present(&key(1));
         assert_eq!(probes.anchor, None);
     }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use automerge::ChangeHash;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::CHECKPOINTS_FROM;
-use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::query;
-use peat_gateway_state::record::{Document, EventKind, event_id};
+use peat_gateway_state::record::{DeletionReason, Document, EventKind, event_id};
 use peat_gateway_state::space::ReadError;
 
 use crate::document::event;
@@ -49,22 +49,57 @@ impl<J: Journal> Store<J> {
         })
     }
 
-    /// Whether these are the heads of a document that is neither deleted nor diverged.
+    pub(super) fn head(&self, document: &DocumentKey) -> Result<Option<Document>, ReadError> {
+        self.journal.document_head(&self.org, &self.app, document)
+    }
+
+    /// Whether these heads say nothing new about a document that isn't diverged: they are its current ones, or those
+    /// with which it expired or was erased.
     pub(super) fn is_current(
         &self,
         document: &DocumentKey,
         heads: &[ChangeHash],
     ) -> Result<bool, ReadError> {
-        let head = self.journal.document_head(&self.org, &self.app, document)?;
-        Ok(head.is_some_and(|head| {
-            !head.deleted && head.divergence.is_none() && head.heads == event::sorted(heads)
+        let head = self
+            .head(document)?
+            .filter(|head| head.divergence.is_none() && head.heads == event::sorted(heads));
+        let Some(head) = head.filter(|_| !heads.is_empty()) else { return Ok(false) };
+        if !head.deleted {
+            return Ok(true);
+        }
+        let deletion =
+            query::document_notes(&*self.journal.view(), (&self.org, &self.app), document)?
+                .deletion;
+        Ok(deletion.is_some_and(|one| {
+            !matches!(one.reason, DeletionReason::Tombstone | DeletionReason::Ignored)
         }))
+    }
+
+    /// Whether an operator has decided against the version with these heads.
+    pub(super) fn is_dismissed(
+        &self,
+        document: &DocumentKey,
+        heads: &[Hash32],
+    ) -> Result<bool, ReadError> {
+        let notes = query::document_notes(&*self.journal.view(), (&self.org, &self.app), document)?;
+        Ok(notes.dismissed.iter().any(|dismissed| dismissed == heads))
+    }
+
+    /// Whether a deletion at this Unix time in ms is no later than one that has been forgotten. A device that still
+    /// resends its tombstone would otherwise push a newer deletion out, whose tombstone it resends too.
+    pub(super) fn may_have_forgotten(&self, deleted_at: u64) -> Result<bool, ReadError> {
+        let forgotten_at =
+            query::document_totals(&*self.journal.view(), &self.org, &self.app)?.forgotten_at;
+        Ok(forgotten_at > 0 && deleted_at <= forgotten_at)
+    }
+
+    pub(super) fn is_revoked(&self, device: &PublicKey) -> Result<bool, ReadError> {
+        Ok(query::revocation(&*self.journal.view(), &self.org, &self.app, device)?.is_some())
     }
 
     /// Returns how long ago a document was deleted; zero if it isn't.
     pub(super) fn deleted_for(&self, document: &DocumentKey) -> Result<Duration, ReadError> {
-        let head = self.journal.document_head(&self.org, &self.app, document)?;
-        let head = head.filter(|head| head.deleted);
+        let head = self.head(document)?.filter(|head| head.deleted);
         Ok(Duration::from_millis(
             head.map_or(0, |head| unix_ms().saturating_sub(head.last_modified)),
         ))
@@ -74,11 +109,11 @@ impl<J: Journal> Store<J> {
     pub(super) fn new_tombstone(
         &self,
         document: &DocumentKey,
-        payload: &[u8],
+        hash: Hash32,
     ) -> Result<Option<Hash32>, ReadError> {
-        let hash = event::tombstone_hash(payload);
         let id = event_id(&self.org, &self.app, document, EventKind::Tombstone, &hash);
-        Ok((!self.journal.knows_event(&self.org, &self.app, &id)?).then_some(id))
+        Ok((!query::has_event(&*self.journal.view(), (&self.org, &self.app), document, &id)?)
+            .then_some(id))
     }
 
     /// Returns when documents are materialized; `None` while a node of an earlier release may have to read them.
@@ -149,9 +184,6 @@ impl<J: Journal> Store<J> {
     ) -> Result<bool, ReadError> {
         // The floor is read last, because it is set before any hash is forgotten.
         Ok(self.knows(document, replica, heads)?
-            || self
-                .journal
-                .document_head(&self.org, &self.app, document)?
-                .is_some_and(|head| head.floor.is_some()))
+            || self.head(document)?.is_some_and(|head| head.floor.is_some()))
     }
 }

@@ -6,12 +6,19 @@ use std::time::{Duration, Instant};
 use automerge::sync::{Message, State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{ActorId, Automerge, AutomergeError, ChangeHash, ROOT, ReadDoc as _};
+use bytes::Bytes;
+use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::json;
+use peat_gateway_mesh::tombstone::{Direction, Tombstone};
 use peat_gateway_state::command::{
-    AppendChanges, DocumentBatch, EventBody, RowForm, SequencedEvent, SetHistoryRetention,
+    AppendChanges, ChangeDocument, DocumentBatch, EventBody, Extension, RowForm, SequencedEvent,
+    SetHistoryRetention, SetPolicies,
 };
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::record::{EVENTS_KEPT, EventKind, HistoryRetention};
+use peat_gateway_state::query::{self, JournaledEvent};
+use peat_gateway_state::record::{
+    CollectionPolicy, DocumentAction, EVENTS_KEPT, EventKind, HistoryRetention,
+};
 use peat_gateway_state::{Command, Outcome};
 use prometheus::Registry;
 use serde_json::Value;
@@ -26,7 +33,7 @@ use crate::journal::proposer::Proposer;
 use crate::journal::{Journal, compaction, retention};
 use crate::metrics::Metrics;
 use crate::observation::Observation;
-use crate::observation::versions::Transport;
+use crate::observation::versions::{DOUBT_DELAY, Transport};
 use crate::reply::LinkId;
 
 const KEY: &str = "cells:alpha";
@@ -38,6 +45,8 @@ pub(super) struct Device {
     pub document: Option<Automerge>,
     pub link: Option<LinkId>,
     sync: State,
+    /// The newest one, which it resends on every connection.
+    tombstone: Option<Tombstone>,
 }
 
 impl Device {
@@ -67,6 +76,7 @@ fn observe(journal: &FakeJournal, aging: Aging) -> Observation<FakeJournal> {
     let mut observation =
         Observation::new(org(), app(), journal.clone(), proposer(journal).metrics);
     observation.store.aging = aging;
+    observation.read_policies().unwrap();
     observation
 }
 
@@ -90,6 +100,9 @@ impl Fleet {
         self.counter += 1;
         self.observation.connect(self.counter, device(at as u8));
         self.devices[at].link = Some(self.counter);
+        if let Some(tombstone) = &self.devices[at].tombstone {
+            self.report_tombstone(at, tombstone.encode().unwrap());
+        }
         self.report(at, true);
     }
 
@@ -134,14 +147,79 @@ impl Fleet {
 
     /// Deletes the document on every device, and has one of them send the tombstone.
     pub(super) fn delete(&mut self, at: usize) {
-        let Some(link) = self.devices[at].link else { return };
-        self.devices.iter_mut().for_each(|device| device.document = None);
-        self.counter += 1;
-        let payload = self.counter.to_be_bytes().to_vec().into();
-        self.deliver(
-            link,
-            DocumentMessage::Tombstone { key: KEY.into(), deleted_by: "a".into(), payload },
-        );
+        if self.devices[at].link.is_some() {
+            self.devices.iter_mut().for_each(|device| device.document = None);
+            self.counter += 1;
+            self.report_tombstone(at, self.counter.to_be_bytes().to_vec().into());
+        }
+    }
+
+    /// Deletes the document on one device, whose clock shows `deleted_at_ms`.
+    pub(super) fn delete_locally(&mut self, at: usize, deleted_at_ms: u64) {
+        let tombstone = Tombstone {
+            collection: "cells".into(),
+            document_id: "alpha".into(),
+            deleted_at_ms,
+            lamport: deleted_at_ms,
+            deleted_by: "a".into(),
+            reason: None,
+            direction: Direction::Bidirectional,
+        };
+        self.receive_tombstone(at, tombstone);
+    }
+
+    /// Passes a device's tombstone to another. As on a peat-node, a new one deletes even a later write.
+    pub(super) fn copy_tombstone(&mut self, from: usize, to: usize) {
+        if let Some(tombstone) = self.devices[from].tombstone.clone() {
+            self.receive_tombstone(to, tombstone);
+        }
+    }
+
+    fn receive_tombstone(&mut self, at: usize, tombstone: Tombstone) {
+        let (device, payload) = (&mut self.devices[at], tombstone.encode().unwrap());
+        if device.tombstone.as_ref().is_none_or(|own| own.lamport < tombstone.lamport) {
+            (device.document, device.tombstone) = (None, Some(tombstone));
+            self.report_tombstone(at, payload);
+        }
+    }
+
+    fn report_tombstone(&mut self, at: usize, payload: Bytes) {
+        if let Some(link) = self.devices[at].link {
+            self.deliver(
+                link,
+                DocumentMessage::Tombstone { key: KEY.into(), deleted_by: "a".into(), payload },
+            );
+        }
+    }
+
+    /// Gives every collection this policy.
+    pub(super) fn set_policy(&mut self, change: impl FnOnce(&mut CollectionPolicy)) {
+        let mut policy = CollectionPolicy::default();
+        policy.collection = "*".into();
+        change(&mut policy);
+        self.operate(Extension::SetPolicies(SetPolicies::new((org(), app()), None, vec![policy])));
+    }
+
+    /// Makes an operator's request about the document.
+    pub(super) fn request(&mut self, action: DocumentAction) {
+        self.operate(Extension::ChangeDocument(ChangeDocument::new(
+            (org(), app()),
+            key(KEY),
+            action,
+        )));
+    }
+
+    fn operate(&mut self, command: Extension) {
+        assert_eq!(self.journal.apply(command.into()), Outcome::Done);
+        self.observation.read_policies().unwrap();
+        self.pass(Duration::ZERO);
+    }
+
+    /// Lets time pass, without any probe.
+    pub(super) fn pass(&mut self, time: Duration) {
+        self.now += time;
+        self.observation.review(self.now).unwrap();
+        self.commit();
     }
 
     /// Replaces a device's version with another device's.
@@ -213,26 +291,29 @@ impl Fleet {
 
     /// Lets time pass, and delivers the observer's probes until it has none left.
     pub(super) fn settle(&mut self) {
+        let mut quiet_rounds = 0;
         for round in 0.. {
-            assert!(round < 10, "the observer keeps probing");
-            self.now += Duration::from_secs(3);
-            self.journal.set_modified_at(&key(KEY), 0);
-            let mut is_quiet = true;
+            assert!(round < 20, "the observer keeps probing");
+            self.pass(DOUBT_DELAY / 2);
+            if self.current_value().is_null() {
+                self.journal.set_modified_at(&key(KEY), unix_ms() - 60_000);
+            }
+            quiet_rounds += 1;
             for at in 0..self.devices.len() {
                 let Some(link) = self.devices[at].link else { continue };
                 for probe in self.observation.links.due_probes(link, self.now, Pace::UNLIMITED) {
-                    is_quiet = false;
+                    quiet_rounds = 0;
                     self.exchange(at, VecDeque::from([probe.payload]));
                 }
             }
-            if is_quiet {
+            if quiet_rounds == 2 {
                 return;
             }
         }
     }
 
     fn report(&mut self, at: usize, is_listed: bool) {
-        let Device { document: Some(document), link: Some(link), sync } = &mut self.devices[at]
+        let Device { document: Some(document), link: Some(link), sync, .. } = &mut self.devices[at]
         else {
             return;
         };
@@ -252,9 +333,10 @@ impl Fleet {
     }
 
     /// Passes messages between a device and the observer until neither has any left.
-    fn exchange(&mut self, at: usize, mut to_device: VecDeque<bytes::Bytes>) {
+    fn exchange(&mut self, at: usize, mut to_device: VecDeque<Bytes>) {
         for _ in 0..MESSAGES_MAX {
-            let Device { document: Some(document), link: Some(link), sync } = &mut self.devices[at]
+            let Device { document: Some(document), link: Some(link), sync, .. } =
+                &mut self.devices[at]
             else {
                 return;
             };
@@ -271,11 +353,15 @@ impl Fleet {
     }
 
     /// Passes a message to the observer, commits its events, and returns its responses.
-    fn deliver(&mut self, link: LinkId, received: DocumentMessage) -> VecDeque<bytes::Bytes> {
+    fn deliver(&mut self, link: LinkId, received: DocumentMessage) -> VecDeque<Bytes> {
         self.observation.take(link, received, self.now).unwrap();
         while let Some(due) = self.observation.deferred_until() {
             self.observation.process_deferred(due.max(self.now)).unwrap();
         }
+        self.commit()
+    }
+
+    fn commit(&mut self) -> VecDeque<Bytes> {
         while let Some(item) = self.observation.output.next_item() {
             let events = item.events.into_iter().map(SequencedEvent::Inline).collect();
             let batch =
@@ -322,11 +408,14 @@ impl Fleet {
     pub(super) fn replayed(&self) -> Value {
         let mut value = Value::Null;
         for (_, _, event) in &self.journal.stored.lock().unwrap().events {
+            if event.kind() == EventKind::Tombstone {
+                value = Value::Null;
+                continue;
+            }
             let patches: Value = serde_json::from_slice(&event.patches).unwrap();
             match event.kind() {
-                EventKind::Tombstone => value = Value::Null,
                 EventKind::Snapshot => value = patches["v"].clone(),
-                EventKind::Change => {
+                _ => {
                     let puts = patches.as_array().unwrap().iter();
                     if let Some(put) = puts.rev().find(|patch| patch["action"] == "put") {
                         value = put["value"].clone();
@@ -335,6 +424,16 @@ impl Fleet {
             }
         }
         value
+    }
+
+    /// Returns how many events are marked as diverged, and how many there are.
+    pub(super) fn marked_events(&self) -> (usize, usize) {
+        let events =
+            query::journal_events(&*self.journal.view(), &org(), 0, usize::MAX, usize::MAX)
+                .unwrap();
+        let is_marked =
+            |one: &&JournaledEvent| one.event.provenance.as_ref().is_some_and(|from| from.diverged);
+        (events.iter().filter(is_marked).count(), events.len())
     }
 
     /// Returns the `versions` field of each event that has one.

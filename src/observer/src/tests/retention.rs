@@ -309,7 +309,9 @@ async fn indexes_of_a_document_that_is_always_replaced_stop_growing() {
         (0..400).for_each(|_| fixture.replace("a", &written(1)));
         pass_at(&fixture.proposer, unix_ms() + HOUR_MS).await;
         assert_eq!(fixture.indexed("a").len() as u64, EVENTS_KEPT);
-        let row = keys::event_index(&org(), &app(), &Hash32::default()).len() as u64;
+        let row =
+            keys::document_event(&keys::document(&org(), &app(), &key("a")), &Hash32::default())
+                .len() as u64;
         assert_eq!(fixture.stored_bytes(&[Space::EventIndex]) / row, [EVENTS_KEPT, 0][round]);
     }
     assert_eq!(fixture.record("a").checkpoint, None);

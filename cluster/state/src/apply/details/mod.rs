@@ -16,7 +16,7 @@ use crate::command::{
     Origin, StartJob,
 };
 use crate::outcome::Outcome;
-use crate::record::{AuditDetail, AuditMark};
+use crate::record::{AuditDetail, AuditMark, DocumentAction};
 use crate::rejection::Verdict;
 use crate::space::ReadError;
 
@@ -148,6 +148,7 @@ fn given(command: &Command) -> Vec<AuditDetail> {
             };
             c.device.map(key).into_iter().chain([change]).collect()
         }
+        Command::Extension(extension) => of_content(extension),
         Command::ImportAudit(c) => vec![AuditDetail::new("entries", c.entries.len())],
         Command::ChangeAccess(change) => match &**change {
             ChangeAccess::Lifecycle(ChangeLifecycle::PutEntry(c)) => vec![
@@ -159,6 +160,50 @@ fn given(command: &Command) -> Vec<AuditDetail> {
         },
         Command::CancelJob(c) => vec![AuditDetail::new("cancelled", c.index)],
         _ => Vec::new(),
+    }
+}
+
+/// Returns the details of a request about documents, their decoding or the audit log's retention.
+fn of_content(extension: &Extension) -> Vec<AuditDetail> {
+    let detail = AuditDetail::new;
+    match extension {
+        Extension::SetPolicies(c) if c.policies.is_empty() => {
+            vec![detail("policy", "none".to_owned())]
+        }
+        Extension::SetPolicies(c) => c
+            .policies
+            .iter()
+            .take(crate::record::POLICIES_MAX)
+            .map(|one| detail("policy", one.to_string()))
+            .collect(),
+        Extension::ChangeDocument(c) => vec![match &c.action {
+            DocumentAction::Erase => detail("document", "erased".to_owned()),
+            DocumentAction::Resolve(None) => detail("resolved", "current".to_owned()),
+            DocumentAction::Resolve(Some(heads)) => detail(
+                "resolved",
+                heads.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
+            ),
+        }],
+        Extension::SetApplicationKey(c) => {
+            vec![detail(
+                "application_key",
+                if c.key.is_some() { "set" } else { "removed" }.to_owned(),
+            )]
+        }
+        Extension::SetSinkDecoding(c) => vec![
+            detail("decode_records", c.decoding.records.to_string()),
+            detail("decrypt", c.decoding.decrypt.to_string()),
+        ],
+        Extension::SetAuditRetention(c) => {
+            vec![detail(
+                "audit_max_age_ms",
+                c.max_age_ms.map_or_else(|| "none".to_owned(), |ms| ms.to_string()),
+            )]
+        }
+        Extension::ChangeLinks(_)
+        | Extension::ReportLinks(_)
+        | Extension::ContinueErasure(_)
+        | Extension::TrimAudit(_) => Vec::new(),
     }
 }
 

@@ -1,14 +1,16 @@
 //! A document's rows while events are added to it: head record, base, changes, index.
 
 mod content;
+pub(super) mod lifecycle;
 
 use super::version;
 use super::work::{ApplyContext, Decided, reject};
 use crate::codec;
+use crate::command::POLICIES_FROM;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::keys;
 use crate::query;
-use crate::record::{Arrival, Divergence, Document, StoredChange};
+use crate::record::{Arrival, Deletion, Divergence, Document, StoredChange};
 use crate::rejection::Message;
 use crate::space::{Reader, Space};
 
@@ -35,6 +37,8 @@ pub(super) struct OpenDocument<'d> {
     pub(super) record: Document,
     /// Whether the document had a head record when it was opened.
     pub(super) existed: bool,
+    /// The cluster's version.
+    version: u16,
     /// The newest changes, which have not been written to a row yet.
     newest: NewestChanges,
     /// The encoded [`Arrival`] of the added changes; empty if the command specifies no sender.
@@ -62,7 +66,8 @@ impl<'d> OpenDocument<'d> {
         let stored: Option<Document> = work.rows.record(Space::Document, &row)?;
         let existed = stored.is_some();
         let (record, newest) = (stored.unwrap_or_default(), NewestChanges::default());
-        Ok(Self { org, app, key, row, record, existed, newest, arrival: Vec::new() })
+        let version = version::current(&work.rows)?;
+        Ok(Self { org, app, key, row, record, existed, version, newest, arrival: Vec::new() })
     }
 
     /// Sets the arrival for all changes added after this call.
@@ -163,7 +168,7 @@ impl<'d> OpenDocument<'d> {
         hashes: &[Hash32],
         saved: &[u8],
     ) -> Decided<Option<u64>> {
-        let stays_deleted = self.record.deleted && version::current(&work.rows)? < REVIVED_FROM;
+        let stays_deleted = self.record.deleted && self.version < REVIVED_FROM;
         if stays_deleted || !self.index_snapshot(work, event_id)? {
             return Ok(None);
         }
@@ -187,9 +192,15 @@ impl<'d> OpenDocument<'d> {
         &mut self,
         work: &mut ApplyContext<'_>,
         event_id: &Hash32,
+        deletion: Option<Deletion>,
     ) -> Decided<Option<u64>> {
         if !self.index_event(work, event_id)? {
             return Ok(None);
+        }
+        if deletion.is_some() {
+            let mut notes = query::document_notes(&work.rows, (self.org, self.app), self.key)?;
+            notes.deletion = deletion;
+            work.rows.put_record(Space::EventIndex, self.row.clone(), &notes)?;
         }
         let sequence = self.next_event(work);
         self.drop_bytes(work, sequence)?;
@@ -199,7 +210,7 @@ impl<'d> OpenDocument<'d> {
     }
 
     /// Records which device holds which version, as the next event. Returns `None` if the event is a
-    /// duplicate, or if the document has no content to disagree on.
+    /// duplicate, or if the document has no version to disagree on. Since cluster version 9, a deletion is one.
     pub(super) fn record_versions(
         &mut self,
         work: &mut ApplyContext<'_>,
@@ -207,7 +218,10 @@ impl<'d> OpenDocument<'d> {
         hashes: &[Hash32],
         divergence: Divergence,
     ) -> Decided<Option<u64>> {
-        let is_empty = self.record.deleted || self.record.heads.is_empty();
+        let is_empty = match self.record.deleted {
+            true => self.version < POLICIES_FROM,
+            false => self.record.heads.is_empty(),
+        };
         if is_empty || !self.index_snapshot(work, event_id)? {
             return Ok(None);
         }
@@ -302,13 +316,21 @@ impl<'d> OpenDocument<'d> {
         if self.record.floor.is_none() {
             return self.index_event(work, event_id);
         }
-        Ok(!work.rows.has(Space::EventIndex, &keys::event_index(self.org, self.app, event_id))?)
+        Ok(!query::has_event(&work.rows, (self.org, self.app), self.key, event_id)?)
     }
 
     /// Returns whether the event is new.
     fn index_event(&self, work: &mut ApplyContext<'_>, event_id: &Hash32) -> Decided<bool> {
         let key = keys::event_index(self.org, self.app, event_id);
-        Ok(work.rows.put_new(Space::EventIndex, key, Vec::new())?)
+        if self.version < POLICIES_FROM {
+            return Ok(work.rows.put_new(Space::EventIndex, key, Vec::new())?);
+        }
+        Ok(!work.rows.has(Space::EventIndex, &key)?
+            && work.rows.put_new(
+                Space::EventIndex,
+                keys::document_event(&self.row, event_id),
+                Vec::new(),
+            )?)
     }
 }
 

@@ -5,6 +5,7 @@
 //! missing samples and never changes existing ones.
 
 mod callers;
+mod content;
 mod coverage;
 mod dead_letters;
 mod delivery;
@@ -288,6 +289,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
     history::add(samples, fence);
     ingress::add(samples, fence);
     links::add(samples, fence);
+    content::add(samples, fence);
     samples.add("full", &change());
     let bodies = [
         change(),

@@ -233,5 +233,9 @@ fn messages() -> Vec<Message> {
         IngressCommandSettled,
         IngressDeadLetterNotFound { id: 1 },
         PeerNotFound { key: PublicKey([1; 32]) },
+        InvalidPolicies,
+        DocumentVersionNotFound { document: doc("a") },
+        TooManyDocumentRequests,
+        AuditAgeTooShort { age_ms: 1 },
     ]
 }

@@ -10,7 +10,7 @@ use peat_gateway_state::space::Space;
 use peat_gateway_state::{Applied, Command, Envelope, Outcome, codec, keys};
 
 use super::steps::{APPS, ORGS};
-use super::{enrolling, sealing};
+use super::{content, enrolling, sealing};
 use crate::support::make::{app, org};
 use crate::support::{Cluster, Rows};
 
@@ -46,7 +46,9 @@ impl Checks {
             each_document_has_a_sequence_of_its_own(rows, &id);
             quotas_hold_where_something_grew(before, rows, &id);
             cursors_do_not_go_back(before, rows, &id);
+            content::erased_content_is_gone(rows, &id);
             for app_id in APPS.map(app) {
+                content::totals_equal_a_recount(rows, &id, &app_id);
                 documents_match_their_rows(rows, &id, &app_id);
                 enrolling::rows_match_each_other(before, rows, &id, &app_id);
             }
@@ -229,7 +231,10 @@ fn counters_equal_a_recount(rows: &Rows, id: &OrgId) {
     assert_eq!(counted.formations as usize, formations(rows, id).len());
     assert_eq!(counted.sinks as usize, sinks(rows, id).len());
     assert_eq!(of_org(rows, Space::Cursor, id).len(), sinks(rows, id).len());
-    assert_eq!(of_org(rows, Space::Genesis, id).len(), formations(rows, id).len());
+    let secrets = formations(rows, id).into_iter().map(|formation| {
+        1 + query::application_key(rows, id, &formation.app_id).expect("rows are read").iter().len()
+    });
+    assert_eq!(of_org(rows, Space::Genesis, id).len(), secrets.sum::<usize>());
     let letters = sinks(rows, id).into_iter().filter_map(|sink| cursor(rows, id, &sink)?.letters);
     let counted = letters.fold((0, 0), |all, sink| (all.0 + sink.letters, all.1 + sink.bytes));
     let stored = of_org(rows, Space::LetterEvent, id);
@@ -286,8 +291,10 @@ fn quotas_hold_where_something_grew(before: &Rows, rows: &Rows, id: &OrgId) {
         new.journal_bytes <= old.journal_bytes || new.journal_bytes <= quotas.max_journal_bytes
     );
     for now in formations(rows, id) {
-        let documents = formation(before, id, &now.app_id).map_or(0, |old| old.documents);
-        assert!(now.documents <= documents || now.documents <= quotas.max_documents_per_formation);
+        let live =
+            |rows, formation| query::live_documents(rows, &formation).expect("rows are read");
+        let old = formation(before, id, &now.app_id).map_or(0, |old| live(before, old));
+        assert!(live(rows, now) <= old.max(quotas.max_documents_per_formation));
     }
 }
 
@@ -337,7 +344,7 @@ fn documents_match_their_rows(rows: &Rows, id: &OrgId, app_id: &AppId) {
         assert!(document.heads.iter().all(indexed));
         let journalled = |hash: &Hash32| {
             let event = event_id(id, app_id, &summary.doc_id, EventKind::Snapshot, hash);
-            rows.0.contains_key(&(Space::EventIndex, keys::event_index(id, app_id, &event)))
+            query::has_event(rows, (id, app_id), &summary.doc_id, &event).expect("rows are read")
         };
         let known = |hash: &Hash32| indexed(hash) || journalled(hash);
         assert!(content.changes.iter().all(|change| known(&change.hash)));

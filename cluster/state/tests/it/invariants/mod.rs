@@ -1,6 +1,7 @@
 //! Generated command sequences uphold the state machine's guarantees (INV-3 to 5, 9 to 11).
 
 mod checks;
+mod content;
 mod enrolling;
 mod sealing;
 mod steps;

@@ -6,7 +6,7 @@ use peat_gateway_state::record::*;
 use peat_gateway_state::{Command, Envelope, VERSION, query};
 use proptest::prelude::*;
 
-use super::{enrolling, sealing};
+use super::{content, enrolling, sealing};
 use crate::support::Cluster;
 use crate::support::make::{self, app, doc, org, sink_id};
 
@@ -60,6 +60,7 @@ pub(crate) enum Action {
     Report,
     Peers,
     Members,
+    Content(usize),
     Enrolling(enrolling::Action),
     Sealing(sealing::Action),
     /// One of [`crate::evidence::commands`].
@@ -107,6 +108,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Action::Report),
         1 => Just(Action::Peers),
         1 => Just(Action::Members),
+        6 => document().prop_map(Action::Content),
         14 => enrolling::actions().prop_map(Action::Enrolling),
         3 => sealing::actions().prop_map(Action::Sealing),
         3 => (0..7_usize).prop_map(Action::Evidence),
@@ -336,6 +338,12 @@ impl Step {
                 let peer = Peer { dialect, ..make::peer(number as u32, cluster.now) };
                 make::remember(fence, org_id, app_id, vec![peer])
             }
+            Action::Content(document) => content::command(
+                fence,
+                [org_id, app_id, sink, DOCUMENTS[*document]],
+                number,
+                cluster.next_index(),
+            ),
             Action::Enrolling(action) => action.command(cluster, org_id, app_id, number),
             Action::Evidence(which) => {
                 crate::evidence::commands(cluster, fence, org_id)[*which].clone()

@@ -262,6 +262,18 @@ pub(crate) fn tombstone(payload: &str) -> NewEvent {
     }
 }
 
+/// A deletion by the gateway.
+pub(crate) fn deletion(name: &str, reason: DeletionReason) -> NewEvent {
+    NewEvent::of_deletion(hash(name), &Deletion::by_gateway(reason), None)
+}
+
+/// A policy without any effect.
+pub(crate) fn policy(pattern: &str) -> CollectionPolicy {
+    let mut policy = CollectionPolicy::default();
+    policy.collection = pattern.into();
+    policy
+}
+
 pub(crate) fn batch(app_id: &str, document: &str, events: Vec<NewEvent>) -> DocumentBatch {
     let events = events.into_iter().map(SequencedEvent::Inline).collect();
     DocumentBatch { app_id: app(app_id), document: doc(document), events, sender: None }

@@ -43,6 +43,10 @@ impl Inventory {
         self.documents.len()
     }
 
+    pub(super) fn positions(&self) -> impl Iterator<Item = u64> {
+        self.documents.keys().copied()
+    }
+
     pub(super) fn count(&self, statuses: &[Status]) -> usize {
         statuses.iter().map(|status| self.counts[*status as usize]).sum()
     }

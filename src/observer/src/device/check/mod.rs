@@ -46,7 +46,7 @@ const FOREGROUND: [Status; 2] = [Status::Interrupted, Status::Missing];
 const BACKGROUND: [Status; 2] = [Status::Critical, Status::Unchecked];
 
 /// Returns a document's place in the order of IDs.
-pub(super) fn position_of(document: &DocumentKey) -> u64 {
+pub(crate) fn position_of(document: &DocumentKey) -> u64 {
     position(&item_id(document.as_str()))
 }
 
@@ -194,6 +194,11 @@ impl Check {
     /// Returns the number of documents that the device is known to have.
     pub(super) fn documents(&self) -> usize {
         self.inventory.len()
+    }
+
+    /// Returns the positions of those documents.
+    pub(super) fn positions(&self) -> impl Iterator<Item = u64> {
+        self.inventory.positions()
     }
 
     /// Returns how many documents the gateway lacks or has in an old version. The parts that the check hasn't reached

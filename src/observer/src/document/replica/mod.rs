@@ -13,10 +13,11 @@ use automerge::{Automerge, ChangeHash};
 use peat_gateway_materialized::State;
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::record::Divergence;
+use peat_gateway_state::record::{Deletion, Divergence};
 use thiserror::Error;
 
 use super::chunks::{self, ChunkError};
+use super::fields::Content;
 use super::images::ImageRecorder;
 use super::stored::StoredDocument;
 use super::{event, graph};
@@ -107,6 +108,8 @@ pub(crate) struct Replica {
     /// IDs of the tombstones accepted since the replica was loaded.
     events: HashSet<Hash32>,
     deleted: bool,
+    /// Why the document was last deleted, if that was recorded.
+    deletion: Option<Deletion>,
     /// The recorded holders of this version, and the alternatives if the document is diverged.
     pub(crate) versions: Divergence,
     /// The heads of the alternatives that [predate a trim](Replica::predates_trim), and so can't become current.
@@ -156,6 +159,7 @@ impl Replica {
                 .unwrap_or(0),
             held,
             deleted: stored.deleted,
+            deletion: stored.deletion,
             versions: stored.versions,
             actors,
             bytes: stored.bytes as usize,
@@ -186,7 +190,17 @@ impl Replica {
         &self.replaced
     }
 
-    /// Whether a tombstone deleted the document.
+    /// Returns the details of a deleted document's deletion; `None` for one from before cluster version 9.
+    pub(crate) fn deletion(&self) -> Option<&Deletion> {
+        self.deletion.as_ref().filter(|_| self.deleted)
+    }
+
+    /// Returns the content for reading the fields that a policy names.
+    pub(crate) fn fields(&self) -> Content {
+        Content::parse(&self.state.unwrapped_text())
+    }
+
+    /// Whether the document is deleted.
     pub(crate) fn is_deleted(&self) -> bool {
         self.deleted
     }
@@ -256,7 +270,8 @@ impl Replica {
     }
 
     /// Marks the document deleted.
-    pub(crate) fn delete(&mut self) {
+    pub(crate) fn delete(&mut self, deletion: Deletion) {
+        self.deletion = Some(deletion);
         self.replaced.extend(std::mem::take(&mut self.held).hashes());
         (self.state, self.trimmed, self.deleted) = (State::default(), Trimmed::Nothing, true);
         self.versions = Divergence::default();

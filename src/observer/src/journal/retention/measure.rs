@@ -61,6 +61,15 @@ pub(super) struct Measured {
 }
 
 impl Measured {
+    /// Returns the size of a deleted document's row in the queue of deletions.
+    pub(super) fn queue_bytes(&self) -> u64 {
+        let Target { org, app, document } = &self.target;
+        let bytes = || {
+            keys::deletion(org, app, 0).len() + peat_gateway_state::codec::encode(document).len()
+        };
+        self.record.deleted.then(bytes).unwrap_or(0) as u64
+    }
+
     /// Returns the size of everything that is stored for the document, before compression.
     pub(super) fn bytes(&self) -> u64 {
         let (Target { org, app, document }, record) = (&self.target, &self.record);
@@ -220,9 +229,9 @@ impl EventIndexSize {
         while let Some(range) = left {
             let step = worker.read(&(), move |view, ()| {
                 let (mut budget, mut left) = (SCAN_ROWS_MAX, None);
-                view.scan(Space::EventIndex, &range.0, &range.1, false, &mut |key, _| {
+                view.scan(Space::EventIndex, &range.0, &range.1, false, &mut |key, value| {
                     size.rows += 1;
-                    size.bytes += key.len() as u64;
+                    size.bytes += (key.len() + value.len()) as u64;
                     budget -= 1;
                     left = (budget == 0).then(|| keys::after(range.clone(), key));
                     budget > 0

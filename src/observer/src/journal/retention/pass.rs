@@ -198,8 +198,9 @@ impl<J: Journal> Pass<'_, J> {
             totals.savings.add(size_of(&measured));
         }
         let usage = &mut totals.usage;
-        usage.bytes += measured.bytes();
-        usage.index_bytes += measured.index.current_bytes(&measured.record);
+        usage.bytes += measured.bytes() + measured.queue_bytes();
+        usage.index_bytes +=
+            measured.index.current_bytes(&measured.record) + measured.queue_bytes();
         usage.oldest_at = usage.oldest_at.into_iter().chain(measured.index.oldest_at).min();
         Ok(Cached { index: measured.index, ..cached })
     }

@@ -4,16 +4,18 @@ mod deferred;
 
 use std::time::Instant;
 
+use automerge::sync::Message;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
 use super::Observation;
-use super::versions::{Origin, VersionError};
+use super::versions::{Origin, Transport, VersionError, Waited};
 use crate::document::chunks;
 use crate::document::replica::Replica;
 use crate::document::version::Version;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
+use crate::reply::LinkId;
 pub(super) use deferred::DeferredSnapshots;
 use deferred::LARGE_BYTES;
 
@@ -39,13 +41,61 @@ impl<J: Journal> Observation<J> {
             let pending = self.pending(link, &document, now);
             let Some(state) = self.links.get_mut(link) else { return Ok(()) };
             self.devices.record_pending((state.peer, link), &document, pending, now);
-            if state.is_closed && !self.deferred.has_link(link) {
-                self.links.remove(link);
-            } else if let Some(delay) = delay.filter(|_| self.output.newest_ticket() > ticket) {
+            if let Some(delay) = delay.filter(|_| self.output.newest_ticket() > ticket) {
                 state.probes.record_change(&document, delay, Instant::now());
             }
+            self.release_if_closed(link);
         }
         Ok(())
+    }
+
+    /// Decides on the next version that has waited long enough for more evidence. Returns whether there was one.
+    pub(super) fn decide_doubt(&mut self, now: Instant) -> Result<bool, ReadError> {
+        let Some((link, document, doubt)) = self.doubts.take_due(now) else { return Ok(false) };
+        let Some(device) = self.links.device_of(link) else { return Ok(true) };
+        let waited = Some(Waited { is_live: doubt.is_live, is_outdated: doubt.is_outdated });
+        let origin = Origin {
+            link,
+            device,
+            document: &document,
+            transport: Transport::Snapshot,
+            now,
+            waited,
+        };
+        if !self.reviews.is_ignored(&document) {
+            self.with_replica(link, &document, now, |this, replica| {
+                this.process_snapshot(origin, replica, &doubt.saved).map(|()| true)
+            })?;
+        }
+        let pending = self.pending(link, &document, now);
+        self.devices.record_pending((device, link), &document, pending, now);
+        self.release_if_closed(link);
+        Ok(true)
+    }
+
+    /// Whether a message repeats the version of its link that is waiting. Any other version ends that wait.
+    pub(super) fn repeats_doubt(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        message: &DocumentMessage,
+    ) -> bool {
+        let Some(doubt) = self.doubts.get(link, document) else { return false };
+        let heads = match message {
+            DocumentMessage::Snapshot { payload, .. } => chunks::heads(payload),
+            DocumentMessage::Sync { payload, .. } => {
+                chunks::catch_panic(|| Message::decode(payload)).ok().map(|message| message.heads)
+            }
+            _ => None,
+        };
+        let is_repeated = heads.is_some_and(|mut heads| {
+            heads.sort_unstable();
+            heads == doubt.heads
+        });
+        if !is_repeated {
+            self.doubts.remove(link, document);
+        }
+        is_repeated
     }
 
     /// Whether a snapshot is the current version of a document that isn't diverged. Only its heads are read.

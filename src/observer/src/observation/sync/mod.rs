@@ -41,7 +41,7 @@ impl<J: Journal> Observation<J> {
     /// The committed state can't be read. The formation must restart.
     pub(crate) fn remind(&mut self, link: LinkId, document: DocumentKey) -> Result<(), ReadError> {
         let Some(mut replica) = self.replica(&document, Instant::now())? else { return Ok(()) };
-        if replica.is_deleted() {
+        if replica.is_deleted() && self.links.tombstone(link, &document).is_some() {
             self.record_gap(GapReason::DocumentRejected, link, Some(document.as_str()), WITHHELD);
         }
         self.store.load_replaced_hashes(&document, &mut replica)?;
@@ -72,7 +72,7 @@ impl<J: Journal> Observation<J> {
         if self.replicas.peek(document, |_| ()).is_some() {
             return Ok(false);
         }
-        let Ok(mut message) = chunks::catch_panic(|| Message::decode(payload)) else {
+        let Ok(message) = chunks::catch_panic(|| Message::decode(payload)) else {
             return Ok(false);
         };
         if !message.changes.is_empty() || !self.store.is_current(document, &message.heads)? {
@@ -83,29 +83,44 @@ impl<J: Journal> Observation<J> {
         if is_listed && exchange.is_none_or(Exchange::is_settled) {
             return Ok(true);
         }
-        message.heads.sort_unstable();
-        let announcement = Announcement {
-            heads: message.heads,
-            have: message.have,
-            carried_changes: false,
-            new_changes: 0,
-            is_listed,
-            is_wanted: false,
-            is_receiving: handling.is_receiving,
-            round_trip: handling.round_trip,
-        };
+        let announcement = announcement(message, is_listed, handling);
         if exchange.is_some_and(|exchange| !exchange.can_confirm_unchanged(&announcement)) {
             return Ok(false);
         }
+        self.confirm(handling, document, &announcement, now);
+        Ok(true)
+    }
+
+    /// Tells a device that the gateway wants no changes of a document. Without any reply, it would count a failure.
+    pub(super) fn decline(
+        &mut self,
+        handling: Handling,
+        document: &DocumentKey,
+        payload: &[u8],
+        now: Instant,
+    ) {
+        if let Ok(message) = chunks::catch_panic(|| Message::decode(payload)) {
+            self.confirm(handling, document, &announcement(message, false, handling), now);
+        }
+    }
+
+    /// Replies that the gateway has what a device has announced.
+    fn confirm(
+        &mut self,
+        handling: Handling,
+        document: &DocumentKey,
+        announcement: &Announcement,
+        now: Instant,
+    ) {
+        let link = handling.source.link;
         let mut exchange = self.links.take_exchange(link, document);
         let urgency = if exchange.is_rechecked() { urgency(handling) } else { Urgency::Optional };
-        if let Some(reply) = exchange.confirm_unchanged(&announcement, now) {
+        if let Some(reply) = exchange.confirm_unchanged(announcement, now) {
             let payload = reply.encode().into();
             let reply = SyncReply { link, document: document.clone(), payload, urgency };
             self.output.reply_when_committed(0, reply);
         }
         self.put_exchange(link, document, exchange);
-        Ok(true)
     }
 
     /// Handles a sync message. Returns whether the replica may be kept.
@@ -158,6 +173,9 @@ impl<J: Journal> Observation<J> {
         exchange.keep_orphans(changes.extract_if(.., is_buffered).collect());
         let (ready, orphans) = causal_order(changes, |hash| replica.holds(hash));
         exchange.keep_orphans(orphans);
+        if !ready.is_empty() {
+            self.prepare_changes(origin, replica)?;
+        }
         let (events, failure) = replica.apply_all(ready);
         self.enqueue(link, document, replica, events);
         match failure {
@@ -180,7 +198,10 @@ impl<J: Journal> Observation<J> {
         let heads = &message.heads;
         let is_wanted = self.process_heads(origin, replica, heads)?
             && !self.process_assembled(origin, replica, &mut exchange, heads, history)?;
-        if replica.is_deleted() && !is_wanted {
+        // Unless the gateway made the deletion, the device will get the tombstone, and a reply could cross it.
+        let has_tombstone =
+            replica.is_deleted() && replica.deletion().is_none_or(|one| one.tombstone.is_some());
+        if has_tombstone && !is_wanted || self.doubts.get(link, document).is_some() {
             return Ok(true);
         }
         let announcement = Announcement {
@@ -198,7 +219,10 @@ impl<J: Journal> Observation<J> {
         let reply = exchange.reply(replica, &announcement, now);
         let is_urgent = is_rechecked || announcement.carried_changes || exchange.is_incomplete();
         // An announcement that was overtaken by the tombstone refers to changes that will never arrive.
-        if !replica.is_deleted() || self.deleted_for(document, replica)? > REORDER_WINDOW {
+        if !has_tombstone
+            || replica.is_diverged()
+            || self.deleted_for(document, replica)? > REORDER_WINDOW
+        {
             self.put_exchange(link, document, exchange);
         }
         if let Some(message) = reply {
@@ -239,6 +263,21 @@ impl<J: Journal> Observation<J> {
 
     fn put_exchange(&mut self, link: LinkId, document: &DocumentKey, exchange: Exchange) {
         self.links.put_exchange((link, document), exchange, self.output.newest_ticket());
+    }
+}
+
+/// Describes a message whose changes, if it has any, aren't applied.
+fn announcement(mut message: Message, is_listed: bool, handling: Handling) -> Announcement {
+    message.heads.sort_unstable();
+    Announcement {
+        heads: message.heads,
+        have: message.have,
+        carried_changes: false,
+        new_changes: 0,
+        is_listed,
+        is_wanted: false,
+        is_receiving: handling.is_receiving,
+        round_trip: handling.round_trip,
     }
 }
 

@@ -7,13 +7,14 @@ use peat_gateway_state::record::{
     ALTERNATIVE_BYTES_MAX, ALTERNATIVES_MAX, Alternative, Divergence, HOLDERS_MAX,
 };
 
-use super::{Origin, VersionError, remove_holders};
+use super::{Origin, TOMBSTONE_CONTENT, VersionError};
 use crate::document::event;
 use crate::document::replica::{Replica, check_event_size};
 use crate::document::rule::Position;
 use crate::document::version::Version;
 use crate::journal::Journal;
 use crate::observation::Observation;
+use crate::reply::LinkId;
 
 impl<J: Journal> Observation<J> {
     /// Records a version as an alternative to the current one.
@@ -23,21 +24,43 @@ impl<J: Journal> Observation<J> {
         replica: &mut Replica,
         version: &Version,
     ) -> Result<(), VersionError> {
-        let Origin { device, document, .. } = origin;
+        let hashes = replica.record_alternative(version);
+        self.add_alternative(
+            origin,
+            replica,
+            (event::sorted(&version.heads()), version.content_text()),
+            hashes,
+        )
+    }
+
+    /// Records that a device holds the alternative with these heads and this content, unless an operator has dismissed it.
+    pub(super) fn add_alternative(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        (heads, content): (Vec<Hash32>, String),
+        hashes: Vec<Hash32>,
+    ) -> Result<(), VersionError> {
+        let Origin { link, device, document, .. } = origin;
+        let position = self.position(origin, replica);
+        // The holder of the current version can't lag behind it.
+        if position != Position::Current && self.store.is_dismissed(document, &heads)? {
+            return self.move_holder(origin, replica, Position::Superseded, &[]);
+        }
         let mut next = replica.versions.clone();
-        remove_holders(&mut next, |holder| *holder == device);
+        for alternative in &mut next.alternatives {
+            set_holder(&mut alternative.holders, device, alternative.heads == heads);
+        }
         next.holders = self.other_holders(document, replica, device);
-        let heads = event::sorted(&version.heads());
-        match next.alternatives.iter_mut().find(|one| one.heads == heads) {
-            Some(same) => set_holder(&mut same.holders, device, true),
-            None => {
-                let content = Some(version.content_text());
-                next.alternatives.push(Alternative { heads, holders: vec![device], content });
-            }
+        if !next.alternatives.iter().any(|one| one.heads == heads) {
+            next.alternatives.push(Alternative {
+                heads,
+                holders: vec![device],
+                content: Some(content),
+            });
         }
         self.holdings.settle(document, device, Position::Alternative);
-        let hashes = replica.record_alternative(version);
-        self.record_versions(origin, replica, next, hashes)
+        self.record_versions((link, document), replica, next, hashes)
     }
 
     /// Records which known version a device holds now.
@@ -48,7 +71,7 @@ impl<J: Journal> Observation<J> {
         position: Position,
         heads: &[ChangeHash],
     ) -> Result<(), VersionError> {
-        let Origin { device, document, .. } = origin;
+        let Origin { link, device, document, .. } = origin;
         self.holdings.settle(document, device, position);
         if !replica.is_diverged() {
             return Ok(());
@@ -62,13 +85,13 @@ impl<J: Journal> Observation<J> {
         if next.holders.is_empty() {
             next.holders = self.other_holders(document, replica, device);
         }
-        self.record_versions(origin, replica, next, Vec::new())
+        self.record_versions((link, document), replica, next, Vec::new())
     }
 
     /// Enqueues an event if the document is or was diverged, and its versions or holders have changed.
-    pub(super) fn record_versions(
+    pub(in crate::observation) fn record_versions(
         &mut self,
-        origin: Origin<'_>,
+        (link, document): (LinkId, &DocumentKey),
         replica: &mut Replica,
         mut next: Divergence,
         hashes: Vec<Hash32>,
@@ -77,7 +100,7 @@ impl<J: Journal> Observation<J> {
         let is_held = |head: &Hash32| replica.holds(&ChangeHash(head.0));
         for merged in next.alternatives.extract_if(.., |one| one.heads.iter().all(is_held)) {
             for holder in merged.holders {
-                self.holdings.of(origin.document, holder).position = Position::Current;
+                self.holdings.of(document, holder).position = Position::Current;
                 set_holder(&mut next.holders, holder, true);
             }
         }
@@ -86,19 +109,24 @@ impl<J: Journal> Observation<J> {
         if next == replica.versions || next.alternatives.is_empty() && !replica.is_diverged() {
             return Ok(());
         }
-        self.enqueue_versions(origin, replica, next.clone(), &next, hashes)
+        self.enqueue_versions((link, document), replica, next.clone(), &next, hashes)
     }
 
     /// Enqueues an event that records `next` in the state, and shows sinks `published`.
     pub(super) fn enqueue_versions(
         &mut self,
-        origin: Origin<'_>,
+        (link, document): (LinkId, &DocumentKey),
         replica: &mut Replica,
         mut next: Divergence,
         published: &Divergence,
         hashes: Vec<Hash32>,
     ) -> Result<(), VersionError> {
-        let (heads, content) = (event::sorted(&replica.heads()), replica.state().content_text());
+        let heads = event::sorted(&replica.heads());
+        let content = if replica.is_deleted() {
+            TOMBSTONE_CONTENT.to_owned()
+        } else {
+            replica.state().content_text()
+        };
         let name = |device: &PublicKey| {
             self.store.journal.device_name(&self.store.org, &self.store.app, device)
         };
@@ -108,9 +136,10 @@ impl<J: Journal> Observation<J> {
         }
         let event = event::of_versions((replica.state(), content), hashes, next.clone(), summary);
         let event = check_event_size("diverged document", event)?;
-        self.enqueue(origin.link, origin.document, replica, vec![event]);
+        self.enqueue(link, document, replica, vec![event]);
         next.holders.truncate(if next.alternatives.is_empty() { 1 } else { HOLDERS_MAX });
         replica.versions = next;
+        self.reviews.record_events(document, replica);
         Ok(())
     }
 

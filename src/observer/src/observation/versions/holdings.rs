@@ -1,9 +1,9 @@
-//! Tracks which version of each document each device last reported to this leader.
+//! Tracks which version of each document each device last reported to this leader, and learns from that who writes it.
 //!
 //! The replicated state records only the holders that matter after a failover. Losing this in-memory data
 //! makes the rule more conservative: it may mark a document diverged when it could have picked a version.
-//! Holdings are therefore never dropped to meet the memory budget. Instead they are small, because there is one
-//! for each document and device.
+//! Holdings are therefore not dropped to meet the memory budget. Instead they are small, because there is one
+//! for each document and device, and have a limit of their own.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -12,19 +12,26 @@ use std::time::{Duration, Instant};
 use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 
 use super::Transport;
-use crate::document::rule::Position;
+use crate::document::rule::{Gap, Position, Role};
 use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
 
-/// Maximum number of holdings per formation, at most 8 MiB. At the limit, all are cleared.
-const HOLDINGS_MAX: usize = 100_000;
+/// Maximum memory of a formation's holdings, which is a million of them. At the limit, the quarter of the documents
+/// that were mentioned longest ago is dropped.
+const HOLDINGS_BYTES_MAX: usize = 16 << 20;
 /// Estimated memory of a document's table slot.
-const DOCUMENT_BYTES: usize = 56;
-/// Estimated memory of a holding, with the allocator's rounding.
-const HOLDING_BYTES: usize = 14;
+const DOCUMENT_BYTES: usize = 88;
+/// Estimated memory of a holding.
+const HOLDING_BYTES: usize = 16;
 /// Minimum time between two reports of a version for the second to confirm the first. Frames travel
 /// on separate streams, so a single report may have been overtaken by a newer one.
 const CONFIRMATION_DELAY: Duration = Duration::from_secs(1);
+/// A device that has delivered this many versions in a row is the document's writer.
+const WRITER_VERSIONS_MIN: u8 = 2;
+/// A device that has reported this many new versions in a row doesn't merely pass on stale copies.
+const SOURCE_VERSIONS_MIN: u8 = 3;
+/// How long the mesh is assumed to carry the versions that the gateway missed.
+const GAP_SECONDS: u32 = 24 * 3600;
 
 /// Stands for a document's key: 128 bits of a hash with a secret key, so devices can't cause a collision.
 type Fingerprint = [u64; 2];
@@ -39,17 +46,53 @@ pub(crate) struct Holding {
     pub(crate) transport: Transport,
     /// Whether the device's next version is one that it got while it was connected.
     pub(crate) is_live: bool,
+    /// Whether the device has reported a version after another device did.
+    has_copied: bool,
+    /// How many versions in a row the device has reported before the gateway had them, and a byte of the latest's hash.
+    leads: (u8, u8),
+    /// How many of them, since it last held the current version, had a lower version field.
+    regressions: u8,
+}
+
+/// What is known about one document.
+#[derive(Default)]
+struct Tracked {
+    holdings: Box<[Holding]>,
+    /// `None` until this leader has stored a version.
+    writer: Option<Learned>,
+    /// The value of [`Holdings::mentions`] at the latest one.
+    mentioned: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Learned {
+    device: u32,
+    versions: u8,
+    gap: Gap,
+    /// When the gap was last renewed, in seconds since [`Holdings::started`].
+    gap_at: u32,
+}
+
+/// What the gateway has learned about a document and a device that reports it.
+#[derive(Clone, Copy)]
+pub(crate) struct Evidence {
+    pub writer: Option<PublicKey>,
+    pub role: Role,
+    pub gap: Gap,
+    /// See [`crate::document::rule::Report::is_source`].
+    pub is_source: bool,
 }
 
 /// The holdings of one formation.
 pub(crate) struct Holdings {
     hasher: RandomState,
-    documents: HashMap<Fingerprint, Box<[Holding]>>,
+    documents: HashMap<Fingerprint, Tracked>,
     devices: Vec<PublicKey>,
     device_indexes: HashMap<PublicKey, u32>,
     /// The versions that await a second report, and when each was first reported.
     unconfirmed: HashMap<(Fingerprint, PublicKey), (Hash32, Instant)>,
-    count: usize,
+    mentions: u64,
+    started: Instant,
     charge: Charge,
 }
 
@@ -61,7 +104,8 @@ impl Holdings {
             devices: Vec::new(),
             device_indexes: HashMap::new(),
             unconfirmed: HashMap::new(),
-            count: 0,
+            mentions: 0,
+            started: Instant::now(),
             charge: budget.charge(Usage::SyncState, 0),
         }
     }
@@ -73,9 +117,6 @@ impl Holdings {
         (device, link): (PublicKey, LinkId),
         is_live: bool,
     ) -> &mut Holding {
-        if self.count >= HOLDINGS_MAX {
-            self.clear();
-        }
         let holding = self.of(document, device);
         if holding.link != link as u32 {
             (holding.link, holding.is_live) = (link as u32, is_live);
@@ -85,15 +126,16 @@ impl Holdings {
 
     /// Returns a device's holding of a document, and creates it if needed.
     pub(crate) fn of(&mut self, document: &DocumentKey, device: PublicKey) -> &mut Holding {
-        let device = *self.device_indexes.entry(device).or_insert_with(|| {
-            self.devices.push(device);
-            self.devices.len() as u32 - 1
-        });
+        if self.charge.bytes() >= HOLDINGS_BYTES_MAX {
+            self.evict();
+        }
+        let device = self.index_of(device);
         let fingerprint = self.fingerprint(document);
-        let holdings = self.documents.entry(fingerprint).or_default();
+        let Tracked { holdings, mentioned, .. } = self.documents.entry(fingerprint).or_default();
+        self.mentions += 1;
+        *mentioned = self.mentions;
         let found = holdings.iter().position(|holding| holding.device == device);
         let at = found.unwrap_or_else(|| {
-            self.count += 1;
             self.charge.add(HOLDING_BYTES + if holdings.is_empty() { DOCUMENT_BYTES } else { 0 });
             let mut extended = std::mem::take(holdings).into_vec();
             extended.reserve_exact(1);
@@ -103,6 +145,9 @@ impl Holdings {
                 position: Position::Unknown,
                 transport: Transport::Sync,
                 is_live: false,
+                has_copied: false,
+                leads: (0, 0),
+                regressions: 0,
             });
             *holdings = extended.into_boxed_slice();
             holdings.len() - 1
@@ -110,10 +155,144 @@ impl Holdings {
         &mut holdings[at]
     }
 
+    /// Records that a device reported the current version, which the gateway already had.
+    pub(crate) fn record_held(&mut self, document: &DocumentKey, device: PublicKey) {
+        let holding = self.of(document, device);
+        // A device that merely repeats its report, also to a new leader, may be the one that delivered the version.
+        let is_copy = holding.position != Position::Current;
+        let (index, is_first) = (holding.device, holding.position == Position::Unknown);
+        let learned =
+            self.documents.get(&self.fingerprint(document)).and_then(|tracked| tracked.writer);
+        if is_copy && learned.map_or(!is_first, |learned| learned.device != index) {
+            let holding = self.of(document, device);
+            (holding.has_copied, holding.leads.0) = (true, 0);
+        }
+        self.settle(document, device, Position::Current);
+    }
+
+    /// Records that a document has changed while the gateway wasn't watching.
+    pub(crate) fn record_gap(&mut self, document: &DocumentKey) {
+        let (now, fingerprint) = (self.seconds(), self.fingerprint(document));
+        if let Some(learned) =
+            self.documents.get_mut(&fingerprint).and_then(|one| one.writer.as_mut())
+        {
+            learned.widen(Gap::Certain, now);
+        }
+    }
+
+    /// Records that a device reported a version that the gateway didn't have.
+    pub(crate) fn record_lead(
+        &mut self,
+        document: &DocumentKey,
+        device: PublicKey,
+        version: Hash32,
+    ) {
+        let (count, latest) = &mut self.of(document, device).leads;
+        if *count == 0 || *latest != version.0[0] {
+            (*count, *latest) = (count.saturating_add(1), version.0[0]);
+        }
+    }
+
+    /// Records that a device reported a version that the gateway didn't have, and that is older by its version field.
+    /// Returns whether it has done so too often for stale copies.
+    pub(crate) fn record_regression(&mut self, document: &DocumentKey, device: PublicKey) -> bool {
+        let count = &mut self.of(document, device).regressions;
+        *count = count.saturating_add(1);
+        *count >= SOURCE_VERSIONS_MIN
+    }
+
+    /// Records that a device's version has become current. `gap` is what its arrival implies. A relay that stands in
+    /// for the writer doesn't take over its role.
+    pub(crate) fn record_write(
+        &mut self,
+        document: &DocumentKey,
+        device: PublicKey,
+        gap: Gap,
+        is_stand_in: bool,
+    ) {
+        let (now, fingerprint) = (self.seconds(), self.fingerprint(document));
+        let holding = self.of(document, device);
+        let (device, has_copied, leads) = (holding.device, holding.has_copied, holding.leads.0);
+        let Some(tracked) = self.documents.get_mut(&fingerprint) else { return };
+        let learned =
+            tracked.writer.get_or_insert(Learned { device, versions: 0, gap, gap_at: now });
+        learned.widen(gap, now);
+        if learned.device == device {
+            learned.versions = learned.versions.saturating_add(1);
+        } else if !(is_stand_in && has_copied) {
+            (learned.device, learned.versions) = (device, leads.max(1));
+        }
+        if learned.device == device {
+            // What the others reported before has been overtaken, and says nothing about who writes now.
+            let others = tracked.holdings.iter_mut().filter(|other| other.device != device);
+            others
+                .filter(|other| other.position == Position::Current)
+                .for_each(|other| other.leads.0 = 0);
+        }
+    }
+
+    /// Returns the evidence about a device. `holder` is the recorded one, on which a new leader has to rely.
+    pub(crate) fn evidence(
+        &mut self,
+        document: &DocumentKey,
+        device: PublicKey,
+        holder: Option<PublicKey>,
+    ) -> Evidence {
+        let holding = self.of(document, device);
+        let (has_copied, is_source) = (holding.has_copied, holding.leads.0 >= SOURCE_VERSIONS_MIN);
+        let learned =
+            self.documents.get(&self.fingerprint(document)).and_then(|tracked| tracked.writer);
+        let (writer, is_established, gap) = match learned {
+            Some(learned) => (
+                Some(self.devices[learned.device as usize]),
+                learned.versions >= WRITER_VERSIONS_MIN,
+                learned.gap_since(self.seconds()),
+            ),
+            None => (holder, true, Gap::Certain),
+        };
+        let role = match writer {
+            Some(writer) if writer == device => Role::Writer,
+            Some(_) if is_established || has_copied => Role::Relay,
+            _ => Role::Unknown,
+        };
+        Evidence { writer, role, gap, is_source }
+    }
+
+    /// Makes the recorded holder the writer, unless this leader has learned better. Call it before a new version.
+    pub(crate) fn assume_writer(&mut self, document: &DocumentKey, holder: PublicKey) {
+        let (device, gap_at) = (self.of(document, holder).device, self.seconds());
+        if let Some(tracked) = self.documents.get_mut(&self.fingerprint(document)) {
+            tracked.writer.get_or_insert(Learned {
+                device,
+                versions: WRITER_VERSIONS_MIN,
+                gap: Gap::Certain,
+                gap_at,
+            });
+        }
+    }
+
+    /// Whether a device has reported a document on this link.
+    pub(crate) fn is_live_on(
+        &mut self,
+        document: &DocumentKey,
+        (device, link): (PublicKey, LinkId),
+    ) -> bool {
+        let holding = self.of(document, device);
+        holding.link == link as u32 && holding.is_live
+    }
+
+    /// Whether a device is known to pass on copies of a document.
+    pub(crate) fn has_copied(&mut self, document: &DocumentKey, device: PublicKey) -> bool {
+        self.of(document, device).has_copied
+    }
+
     /// Records that the device's report has been handled.
     pub(crate) fn settle(&mut self, document: &DocumentKey, device: PublicKey, position: Position) {
         let holding = self.of(document, device);
         (holding.position, holding.is_live) = (position, true);
+        if position == Position::Current {
+            holding.regressions = 0;
+        }
         if !self.unconfirmed.is_empty() {
             self.unconfirmed.remove(&(self.fingerprint(document), device));
         }
@@ -139,7 +318,11 @@ impl Holdings {
 
     /// Returns the devices that hold the current version.
     pub(crate) fn of_current(&self, document: &DocumentKey) -> impl Iterator<Item = PublicKey> {
-        let holdings = self.documents.get(&self.fingerprint(document)).into_iter().flatten();
+        let holdings = self
+            .documents
+            .get(&self.fingerprint(document))
+            .into_iter()
+            .flat_map(|one| &one.holdings);
         let current = holdings.filter(|one| one.position == Position::Current);
         current.map(|one| self.devices[one.device as usize])
     }
@@ -147,21 +330,52 @@ impl Holdings {
     /// Records that the current version has been replaced or deleted.
     pub(crate) fn supersede(&mut self, document: &DocumentKey) {
         let fingerprint = self.fingerprint(document);
-        for holding in self.documents.get_mut(&fingerprint).into_iter().flatten() {
+        for holding in
+            self.documents.get_mut(&fingerprint).into_iter().flat_map(|one| &mut one.holdings)
+        {
             if holding.position == Position::Current {
                 holding.position = Position::Superseded;
             }
         }
     }
 
-    fn clear(&mut self) {
-        (self.documents, self.unconfirmed) = (HashMap::new(), HashMap::new());
-        (self.devices, self.device_indexes, self.count) = (Vec::new(), HashMap::new(), 0);
-        self.charge.set(0);
+    fn evict(&mut self) {
+        let mut mentions: Vec<u64> =
+            self.documents.values().map(|tracked| tracked.mentioned).collect();
+        let quarter = mentions.len() / 4;
+        let threshold = *mentions.select_nth_unstable(quarter).1;
+        let evicted = self.documents.extract_if(|_, tracked| tracked.mentioned <= threshold);
+        self.charge.subtract(
+            evicted.map(|(_, one)| DOCUMENT_BYTES + one.holdings.len() * HOLDING_BYTES).sum(),
+        );
+        self.unconfirmed.retain(|(document, _), _| self.documents.contains_key(document));
+    }
+
+    fn index_of(&mut self, device: PublicKey) -> u32 {
+        *self.device_indexes.entry(device).or_insert_with(|| {
+            self.devices.push(device);
+            self.devices.len() as u32 - 1
+        })
+    }
+
+    fn seconds(&self) -> u32 {
+        self.started.elapsed().as_secs() as u32
     }
 
     fn fingerprint(&self, document: &DocumentKey) -> Fingerprint {
         [0_u8, 1].map(|half| self.hasher.hash_one((half, document)))
+    }
+}
+
+impl Learned {
+    fn widen(&mut self, gap: Gap, now: u32) {
+        if gap > Gap::None {
+            (self.gap, self.gap_at) = (self.gap_since(now).max(gap), now);
+        }
+    }
+
+    fn gap_since(&self, now: u32) -> Gap {
+        if now - self.gap_at > GAP_SECONDS { Gap::None } else { self.gap }
     }
 }
 
@@ -172,5 +386,20 @@ mod tests {
     #[test]
     fn holding_fits_its_estimate() {
         assert!(size_of::<Holding>() <= HOLDING_BYTES);
+    }
+
+    #[test]
+    fn limit_drops_only_the_documents_that_were_mentioned_longest_ago() {
+        let (mut holdings, device) =
+            (Holdings::new(&MemoryBudget::of_bytes(1 << 30)), PublicKey([1; 32]));
+        let key = |number: usize| DocumentKey::from_trusted(format!("tracks:{number}"));
+        let count = 2 * HOLDINGS_BYTES_MAX / (DOCUMENT_BYTES + HOLDING_BYTES);
+        holdings.settle(&key(0), device, Position::Current);
+        for number in 1..count {
+            holdings.settle(&key(number), device, Position::Current);
+            assert_eq!(holdings.of(&key(0), device).position, Position::Current);
+        }
+        assert!(holdings.charge.bytes() <= HOLDINGS_BYTES_MAX + DOCUMENT_BYTES + HOLDING_BYTES);
+        assert_eq!([1, count - 1].map(|number| holdings.of_current(&key(number)).count()), [0, 1]);
     }
 }

@@ -3,17 +3,21 @@
 //! ```text
 //!  heads ──► process_heads ──► settled: at most the holders change
 //!                 └───────► content needed ──► process_version ──► rule::decide ──► events
+//!  tombstone ──► process_tombstone ──────────────────────────────────┘   └──► doubts: decided again later
 //! ```
 //!
 //! Snapshots and sync messages follow the same path. They differ only in how the content arrives.
 
+mod deletions;
 mod divergence;
+mod doubts;
 mod holdings;
+mod unrelated;
 
 use std::time::{Duration, Instant};
 
 use automerge::{Change, ChangeHash};
-use peat_gateway_state::command::{DIVERGENCE_FROM, NewEvent};
+use peat_gateway_state::command::DIVERGENCE_FROM;
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::record::{ALTERNATIVES_MAX, Alternative, Divergence};
 use peat_gateway_state::space::ReadError;
@@ -21,10 +25,14 @@ use peat_gateway_state::space::ReadError;
 use super::Observation;
 use crate::document::event;
 use crate::document::replica::{ApplyError, Replica};
-use crate::document::rule::{Decision, Position, Relation, Report, decide};
+use crate::document::rule::{Gap, Position, Role, Writer};
 use crate::document::version::Version;
 use crate::journal::Journal;
 use crate::reply::LinkId;
+pub(super) use deletions::{Suspects, TOMBSTONE_CONTENT};
+#[cfg(test)]
+pub(crate) use doubts::DOUBT_DELAY;
+pub(super) use doubts::Doubts;
 pub(super) use holdings::Holdings;
 
 /// How long a deleted history stays deleted whatever devices send, because they may not have
@@ -43,6 +51,15 @@ pub(super) struct Origin<'d> {
     pub document: &'d DocumentKey,
     pub transport: Transport,
     pub now: Instant,
+    /// Set if the report has waited for more evidence.
+    pub waited: Option<Waited>,
+}
+
+/// What is known about a report that has waited.
+#[derive(Clone, Copy)]
+pub(super) struct Waited {
+    pub is_live: bool,
+    pub is_outdated: bool,
 }
 
 /// How a device usually sends a document. It responds to a probe with sync messages either way.
@@ -78,37 +95,69 @@ impl<J: Journal> Observation<J> {
             return Ok(false);
         }
         if heads.iter().all(|head| replica.holds(head)) {
+            self.holdings.record_held(document, device);
             self.move_holder(origin, replica, Position::Current, heads)?;
             return Ok(false);
         }
-        let is_known = self.store.knows(document, replica, heads)?;
-        if replica.is_deleted() {
-            // Devices with the tombstone reject sync messages, so only a snapshot brings old content back.
-            return Ok(!is_known || origin.transport == Transport::Snapshot);
-        }
-        if !is_known {
+        if !self.store.knows(document, replica, heads)? {
             return Ok(true);
         }
         let sorted = event::sorted(heads);
+        if self.reviews.is_chosen(document, &sorted) {
+            return Ok(true);
+        }
         let is_alternative = replica.versions.alternatives.iter().any(|one| one.heads == sorted);
+        let position = if is_alternative { Position::Alternative } else { Position::Superseded };
+        let is_needed = match replica.is_deleted() {
+            true if is_alternative => {
+                replica.versions.holders == [device] || self.may_restore(origin, replica)
+            }
+            // A merge with an alternative has no new changes, but isn't an old copy either.
+            true => {
+                let mut diverging = replica.versions.alternatives.iter().flat_map(|one| &one.heads);
+                diverging.any(|head| sorted.contains(head)) || self.may_restore(origin, replica)
+            }
+            false => match self.needs_known(origin, replica, heads, is_alternative) {
+                Some(is_needed) => is_needed,
+                None => return Ok(false),
+            },
+        };
+        if !is_needed {
+            self.move_holder(origin, replica, position, heads)?;
+        }
+        Ok(is_needed)
+    }
+
+    /// Whether a known version may become current or an alternative again. Returns `None` if that depends on another
+    /// report, for which the device is probed.
+    fn needs_known(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &Replica,
+        heads: &[ChangeHash],
+        is_alternative: bool,
+    ) -> Option<bool> {
+        let Origin { device, document, .. } = origin;
+        let evidence = self.evidence(origin, replica);
+        let writer = self.writer_state(document, replica, evidence.writer);
+        if evidence.role == Role::Relay && writer != Writer::Behind && !is_alternative {
+            return Some(false);
+        }
         let is_holder = self.position(origin, replica) == Position::Current;
         let is_merge = heads.iter().any(|head| replica.holds(head));
-        if is_holder && !is_merge && !self.is_confirmed(origin, heads) {
-            return Ok(false);
+        // The writer still has a version that a relay replaced, so the relay's may have been an old one.
+        let is_displaced =
+            evidence.role == Role::Writer && evidence.gap > Gap::None && !is_alternative;
+        if (is_holder || is_displaced) && !is_merge && !self.is_confirmed(origin, heads) {
+            return None;
         }
-        if is_alternative {
-            if self.other_holders(document, replica, device).is_empty()
-                && !replica.unverifiable.contains(&sorted)
-            {
-                return Ok(true);
+        Some(match is_alternative {
+            true => {
+                self.other_holders(document, replica, device).is_empty()
+                    && !replica.unverifiable.contains(&event::sorted(heads))
             }
-            self.move_holder(origin, replica, Position::Alternative, heads)?;
-        } else if is_holder || is_merge {
-            return Ok(true);
-        } else {
-            self.move_holder(origin, replica, Position::Superseded, heads)?;
-        }
-        Ok(false)
+            false => is_holder || is_merge || is_displaced,
+        })
     }
 
     /// Handles a version whose content [`Observation::process_heads`] requested, and enqueues the events.
@@ -118,8 +167,11 @@ impl<J: Journal> Observation<J> {
         replica: &mut Replica,
         version: Version,
     ) -> Result<(), VersionError> {
+        let heads = event::sorted(&version.heads());
+        if self.reviews.is_chosen(origin.document, &heads) {
+            return self.adopt_chosen(origin, replica, version);
+        }
         if replica.predates_trim(&version) {
-            let heads = event::sorted(&version.heads());
             let alternatives = &replica.versions.alternatives;
             replica.unverifiable.retain(|heads| alternatives.iter().any(|one| one.heads == *heads));
             replica.unverifiable.insert(heads);
@@ -144,7 +196,10 @@ impl<J: Journal> Observation<J> {
             true => self.process_same_history(origin, replica, version)?,
             false => self.process_other_history(origin, replica, version)?,
         }
-        self.report_losers(origin, replica, branches)
+        match self.doubts.get(origin.link, origin.document) {
+            Some(_) => Ok(()),
+            None => self.report_losers(origin, replica, branches),
+        }
     }
 
     /// Sends sinks the branches that lost in a merge: a snapshot alone shows only the winner.
@@ -167,7 +222,13 @@ impl<J: Journal> Observation<J> {
         }
         let mut published = replica.versions.clone();
         published.alternatives.append(&mut branches);
-        self.enqueue_versions(origin, replica, replica.versions.clone(), &published, Vec::new())
+        self.enqueue_versions(
+            (origin.link, origin.document),
+            replica,
+            replica.versions.clone(),
+            &published,
+            Vec::new(),
+        )
     }
 
     /// Applies a later or concurrent version of the current history.
@@ -181,6 +242,7 @@ impl<J: Journal> Observation<J> {
         let hash =
             event::version_hash(&heads, self.store.may_repeat(origin.document, replica, &heads)?);
         let may_extend = self.store.journal.version() >= EXTENSIONS_VERSION;
+        self.prepare_changes(origin, replica)?;
         let event = replica.merge(version, hash, may_extend)?;
         self.enqueue(origin.link, origin.document, replica, vec![event]);
         self.move_holder(origin, replica, Position::Current, &heads)
@@ -196,129 +258,83 @@ impl<J: Journal> Observation<J> {
     ) -> Result<(), VersionError> {
         let hash =
             event::version_hash(heads, self.store.may_repeat(origin.document, replica, heads)?);
+        self.prepare_changes(origin, replica)?;
         let event = replica.extend(changes, hash)?;
         self.enqueue(origin.link, origin.document, replica, vec![event]);
         self.move_holder(origin, replica, Position::Current, heads)
     }
 
-    /// Applies the rule to a version with a history that the current version lacks.
-    fn process_other_history(
+    /// Records that a device is about to add changes to the current history.
+    pub(super) fn prepare_changes(
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
-        version: Version,
     ) -> Result<(), VersionError> {
-        let Origin { device, document, .. } = origin;
-        if replica.is_deleted() {
-            if self.may_revive(origin, replica, &version)? {
-                self.replace(origin, replica, version)?;
-                self.holdings.settle(document, device, Position::Current);
-            }
-            return Ok(());
-        }
-        let holders = self.other_holders(document, replica, device);
-        let connected: Vec<PublicKey> =
-            holders.iter().copied().filter(|holder| self.links.is_connected(holder)).collect();
-        let current = replica.state().content_text();
-        let report = Report {
-            relation: self.relation(document, replica, &version)?,
-            position: self.position(origin, replica),
-            is_live: self.holdings.of(document, device).is_live,
-            is_recorded_holder: replica.versions.holders.contains(&device),
-            is_held_by_connected: !connected.is_empty(),
-            is_held_by_any: !holders.is_empty(),
-            has_same_content: current == version.content_text(),
-        };
-        let can_diverge = self.store.journal.version() >= DIVERGENCE_FROM;
-        let decision = if can_diverge { decide(report) } else { Decision::Replace };
-        if decision == Decision::Diverge {
-            return self.diverge(origin, replica, &version);
-        }
-        let mut next = replica.versions.clone();
-        remove_holders(&mut next, |holder| *holder == device);
-        if report.is_live && report.relation == Relation::Unrelated {
+        let Origin { link, device, document, .. } = origin;
+        let is_live = self.is_live(origin);
+        self.learn_writer(origin, replica, is_live);
+        if is_live && replica.is_diverged() {
             // A live write is later than anything that an absent device has reported.
-            remove_holders(&mut next, |holder| !self.links.is_connected(holder));
-        }
-        if !version.contains(replica) {
-            self.holdings.supersede(document);
-            next.holders.clear();
-        }
-        if decision == Decision::ReplaceAndDiverge {
-            for holder in &connected {
-                self.holdings.of(document, *holder).position = Position::Alternative;
+            let mut next = replica.versions.clone();
+            for alternative in &mut next.alternatives {
+                alternative
+                    .holders
+                    .retain(|holder| *holder == device || self.links.is_connected(holder));
             }
-            let heads = event::sorted(&replica.heads());
-            next.alternatives.push(Alternative {
-                heads,
-                holders: connected,
-                content: Some(current),
-            });
+            self.record_versions((link, document), replica, next, Vec::new())?;
         }
-        self.replace(origin, replica, version)?;
-        self.holdings.settle(document, device, Position::Current);
-        next.holders.insert(0, device);
-        self.record_versions(origin, replica, next, Vec::new())
-    }
-
-    /// Makes a version the current one.
-    fn replace(
-        &mut self,
-        origin: Origin<'_>,
-        replica: &mut Replica,
-        version: Version,
-    ) -> Result<(), VersionError> {
-        let heads = version.heads();
-        let may_repeat = self.store.may_repeat(origin.document, replica, &heads)?;
-        let events: Vec<NewEvent> = match origin.transport {
-            Transport::Sync if replica.is_all_new(&version) => {
-                replica.replay(&version, may_repeat)?
-            }
-            _ => vec![replica.replace(version, event::version_hash(&heads, may_repeat))?],
-        };
-        self.enqueue(origin.link, origin.document, replica, events);
         Ok(())
     }
 
-    /// Whether a version of a deleted document restores it immediately. If not, the device is probed again.
-    fn may_revive(
-        &mut self,
-        origin: Origin<'_>,
-        replica: &Replica,
-        version: &Version,
-    ) -> Result<bool, ReadError> {
-        let Origin { link, document, now, .. } = origin;
-        if self.store.journal.version() < EXTENSIONS_VERSION {
-            return Ok(false);
+    /// Records that a device's version is about to become current.
+    fn learn_writer(&mut self, origin: Origin<'_>, replica: &Replica, is_live: bool) {
+        let Origin { device, document, .. } = origin;
+        if let Some(holder) = replica.versions.holders.first() {
+            self.holdings.assume_writer(document, *holder);
         }
-        let mut is_recreated = true;
-        // Not only the roots, which retention may have forgotten.
-        for node in version.nodes().iter().rev() {
-            is_recreated = is_recreated && !self.store.knows(document, replica, &[node.hash])?;
-        }
-        // A device that responds to a request for changes has proved that it still has the document.
-        if is_recreated && origin.transport == Transport::Sync {
-            return Ok(true);
-        }
-        let delay = if is_recreated { REORDER_WINDOW } else { REVIVAL_DELAY };
-        if self.deleted_for(document, replica)? > delay {
-            return Ok(true);
-        }
-        // A device that has the tombstone ignores the probe, so the document stays outstanding until it is listed.
-        self.links.recheck(link, document, now);
-        Ok(false)
+        let gap = match is_live {
+            true => Gap::None,
+            false if replica.is_new() => Gap::Possible,
+            false => Gap::Certain,
+        };
+        // A connected writer that never got the version isn't its source.
+        let writer = self.evidence(origin, replica).writer;
+        let is_stand_in =
+            writer.is_some_and(|writer| writer != device && !self.links.is_connected(&writer));
+        self.holdings.record_write(document, device, gap, is_stand_in);
     }
 
-    /// Returns how long ago a document was deleted; zero until the deletion is committed.
-    pub(super) fn deleted_for(
-        &self,
+    fn evidence(&mut self, origin: Origin<'_>, replica: &Replica) -> holdings::Evidence {
+        self.holdings.evidence(
+            origin.document,
+            origin.device,
+            replica.versions.holders.first().copied(),
+        )
+    }
+
+    fn writer_state(
+        &mut self,
         document: &DocumentKey,
         replica: &Replica,
-    ) -> Result<Duration, ReadError> {
-        match replica.newest_ticket <= self.output.committed() {
-            true => self.store.deleted_for(document),
-            false => Ok(Duration::ZERO),
+        writer: Option<PublicKey>,
+    ) -> Writer {
+        let holds = |writer: &PublicKey| {
+            replica.versions.holders.contains(writer)
+                || self.holdings.of_current(document).any(|one| one == *writer)
+        };
+        match writer.filter(holds) {
+            Some(writer) if self.links.is_connected(&writer) => Writer::Connected,
+            Some(_) => Writer::Absent,
+            None => Writer::Behind,
         }
+    }
+
+    /// Whether the reported version appeared while its device was connected.
+    fn is_live(&mut self, origin: Origin<'_>) -> bool {
+        origin.waited.map_or_else(
+            || self.holdings.of(origin.document, origin.device).is_live,
+            |waited| waited.is_live,
+        )
     }
 
     /// Whether the device has reported these heads twice. If not, it is probed again.
@@ -330,22 +346,6 @@ impl<J: Journal> Observation<J> {
             self.links.recheck(link, document, now);
         }
         is_confirmed
-    }
-
-    fn relation(
-        &self,
-        document: &DocumentKey,
-        replica: &Replica,
-        version: &Version,
-    ) -> Result<Relation, ReadError> {
-        let heads = version.heads();
-        let is_new = !self.store.knows(document, replica, &heads)?;
-        Ok(match version.contains(replica) {
-            true if heads.len() == 1 => Relation::Successor,
-            true if is_new => Relation::MergeWithNew,
-            false if is_new && !version.shares_changes(replica) => Relation::Unrelated,
-            _ => Relation::Recombination,
-        })
     }
 
     /// Returns what the reporting device held before its report.

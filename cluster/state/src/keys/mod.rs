@@ -7,14 +7,16 @@
 //!
 //! Keys never include their key space byte; the store prepends it.
 
+mod documents;
+
 use crate::codec::{Key, take_text};
-use crate::ids::{
-    AppId, DocumentKey, Hash32, MeshNodeId, NodeId, OrgId, PublicKey, ScopedId, SinkId, TokenId,
-};
+use crate::ids::{AppId, MeshNodeId, NodeId, OrgId, PublicKey, ScopedId, SinkId, TokenId};
 use crate::record::{
     AuditMark, ClusterKey, DirectoryIndex, Due, EntryKind, Grantee, ImportKey, ImportSource,
     RoleBinding,
 };
+
+pub use documents::*;
 
 #[doc(hidden)]
 pub use crate::compat::keys::*;
@@ -25,6 +27,44 @@ pub type KeyRange = (Vec<u8>, Vec<u8>);
 /// Returns the key of a row of [`crate::Space::Cluster`].
 pub fn cluster(key: ClusterKey) -> Vec<u8> {
     vec![key as u8]
+}
+
+/// A kind of row in [`crate::Space::Cluster`] that exists per organization, or per audit chain. The rows of one kind
+/// are adjacent, so the leader finds them without visiting every organization.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OwnedRow {
+    /// A list of [`crate::record::Erasure`].
+    Erasures,
+    /// The maximum age of the chain's entries, in ms.
+    AuditRetention,
+    /// The [`crate::record::AuditHead`] of the last entry that retention has removed. Outlives the organization.
+    AuditFloor,
+}
+
+impl OwnedRow {
+    /// Returns the key of an owner's row. The owner `None` is the cluster.
+    pub fn key(self, owner: Option<&OrgId>) -> Vec<u8> {
+        self.prefix().fixed(&audit_head(owner)).into_bytes()
+    }
+
+    /// Returns the range of all owners' rows.
+    pub fn range(self) -> KeyRange {
+        self.prefix().range()
+    }
+
+    /// Extracts the organization from a key; `None` for the cluster's row.
+    pub fn owner(key: &[u8]) -> Option<OrgId> {
+        organization_id(take_text(key)?.1).filter(|org| !org.as_str().is_empty())
+    }
+
+    fn prefix(self) -> Key {
+        Key::new().text(match self {
+            Self::Erasures => "erasures",
+            Self::AuditRetention => "audit_retention",
+            Self::AuditFloor => "audit_floor",
+        })
+    }
 }
 
 /// Returns the key of a removed node.
@@ -193,6 +233,31 @@ pub fn link_report(org: &OrgId, app: &AppId, device: &PublicKey) -> Vec<u8> {
     of_formation(org, app).text(LINKS).fixed(&device.0).into_bytes()
 }
 
+/// Returns the key of a formation's [`crate::record::CollectionPolicies`]. Like the next two, it follows the links.
+pub fn collection_policies(org: &OrgId, app: &AppId) -> Vec<u8> {
+    of_formation(org, app).text("policies").into_bytes()
+}
+
+/// Returns the key of a formation's [`crate::record::DocumentRequests`].
+pub fn document_requests(org: &OrgId, app: &AppId) -> Vec<u8> {
+    of_formation(org, app).text("requests").into_bytes()
+}
+
+/// Returns the key of a formation's [`crate::record::DocumentTotals`].
+pub fn document_totals(org: &OrgId, app: &AppId) -> Vec<u8> {
+    of_formation(org, app).text("totals").into_bytes()
+}
+
+/// Returns the record ID to which a formation's encrypted application key is bound. No formation has this ID.
+pub fn application_key_record(app: &AppId) -> String {
+    format!("{app}/application-key")
+}
+
+/// Returns the key of a formation's application key in [`crate::Space::Genesis`].
+pub fn application_key(org: &OrgId, app: &AppId) -> Vec<u8> {
+    of_organization(org).text(&application_key_record(app)).into_bytes()
+}
+
 /// Returns the key of a mesh node's certificate, and of the revoked key recorded for its node ID.
 pub fn certificate(org: &OrgId, app: &AppId, node: &MeshNodeId) -> Vec<u8> {
     of_formation(org, app).text(node.as_str()).into_bytes()
@@ -269,6 +334,11 @@ pub fn due_of(key: &[u8]) -> Option<(u64, String)> {
 /// Returns the key of a sink, of its credentials and of its cursor.
 pub fn sink(org: &OrgId, sink: &SinkId) -> Vec<u8> {
     of_organization(org).text(sink.as_str()).into_bytes()
+}
+
+/// Returns the key of a sink's [`crate::record::Decoding`] in [`crate::Space::SinkHistory`].
+pub fn sink_decoding(org: &OrgId, sink: &SinkId) -> Vec<u8> {
+    of_organization(org).text(sink.as_str()).text("decoding").into_bytes()
 }
 
 /// Returns the key of a sink's dead letter, and of its event.
@@ -366,62 +436,6 @@ pub fn journal_last_sequence(key: &[u8]) -> Option<u64> {
     key.split_last_chunk::<8>().map(|(_, last)| u64::from_be_bytes(*last))
 }
 
-/// Returns the key of a document's head record.
-pub fn document(org: &OrgId, app: &AppId, document: &DocumentKey) -> Vec<u8> {
-    of_document(org, app, document).into_bytes()
-}
-
-/// Returns the document key within a key of [`crate::Space::Document`]; `None` if the key is malformed.
-pub fn document_key(key: &[u8]) -> Option<DocumentKey> {
-    let (_org, rest) = take_text(key)?;
-    let (_app, rest) = take_text(rest)?;
-    let (document, _) = take_text(rest)?;
-    Some(DocumentKey::from_trusted(document))
-}
-
-/// Returns the key of a row of changes after the base, identified by the sequence of its first change.
-/// `document` is the key of the document's head record.
-pub fn document_change(document: &[u8], sequence: u64) -> Vec<u8> {
-    joined(document, &sequence.to_be_bytes())
-}
-
-/// Returns the sequence of the first change from the key of a row of changes; `None` if the key is malformed.
-pub fn change_sequence(key: &[u8]) -> Option<u64> {
-    key.split_last_chunk::<8>().map(|(_, first)| u64::from_be_bytes(*first))
-}
-
-/// Returns the key of a part of a document's base or checkpoint.
-pub fn document_base(org: &OrgId, app: &AppId, document: &DocumentKey, part: u32) -> Vec<u8> {
-    of_document(org, app, document).part(part).into_bytes()
-}
-
-/// Returns the index key for one of a document's changes. `document` is the key of its head record.
-pub fn change_index(document: &[u8], hash: &Hash32) -> Vec<u8> {
-    joined(document, &hash.0)
-}
-
-/// Returns the change hash at the end of a key of [`crate::Space::ChangeIndex`]; `None` if the key is
-/// malformed.
-pub fn change_hash(key: &[u8]) -> Option<Hash32> {
-    key.split_last_chunk::<32>().map(|(_, hash)| Hash32(*hash))
-}
-
-/// Returns the index key recording that a snapshot or tombstone has been journaled.
-pub fn event_index(org: &OrgId, app: &AppId, event_id: &Hash32) -> Vec<u8> {
-    of_formation(org, app).fixed(&event_id.0).into_bytes()
-}
-
-/// Returns the key of a staged part.
-pub fn change_part(
-    org: &OrgId,
-    app: &AppId,
-    document: &DocumentKey,
-    id: &Hash32,
-    part: u32,
-) -> Vec<u8> {
-    of_document(org, app, document).fixed(&id.0).part(part).into_bytes()
-}
-
 /// Returns the range that covers a whole key space, provided that its keys start with text or a small
 /// number. This holds for every key space except [`crate::Space::IdempotencyExpiry`].
 pub fn full_range() -> KeyRange {
@@ -437,11 +451,6 @@ pub fn organization_range(org: &OrgId) -> KeyRange {
 /// Returns the range of a formation's rows.
 pub fn formation_range(org: &OrgId, app: &AppId) -> KeyRange {
     of_formation(org, app).range()
-}
-
-/// Returns the range of a document's rows.
-pub fn document_range(org: &OrgId, app: &AppId, document: &DocumentKey) -> KeyRange {
-    of_document(org, app, document).range()
 }
 
 /// Returns the range of an audit chain's entries.
@@ -474,19 +483,6 @@ fn of_organization(org: &OrgId) -> Key {
 
 fn of_formation(org: &OrgId, app: &AppId) -> Key {
     of_organization(org).text(app.as_str())
-}
-
-fn of_document(org: &OrgId, app: &AppId, document: &DocumentKey) -> Key {
-    let texts = [org.as_str(), app.as_str(), document.as_str()];
-    texts.into_iter().fold(Key::with_capacity_for(&texts), Key::text)
-}
-
-/// Concatenates two parts of a key, reserving capacity for the prefix byte that the store adds.
-fn joined(start: &[u8], end: &[u8]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(start.len() + end.len() + 1);
-    key.extend_from_slice(start);
-    key.extend_from_slice(end);
-    key
 }
 
 /// The cluster's chain uses the empty component, which is never a valid organization ID.

@@ -1,0 +1,153 @@
+//! Stores collection policies, requests about single documents, application keys and the decoding of sinks.
+
+use super::documents::lifecycle;
+use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
+use super::{journal, sink};
+use crate::command::{ChangeDocument, SetApplicationKey, SetPolicies, SetSinkDecoding};
+use crate::ids::{Hash32, OrgId};
+use crate::outcome::Outcome;
+use crate::record::{
+    ALTERNATIVES_MAX, CollectionPolicies, DOCUMENT_REQUESTS_MAX, Document, DocumentAction,
+    Formation, FormationStatus, POLICIES_MAX, Sink,
+};
+use crate::rejection::Message;
+use crate::space::Space;
+use crate::{keys, query};
+
+/// Maximum number of dismissed versions per document. A new one evicts the oldest.
+const DISMISSED_MAX: usize = 2 * ALTERNATIVES_MAX;
+
+pub(super) fn set_policies(work: &mut ApplyContext<'_>, command: SetPolicies) -> Decided {
+    let SetPolicies { org_id, app_id, expected_revision, policies } = command;
+    if policies.len() > POLICIES_MAX || policies.iter().any(|policy| policy.problem().is_some()) {
+        return reject(Message::InvalidPolicies);
+    }
+    let formation = work.parent_formation(&org_id, &app_id)?;
+    check_revision(
+        expected_revision,
+        query::collection_policies(&work.rows, &org_id, &app_id)?.revision,
+    )?;
+    let policies =
+        CollectionPolicies { policies, revision: work.entry.index, changed_at: work.entry.now };
+    work.rows.put_record(Space::Peer, keys::collection_policies(&org_id, &app_id), &policies)?;
+    wake_observer(work, formation)
+}
+
+/// Queues a request for the leader, whose copy of the document may be ahead of the state.
+pub(super) fn change_document(work: &mut ApplyContext<'_>, command: ChangeDocument) -> Decided {
+    let formation = work.parent_formation(&command.org_id, &command.app_id)?;
+    let ChangeDocument { org_id, app_id, document, action } = &command;
+    let record = query::document(&work.rows, org_id, app_id, document)?;
+    let record = found(record, || Message::DocumentNotFound { document: echo(document.as_str()) })?;
+    let mut requests = query::document_requests(&work.rows, org_id, app_id)?;
+    let action = match action {
+        DocumentAction::Erase => {
+            if query::erasures(&work.rows, org_id)?.len() >= DOCUMENT_REQUESTS_MAX {
+                return reject(Message::TooManyDocumentRequests);
+            }
+            if formation.status == FormationStatus::Suspended {
+                return journal::append_erasure(work, formation, document);
+            }
+            DocumentAction::Erase
+        }
+        DocumentAction::Resolve(heads) => {
+            let heads = dismiss_others(work, &command, &record, heads.as_deref())?;
+            let is_erased =
+                matches!(requests.pending.get(document), Some((DocumentAction::Erase, _)));
+            if record.divergence.is_none() || is_erased {
+                return Ok(Outcome::Done);
+            }
+            DocumentAction::Resolve(heads)
+        }
+    };
+    requests.pending.insert(document.clone(), (action, work.entry.index));
+    if requests.pending.len() > DOCUMENT_REQUESTS_MAX {
+        return reject(Message::TooManyDocumentRequests);
+    }
+    lifecycle::write_requests(work, (org_id, app_id), &requests)?;
+    wake_observer(work, formation)
+}
+
+/// Records that all versions but the chosen one are unwanted. Returns its heads unless it is the current one.
+fn dismiss_others(
+    work: &mut ApplyContext<'_>,
+    command: &ChangeDocument,
+    record: &Document,
+    chosen: Option<&[Hash32]>,
+) -> Decided<Option<Vec<Hash32>>> {
+    let ChangeDocument { org_id, app_id, document, .. } = command;
+    let alternatives = record.divergence.iter().flat_map(|divergence| &divergence.alternatives);
+    let versions: Vec<&Vec<Hash32>> =
+        [&record.heads].into_iter().chain(alternatives.map(|one| &one.heads)).collect();
+    let mut chosen = chosen.unwrap_or(&record.heads).to_vec();
+    chosen.sort_unstable();
+    if !versions.contains(&&chosen) {
+        return reject(Message::DocumentVersionNotFound { document: document.clone() });
+    }
+    if record.divergence.is_some() {
+        let mut notes = query::document_notes(&work.rows, (org_id, app_id), document)?;
+        notes.dismissed.retain(|heads| !versions.contains(&heads));
+        notes.dismissed.extend(versions.into_iter().filter(|heads| **heads != chosen).cloned());
+        notes.dismissed.drain(..notes.dismissed.len().saturating_sub(DISMISSED_MAX));
+        work.rows.put_record(
+            Space::EventIndex,
+            keys::document(org_id, app_id, document),
+            &notes,
+        )?;
+    }
+    Ok((chosen != record.heads).then_some(chosen))
+}
+
+/// Gives a formation a new revision, which is what an idle observation waits for.
+fn wake_observer(work: &mut ApplyContext<'_>, formation: Formation) -> Decided {
+    let formation =
+        Formation { revision: work.entry.index, changed: work.last_change()?, ..formation };
+    super::formation::write(work, formation)?;
+    Ok(Outcome::Done)
+}
+
+pub(super) fn set_application_key(
+    work: &mut ApplyContext<'_>,
+    command: SetApplicationKey,
+) -> Decided {
+    let SetApplicationKey { org_id, app_id, key } = command;
+    work.parent_formation(&org_id, &app_id)?;
+    match key {
+        Some(key) => {
+            work.rows.put_record(Space::Genesis, keys::application_key(&org_id, &app_id), &key)?
+        }
+        None => work.rows.delete(Space::Genesis, keys::application_key(&org_id, &app_id))?,
+    }
+    reopen_decrypting_sinks(work, &org_id)?;
+    Ok(Outcome::Done)
+}
+
+/// Makes the sinks that hold an organization's application keys read them again.
+pub(super) fn reopen_decrypting_sinks(work: &mut ApplyContext<'_>, org: &OrgId) -> Decided<()> {
+    for sink in query::sinks(&work.rows, org, None, usize::MAX)? {
+        if query::sink_decoding(&work.rows, org, &sink.sink_id)?.decrypt {
+            reopen(work, sink)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn set_decoding(work: &mut ApplyContext<'_>, command: &SetSinkDecoding) -> Decided {
+    let SetSinkDecoding { org_id, sink_id, decoding } = command;
+    let sink = sink::existing(work, org_id, sink_id)?;
+    let key = keys::sink_decoding(org_id, sink_id);
+    match decoding.is_on() {
+        true => work.rows.put_record(Space::SinkHistory, key, decoding)?,
+        false => work.rows.delete(Space::SinkHistory, key)?,
+    }
+    reopen(work, Sink { changed: work.last_change()?, ..sink })?;
+    Ok(Outcome::Done)
+}
+
+/// Gives a sink a new revision, at which its worker starts again from the committed state.
+pub(super) fn reopen(work: &mut ApplyContext<'_>, sink: Sink) -> Decided<()> {
+    let key = keys::sink(&sink.org_id, &sink.sink_id);
+    work.rows.put_record(Space::Sink, key, &Sink { revision: work.entry.index, ..sink })?;
+    (work.effects.sinks, work.effects.configuration) = (true, true);
+    Ok(())
+}

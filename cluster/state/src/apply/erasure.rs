@@ -1,0 +1,163 @@
+//! Removes an erased document's content from the journal and the dead letters. (ADR 0062)
+//!
+//! The journal has no gaps, so each of the document's events becomes a deletion with a new ID. A journal can have
+//! gigabytes, so the leader has it rewritten in steps.
+
+use super::documents::OpenDocument;
+use super::work::{ApplyContext, Decided};
+use super::{content, dead_letters};
+use crate::command::ContinueErasure;
+use crate::hash::sha256;
+use crate::ids::OrgId;
+use crate::keys::{self, OwnedRow};
+use crate::outcome::Outcome;
+use crate::record::{
+    DeletionReason, Erasure, EventKind, EventRun, Images, JournalRow, Provenance, RunEvent,
+};
+use crate::space::{Reader as _, Space};
+use crate::{codec, query};
+
+/// Maximum number of journal rows that one step reads.
+const STEP_ROWS_MAX: usize = 4096;
+/// Maximum size of the rows that one step reads, apart from the last row.
+const STEP_BYTES_MAX: usize = 4 << 20;
+
+/// Queues the erasures of documents whose deletions have just been journaled.
+pub(super) fn begin(work: &mut ApplyContext<'_>, org: &OrgId, new: Vec<Erasure>) -> Decided<()> {
+    let mut erasures = query::erasures(&work.rows, org)?;
+    erasures.extend(new);
+    step(work, org, erasures)
+}
+
+pub(super) fn continue_erasure(work: &mut ApplyContext<'_>, command: &ContinueErasure) -> Decided {
+    let erasures = query::erasures(&work.rows, &command.org_id)?;
+    step(work, &command.org_id, erasures)?;
+    Ok(Outcome::Done)
+}
+
+/// Advances the oldest erasure, together with all that are as far along.
+fn step(work: &mut ApplyContext<'_>, org: &OrgId, erasures: Vec<Erasure>) -> Decided<()> {
+    let Some(after) = erasures.first().map(|oldest| oldest.done_through) else { return Ok(()) };
+    let (current, waiting): (Vec<_>, Vec<_>) =
+        erasures.into_iter().partition(|one| one.done_through == after);
+    let done_through = rewrite_journal(work, org, &current, after)?;
+    let (mut finished, mut left) = (Vec::new(), Vec::new());
+    for erasure in current {
+        let is_finished = done_through >= erasure.sequence && purge_changes(work, org, &erasure)?;
+        if is_finished { &mut finished } else { &mut left }
+            .push(Erasure { done_through, ..erasure });
+    }
+    if !finished.is_empty() {
+        clear_sinks(work, org, &finished)?;
+    }
+    left.extend(waiting);
+    let key = OwnedRow::Erasures.key(Some(org));
+    match left.is_empty() {
+        true => work.rows.delete(Space::Cluster, key)?,
+        false => work.rows.put_record(Space::Cluster, key, &left)?,
+    }
+    work.effects.configuration = true;
+    Ok(())
+}
+
+/// Rewrites the next rows after a sequence. Returns the last sequence that it covered.
+fn rewrite_journal(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    erasures: &[Erasure],
+    after: u64,
+) -> Decided<u64> {
+    let mut counters = query::counters(&work.rows, org)?;
+    let newest = erasures.iter().map(|erasure| erasure.sequence).max().unwrap_or(0);
+    let (start, end) = (
+        keys::journal(org, after.max(counters.journal_trimmed) + 1),
+        keys::organization_range(org).1,
+    );
+    let (mut rows, mut bytes, mut through) = (Vec::new(), 0, newest.max(after));
+    work.rows.scan(Space::Journal, &start, &end, false, &mut |key, value| {
+        let last = keys::journal_last_sequence(key).unwrap_or(u64::MAX);
+        bytes += value.len();
+        rows.push((key.to_vec(), value.to_vec()));
+        let is_full = rows.len() >= STEP_ROWS_MAX || bytes >= STEP_BYTES_MAX;
+        if is_full {
+            through = last;
+        }
+        !is_full && last < newest
+    })?;
+    for (key, stored) in rows {
+        let mut row: JournalRow = query::decode(Space::Journal, &stored)?;
+        let (mut sequence, mut is_changed) = (row.first_sequence, false);
+        for run in &mut row.runs {
+            // A run has one kind and one actor, so it lies wholly before or after an erasure's own deletion.
+            if erasures.iter().any(|one| {
+                sequence < one.sequence && one.document == run.document && one.app_id == run.app_id
+            }) {
+                is_changed |= blank(run);
+            }
+            sequence += run.events.len() as u64;
+        }
+        if is_changed {
+            let rewritten = codec::encode(&row);
+            counters.journal_bytes = (counters.journal_bytes + rewritten.len() as u64)
+                .saturating_sub(stored.len() as u64);
+            work.rows.put(Space::Journal, key, rewritten)?;
+        }
+    }
+    work.rows.put_record(Space::OrganizationCounters, keys::organization(org), &counters)?;
+    Ok(through)
+}
+
+/// Turns a run's events into deletions without content. Returns `false` if an earlier erasure has done so.
+fn blank(run: &mut EventRun) -> bool {
+    let (actor, provenance) = (DeletionReason::Erased.actor(), Some(Provenance::default()));
+    if (run.kind, &run.actor, &run.provenance) == (EventKind::Tombstone, &actor, &provenance) {
+        return false;
+    }
+    for (sequence, event) in (run.document_sequence..).zip(&mut run.events) {
+        *event = RunEvent {
+            change_hash: sha256([actor.as_bytes(), &sequence.to_be_bytes(), &event.change_hash.0]),
+            patches: b"[]".to_vec(),
+            wrapping: None,
+            images: Some(Images::default()),
+        };
+    }
+    (run.kind, run.actor, run.provenance) = (EventKind::Tombstone, actor, provenance);
+    true
+}
+
+/// Deletes change rows that were too many for the deletion's own command. Returns whether none is left.
+fn purge_changes(work: &mut ApplyContext<'_>, org: &OrgId, erasure: &Erasure) -> Decided<bool> {
+    let mut open = OpenDocument::open(work, org, &erasure.app_id, &erasure.document)?;
+    if open.record.replaced_bytes.is_none() {
+        return Ok(true);
+    }
+    open.purge_replaced(work)?;
+    let is_purged = open.record.replaced_bytes.is_none();
+    open.close(work)?;
+    Ok(is_purged)
+}
+
+/// Deletes the documents' dead letters, and restarts the workers that may have read their events ahead.
+fn clear_sinks(work: &mut ApplyContext<'_>, org: &OrgId, erasures: &[Erasure]) -> Decided<()> {
+    for sink in query::sinks(&work.rows, org, None, usize::MAX)? {
+        let mut letters = query::dead_letters(&work.rows, org, &sink.sink_id, None, usize::MAX)?;
+        letters.retain(|letter| {
+            erasures.iter().any(|one| {
+                letter.sequence < one.sequence
+                    && one.document == letter.document
+                    && one.app_id == letter.app_id
+            })
+        });
+        let acknowledged =
+            query::cursor(&work.rows, org, &sink.sink_id)?.map_or(0, |cursor| cursor.acknowledged);
+        let is_behind = erasures.iter().any(|one| acknowledged + 1 < one.sequence);
+        let id = sink.sink_id.clone();
+        if sink.enabled && is_behind {
+            content::reopen(work, sink)?;
+        }
+        if !letters.is_empty() {
+            dead_letters::remove_all(work, (org, &id), &letters)?;
+        }
+    }
+    Ok(())
+}

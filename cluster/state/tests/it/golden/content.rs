@@ -1,0 +1,66 @@
+//! Golden bytes of the records and commands of collection policies, deletions, decoding and audit retention.
+
+use peat_gateway_state::codec;
+use peat_gateway_state::command::*;
+use peat_gateway_state::record::*;
+
+use super::Samples;
+use crate::support::make::{self, app, doc, hash, org, sink_id};
+
+pub(super) fn add(samples: &mut Samples, fence: Fence) {
+    let mut policy = CollectionPolicy::default();
+    (policy.collection, policy.version_fields) = ("tracks*".into(), vec!["meta.at".into()]);
+    (policy.expire_after_ms, policy.absence_ms) = (Some(1000), Some(2000));
+    (policy.expire_unheld, policy.soft_delete, policy.ignore) = (true, false, true);
+    samples.add("full", &policy);
+    let mut policies = CollectionPolicies::default();
+    (policies.policies, policies.revision, policies.changed_at) = (vec![policy.clone()], 1, 2);
+    samples.add("full", &policies);
+    let decoding = Decoding::new(false, true);
+    samples.add("full", &decoding);
+
+    use DeletionReason::*;
+    samples.add_variants(&[Tombstone, Expired, Unheld, SoftDeleted, Ignored, Erased]);
+    let mut deletion = Deletion::by_tombstone(hash("t"), 1);
+    deletion.last_version = Some(("meta.at".into(), "2".into()));
+    samples.add("full", &deletion);
+    let mut notes = DocumentNotes::default();
+    (notes.deletion, notes.dismissed) = (Some(deletion), vec![vec![hash("h")]]);
+    samples.add("full", &notes);
+    let mut totals = DocumentTotals::default();
+    (totals.deleted, totals.diverged, totals.forgotten_sequence, totals.forgotten_at) =
+        (1, 2, 3, 4);
+    samples.add("full", &totals);
+    samples.add_variants(&[DocumentAction::Erase, DocumentAction::Resolve(Some(vec![hash("h")]))]);
+    let mut requests = DocumentRequests::default();
+    requests.pending.insert(doc("a"), (DocumentAction::Erase, 1));
+    samples.add("full", &requests);
+    // Only `apply` creates one.
+    let erasure = codec::encode(&(app("alpha"), doc("a"), 2_u64, 1_u64));
+    samples.add("full", &codec::decode_exact::<Erasure>(&erasure).expect("these are its fields"));
+
+    let formation = || (org("acme"), app("alpha"));
+    let set = SetPolicies::new(formation(), Some(1), vec![policy]);
+    let change = ChangeDocument::new(formation(), doc("a"), DocumentAction::Erase);
+    let step = ContinueErasure::new(fence, org("acme"));
+    let key = SetApplicationKey::new(formation(), Some(make::sealed(1)));
+    let decode = SetSinkDecoding::new(org("acme"), sink_id("S1"), decoding);
+    let retain = SetAuditRetention::new(Some(org("acme")), Some(10_000));
+    let trim = TrimAudit::new(fence, Some(org("acme")));
+    samples.add("full", &set);
+    samples.add("full", &change);
+    samples.add("full", &step);
+    samples.add("full", &key);
+    samples.add("full", &decode);
+    samples.add("full", &retain);
+    samples.add("full", &trim);
+    samples.add_variants(&[
+        Extension::SetPolicies(set),
+        Extension::ChangeDocument(change),
+        Extension::ContinueErasure(step),
+        Extension::SetApplicationKey(key),
+        Extension::SetSinkDecoding(decode),
+        Extension::SetAuditRetention(retain),
+        Extension::TrimAudit(trim),
+    ]);
+}

@@ -1,0 +1,295 @@
+//! API types for collection policies, requests about single documents, and decoding.
+
+use peat_gateway_state::record::{CollectionPolicy, Decoding};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::SecretText;
+
+const MINUTE_MS: u64 = 60_000;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+
+/// How the documents of some collections end, and how their versions are ordered.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PolicyRule {
+    /// A collection's name, in which `*` matches any text.
+    pub collection: String,
+    /// Deletes a document after this many ms without an update; at least 1000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expire_after_ms: Option<u64>,
+    /// Deletes a document when no device holds it any more.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub expire_unheld: bool,
+    /// Treats `_deleted: true` as a deletion.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub soft_delete: bool,
+    /// Neither stores nor delivers the documents, and deletes those that are stored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore: bool,
+    /// Dotted paths of timestamps or counters. The first that both of two versions have decides which is newer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub version_fields: Vec<String>,
+    /// How many ms a disconnected device still counts as holding its documents. Default: 24 hours.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub absence_ms: Option<u64>,
+}
+
+impl PolicyRule {
+    /// Returns a policy that changes nothing for these collections.
+    pub fn new(collection: impl Into<String>) -> Self {
+        Self { collection: collection.into(), ..Self::default() }
+    }
+
+    /// Returns the policies that follow Peat's own defaults.
+    ///
+    /// Peat gives some collections a time to live. Others expire only on devices that run its optional timer, so their
+    /// documents stay for as long as any device holds them. The version fields are those of Peat's types.
+    pub fn peat_preset() -> Vec<Self> {
+        let rule = |collection: &str, expire_after_ms, expire_unheld, fields: &[&str]| Self {
+            expire_after_ms,
+            expire_unheld,
+            soft_delete: true,
+            version_fields: fields.iter().map(|field| (*field).to_owned()).collect(),
+            ..Self::new(collection)
+        };
+        vec![
+            rule("beacons", Some(HOUR_MS), false, &["timestamp"]),
+            rule("platforms", Some(HOUR_MS), false, &["last_heartbeat", "timestamp"]),
+            rule("node*positions", Some(10 * MINUTE_MS), false, &["timestamp"]),
+            rule("fleet/*/position", Some(HOUR_MS), false, &["timestamp"]),
+            rule("fleet/*/heartbeat", Some(HOUR_MS), false, &["timestamp"]),
+            rule("fleet/*/task-state", Some(HOUR_MS), false, &["timestamp"]),
+            rule("capabilities", None, true, &[]),
+            rule("cells", None, true, &["last_update", "timestamp"]),
+            rule("nodes", None, false, &["last_heartbeat", "timestamp"]),
+            rule("tracks", None, false, &["last_update", "last_seen", "timestamp"]),
+            rule("commands", None, false, &["last_update"]),
+            rule("node*states", None, false, &["timestamp"]),
+            rule("cell*states", None, false, &["timestamp"]),
+            rule("*", None, false, &[]),
+        ]
+    }
+}
+
+impl From<PolicyRule> for CollectionPolicy {
+    fn from(rule: PolicyRule) -> Self {
+        let mut policy = Self::default();
+        (policy.collection, policy.version_fields) = (rule.collection, rule.version_fields);
+        (policy.expire_after_ms, policy.absence_ms) = (rule.expire_after_ms, rule.absence_ms);
+        (policy.expire_unheld, policy.soft_delete, policy.ignore) =
+            (rule.expire_unheld, rule.soft_delete, rule.ignore);
+        policy
+    }
+}
+
+impl From<CollectionPolicy> for PolicyRule {
+    fn from(policy: CollectionPolicy) -> Self {
+        let CollectionPolicy {
+            collection,
+            expire_after_ms,
+            expire_unheld,
+            soft_delete,
+            ignore,
+            version_fields,
+            absence_ms,
+            ..
+        } = policy;
+        Self {
+            collection,
+            expire_after_ms,
+            expire_unheld,
+            soft_delete,
+            ignore,
+            version_fields,
+            absence_ms,
+        }
+    }
+}
+
+/// A formation's collection policies. The first that matches a collection applies. Without one, nothing expires.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PoliciesBody {
+    /// The policies, in order.
+    #[serde(default)]
+    pub policies: Vec<PolicyRule>,
+    /// Appends Peat's own defaults, except for the patterns that `policies` has.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub preset: bool,
+}
+
+impl PoliciesBody {
+    /// Creates the body.
+    pub fn new(policies: Vec<PolicyRule>, preset: bool) -> Self {
+        Self { policies, preset }
+    }
+
+    /// Returns the policies to store. The error has the JSON pointer of the first invalid field, and what it must be.
+    ///
+    /// # Errors
+    /// A policy is invalid or could never apply, or there are too many.
+    pub fn to_policies(&self) -> Result<Vec<CollectionPolicy>, (String, String)> {
+        let preset = PolicyRule::peat_preset().into_iter().filter(|_| self.preset);
+        let added = preset.filter(|rule| {
+            self.policies
+                .iter()
+                .all(|own| own.collection != rule.collection && own.collection != "*")
+        });
+        let max = peat_gateway_state::record::POLICIES_MAX;
+        let all: Vec<CollectionPolicy> =
+            self.policies.iter().cloned().chain(added).take(max + 1).map(Into::into).collect();
+        if all.len() > max {
+            return Err(("/policies".to_owned(), format!("must have at most {max} entries")));
+        }
+        for (at, policy) in all.iter().enumerate().take(self.policies.len()) {
+            let shadow = all[..at].iter().find(|earlier| earlier.matches(&policy.collection));
+            let shadowed = shadow.map(|earlier| {
+                (
+                    "collection",
+                    format!("must come before `{}`, which matches first", earlier.collection),
+                )
+            });
+            if let Some((field, rule)) = policy.problem().or(shadowed) {
+                return Err((format!("/policies/{at}/{field}"), rule));
+            }
+        }
+        Ok(all)
+    }
+}
+
+/// A formation's stored collection policies.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct PoliciesView {
+    /// The policies, in order. The first that matches a collection applies.
+    pub policies: Vec<PolicyRule>,
+    /// The revision of the policies, also sent as `ETag`, for `If-Match`.
+    pub revision: u64,
+}
+
+/// How many documents a formation has.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DocumentTotalsView {
+    /// The organization's ID.
+    pub org_id: String,
+    /// The formation's ID.
+    pub app_id: String,
+    /// The documents that aren't deleted.
+    pub live: u64,
+    /// The maximum number of live documents: `max_documents_per_formation`.
+    pub quota: u64,
+    /// Whether at least 80 % of the quota is used.
+    pub near_quota: bool,
+    /// The deleted documents that are still remembered.
+    pub deleted: u64,
+    /// The documents of which devices hold conflicting versions.
+    pub diverged: u64,
+}
+
+/// Why a document is deleted, and what is still being done to it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DocumentStatus {
+    /// Whether the document is deleted.
+    pub deleted: bool,
+    /// Why it is deleted: `tombstone`, `expired`, `unheld`, `soft_deleted`, `ignored` or `erased`. Null if it isn't, or
+    /// was deleted before cluster version 9.
+    pub reason: Option<String>,
+    /// Whether devices hold conflicting versions of the document.
+    pub diverged: bool,
+    /// Whether an erasure has yet to remove the content from the state, the journal and the dead letters.
+    pub erasing: bool,
+    /// Whether a resolution has yet to take effect. One that chooses another version waits for a device that holds it.
+    pub resolving: bool,
+}
+
+/// The version with which a divergence ends.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Resolution {
+    /// The heads of one of the document's `versions`. Default: the current version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heads: Option<Vec<String>>,
+}
+
+/// The key with which a formation's devices encrypt their documents.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ApplicationKeyBody {
+    /// 32 bytes in base64, as in peat-node's `PEAT_NODE_ENCRYPTION_KEY`.
+    #[schema(value_type = String, write_only)]
+    pub key: SecretText,
+}
+
+impl ApplicationKeyBody {
+    /// Creates the body.
+    pub fn new(key: SecretText) -> Self {
+        Self { key }
+    }
+}
+
+/// Whether a formation has an application key, and whether it fits. The key itself can't be read.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ApplicationKeyView {
+    /// Whether a key is stored.
+    pub configured: bool,
+    /// How many encrypted documents the key decrypts, among the 200 most recently changed documents.
+    pub readable: u64,
+    /// How many of them it doesn't decrypt.
+    pub unreadable: u64,
+}
+
+/// Which encoded content a sink receives as JSON.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SinkDecoding {
+    /// Attachment records, and the payloads of peat-node's NATS bridge.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub records: bool,
+    /// `ENC:v1:` values, with the application key of their formation. Redaction applies to the plaintext.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub decrypt: bool,
+}
+
+impl From<Decoding> for SinkDecoding {
+    fn from(decoding: Decoding) -> Self {
+        Self { records: decoding.records, decrypt: decoding.decrypt }
+    }
+}
+
+impl From<SinkDecoding> for Decoding {
+    fn from(decoding: SinkDecoding) -> Self {
+        Self::new(decoding.records, decoding.decrypt)
+    }
+}
+
+/// How long an audit chain's entries are kept.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AuditRetentionBody {
+    /// The age in ms at which an entry is removed, once it has been forwarded; at least 10000. Null keeps all entries.
+    pub max_age_ms: Option<u64>,
+}
+
+/// An audit chain's retention, and what it has removed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct AuditRetentionView {
+    /// The age in ms at which an entry is removed, once it has been forwarded; null if all are kept.
+    pub max_age_ms: Option<u64>,
+    /// The number of the last removed entry; 0 if none has been removed.
+    pub removed_through: u64,
+    /// That entry's hash, which the first remaining entry references.
+    pub removed_hash: Option<String>,
+}

@@ -1,0 +1,101 @@
+//! `formation application-key` and `sink decode`: reading encrypted and encoded content as JSON.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use peat_gateway_api_types::{ApplicationKeyBody, ApplicationKeyView, SecretText, SinkDecoding};
+use peat_gateway_client::requests;
+use serde_json::json;
+
+use super::fields::columns;
+use super::output::Column;
+use super::{Context, Failure, peat_node};
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum KeyVerb {
+    /// Show whether a key is stored, and whether it decrypts the recent documents
+    Show {
+        /// Formation ID
+        formation: String,
+    },
+    /// Store the key; nothing is decrypted until a sink or a read opts in
+    Set {
+        /// Formation ID
+        formation: String,
+        /// File with peat-node's PEAT_NODE_ENCRYPTION_KEY, in base64; `-` reads standard input
+        #[arg(long, value_name = "FILE")]
+        key_file: PathBuf,
+    },
+    /// Remove the key
+    Remove {
+        /// Formation ID
+        formation: String,
+    },
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Decode {
+    /// Sink ID or name
+    pub(crate) sink: String,
+    /// Deliver attachment records and the payloads of peat-node's NATS bridge as JSON
+    #[arg(long)]
+    records: bool,
+    /// Deliver `ENC:v1:` values decrypted, with the application key of their formation
+    #[arg(long)]
+    decrypt: bool,
+    /// Deliver the content as the devices store it
+    #[arg(long, conflicts_with_all = ["records", "decrypt"])]
+    off: bool,
+}
+
+const KEY_COLUMNS: &[Column] = columns! { ApplicationKeyView:
+    ("CONFIGURED", configured),
+    ("READABLE", readable),
+    ("UNREADABLE", unreadable),
+};
+const DECODING_COLUMNS: &[Column] = columns! { SinkDecoding:
+    ("RECORDS", records),
+    ("DECRYPT", decrypt),
+};
+
+/// Runs a subcommand of `formation application-key`.
+///
+/// # Errors
+/// The key's file can't be read, or the gateway rejects the request or is unreachable.
+pub(crate) async fn key(context: &Context, org: &str, verb: KeyVerb) -> Result<(), Failure> {
+    let request = match verb {
+        KeyVerb::Show { formation } => requests::get_application_key(org, formation),
+        KeyVerb::Remove { formation } => {
+            return context.execute(requests::delete_application_key(org, formation)).await;
+        }
+        KeyVerb::Set { formation, key_file } => {
+            let key = SecretText::new(
+                peat_node::read_key("application key", "PEAT_NODE_ENCRYPTION_KEY", &key_file)?
+                    .as_str(),
+            );
+            requests::set_application_key(org, formation, &ApplicationKeyBody::new(key))
+        }
+    };
+    let view = context.client.call(request).await?;
+    if view.configured && view.unreadable > 0 {
+        let (wrong, all) = (view.unreadable, view.unreadable + view.readable);
+        eprintln!(
+            "warning: the key doesn't decrypt {wrong} of {all} recent encrypted documents; compare it with the devices' key"
+        );
+    }
+    context.print_record(KEY_COLUMNS, &json!(view))
+}
+
+/// Sets a sink's decoding or, without any option, shows it.
+///
+/// # Errors
+/// The gateway rejects the request or is unreachable.
+pub(crate) async fn sink(context: &Context, org: &str, decode: &Decode) -> Result<(), Failure> {
+    let mut decoding = SinkDecoding::default();
+    (decoding.records, decoding.decrypt) = (decode.records, decode.decrypt);
+    let request = match decode.off || decoding != SinkDecoding::default() {
+        true => requests::set_sink_decoding(org, &decode.sink, &decoding),
+        false => requests::get_sink_decoding(org, &decode.sink),
+    };
+    context.print_record(DECODING_COLUMNS, context.client.send(request).await?.json())
+}

@@ -1,0 +1,155 @@
+//! `formation policy`: how each collection's documents end, and how their versions are ordered.
+
+use clap::{Args, Subcommand};
+use peat_gateway_api_types::{PoliciesBody, PoliciesView, PolicyRule};
+use peat_gateway_client::requests;
+use peat_gateway_state::record::{CollectionPolicy, may_remove_more};
+use serde_json::{Value, json};
+
+use super::output::Format;
+use super::{Context, Exit, Failure, amount, confirm, output};
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum Verb {
+    /// List the policies; the first that matches a collection applies
+    List {
+        /// Formation ID
+        formation: String,
+    },
+    /// Add the policy of a collection or pattern, or replace it
+    Set(Set),
+    /// Remove the policy of a collection or pattern; documents that have expired don't return
+    Remove {
+        /// Formation ID
+        formation: String,
+        /// Collection or pattern, as listed
+        collection: String,
+        /// Don't ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
+    /// Add Peat's own defaults: expiry of beacons and platforms, `_deleted`, and the version fields of its types
+    Preset {
+        /// Formation ID
+        formation: String,
+        /// Don't ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Set {
+    /// Formation ID
+    formation: String,
+    /// Collection, or a pattern in which `*` matches any text
+    collection: String,
+    /// Delete a document after this long without an update, such as `1h`
+    #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds)]
+    expire_after: Option<u64>,
+    /// Delete a document when no device holds it any more
+    #[arg(long)]
+    expire_unheld: bool,
+    /// Treat `_deleted: true` as a deletion
+    #[arg(long)]
+    soft_delete: bool,
+    /// Neither store nor deliver the documents, and delete those that are stored
+    #[arg(long, conflicts_with_all = ["expire_after", "expire_unheld", "soft_delete", "version_fields"])]
+    ignore: bool,
+    /// Dotted path of a timestamp or counter that decides which version is newer; repeat it for alternatives
+    #[arg(long = "version-field", value_name = "PATH", value_delimiter = ',')]
+    version_fields: Vec<String>,
+    /// How long a disconnected device still counts as holding its documents [default: 24h]
+    #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds)]
+    absence: Option<u64>,
+    /// Don't ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+/// Runs the subcommand, and prints the resulting policies.
+///
+/// # Errors
+/// The operator declined, or the gateway rejects a request or is unreachable.
+pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), Failure> {
+    let (Verb::List { formation }
+    | Verb::Set(Set { formation, .. })
+    | Verb::Remove { formation, .. }
+    | Verb::Preset { formation, .. }) = &verb;
+    let app = formation.clone();
+    let stored = context.client.call(requests::get_policies(org, &app)).await?;
+    let mut body = PoliciesBody::new(stored.policies.clone(), matches!(verb, Verb::Preset { .. }));
+    let is_confirmed = match verb {
+        Verb::List { .. } => return print(context, &stored),
+        Verb::Preset { yes, .. } => yes,
+        Verb::Remove { collection, yes, .. } => {
+            let at = body.policies.iter().position(|rule| rule.collection == collection);
+            let missing = || {
+                Failure::new(
+                    Exit::Usage,
+                    format!("{app} has no policy for {collection}; see `formation policy list`"),
+                )
+            };
+            body.policies.remove(at.ok_or_else(missing)?);
+            yes
+        }
+        Verb::Set(set) => {
+            let mut rule = PolicyRule::new(set.collection);
+            (rule.expire_after_ms, rule.absence_ms, rule.version_fields) =
+                (set.expire_after, set.absence, set.version_fields);
+            (rule.expire_unheld, rule.soft_delete, rule.ignore) =
+                (set.expire_unheld, set.soft_delete, set.ignore);
+            insert(&mut body.policies, rule);
+            set.yes
+        }
+    };
+    if deletes_more(&stored.policies, &body) {
+        eprintln!(
+            "This applies to the stored documents of {app} too, and deletes those that it covers with their history."
+        );
+        confirm::ask(is_confirmed)?;
+    }
+    let request = requests::set_policies(org, &app, &body).if_match(Some(stored.revision));
+    print(context, &context.client.call(request).await?)
+}
+
+/// Replaces the policy with the same pattern, or adds one before the first pattern that would hide it.
+fn insert(policies: &mut Vec<PolicyRule>, rule: PolicyRule) {
+    match policies
+        .iter()
+        .position(|other| CollectionPolicy::from(other.clone()).matches(&rule.collection))
+    {
+        Some(at) if policies[at].collection == rule.collection => policies[at] = rule,
+        at => policies.insert(at.unwrap_or(policies.len()), rule),
+    }
+}
+
+/// Whether new policies may delete documents that the stored ones keep.
+pub(crate) fn deletes_more(stored: &[PolicyRule], new: &PoliciesBody) -> bool {
+    let stored: Vec<CollectionPolicy> = stored.iter().cloned().map(Into::into).collect();
+    new.to_policies().is_ok_and(|new| may_remove_more(&stored, &new))
+}
+
+fn print(context: &Context, view: &PoliciesView) -> Result<(), Failure> {
+    if context.format == Format::Json {
+        return Ok(output::write(&output::json(&json!(view)))?);
+    }
+    let row = |rule: &PolicyRule| {
+        let after = rule.expire_after_ms.map(|ms| format!("after {}", amount::format_duration(ms)));
+        let expiry: Vec<String> =
+            after.into_iter().chain(rule.expire_unheld.then(|| "when unheld".to_owned())).collect();
+        let expires = match (rule.ignore, expiry.is_empty()) {
+            (true, _) => "ignored".to_owned(),
+            (false, true) => "never".to_owned(),
+            (false, false) => expiry.join(", "),
+        };
+        json!({"collection": rule.collection, "expires": expires, "soft": rule.soft_delete, "fields": rule.version_fields.join(", ")})
+    };
+    let columns = [
+        ("COLLECTION", "/collection"),
+        ("EXPIRES", "/expires"),
+        ("SOFT DELETE", "/soft"),
+        ("VERSION FIELDS", "/fields"),
+    ];
+    context.print_rows(&columns, &view.policies.iter().map(row).collect::<Vec<Value>>())
+}

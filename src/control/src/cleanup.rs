@@ -1,0 +1,84 @@
+//! The leader's task that finishes erasures and applies the retention of audit chains, both in bounded steps.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_state::command::{ContinueErasure, Extension, TrimAudit};
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::query;
+
+/// Time between two searches for work.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Each trim adds an entry, so a chain is trimmed only this many times within its maximum age.
+const TRIMS_PER_AGE: u64 = 8;
+/// Maximum time between two trims of a chain.
+const TRIM_INTERVAL_MAX: Duration = Duration::from_secs(3600);
+/// A chain with more removable entries than this is trimmed again without waiting.
+const BACKLOG_ENTRIES_MIN: u64 = 1000;
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+/// Runs until this node loses leadership.
+pub async fn run(work: LeaderWork) {
+    let (mut trimmed, mut pause) = (BTreeMap::new(), INTERVAL);
+    while work.shutdown.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
+        let started = Instant::now();
+        pause = match step(&work, &mut trimmed).await {
+            // Every node applies each step, so the task is busy at most half of the time.
+            Ok(true) => started.elapsed(),
+            Ok(false) => INTERVAL,
+            Err(error) => {
+                tracing::warn!(%error, "failed to continue an erasure or to trim the audit log; retrying");
+                INTERVAL * 5
+            }
+        };
+    }
+}
+
+/// Does one step for each organization and chain that needs one. Returns whether more may be left.
+async fn step(
+    work: &LeaderWork,
+    trimmed: &mut BTreeMap<Option<OrgId>, Instant>,
+) -> Result<bool, Failure> {
+    let (erasing, retentions) = work
+        .read(|view| Ok((query::erasing_organizations(view)?, query::audit_retentions(view)?)))
+        .await?;
+    let mut has_more = !erasing.is_empty();
+    for org in erasing {
+        work.propose(Extension::ContinueErasure(ContinueErasure::new(work.fence, org)).into())
+            .await?;
+    }
+    let previous = std::mem::take(trimmed);
+    for (chain, age_ms) in retentions {
+        let interval = Duration::from_millis(age_ms / TRIMS_PER_AGE).min(TRIM_INTERVAL_MAX);
+        if let Some(at) = previous.get(&chain).filter(|at| at.elapsed() < interval) {
+            trimmed.insert(chain, *at);
+            continue;
+        }
+        let (before, due) = removable(work, chain.clone()).await?;
+        if due > 0 {
+            work.propose(Extension::TrimAudit(TrimAudit::new(work.fence, chain.clone())).into())
+                .await?;
+        }
+        // A trim stops at an entry that doesn't verify.
+        match removable(work, chain.clone()).await? {
+            (floor, left) if floor > before && left > BACKLOG_ENTRIES_MIN => has_more = true,
+            _ => drop(trimmed.insert(chain, Instant::now())),
+        }
+    }
+    Ok(has_more)
+}
+
+/// Returns the number of a chain's last removed entry, and how many more may be removed.
+async fn removable(work: &LeaderWork, chain: Option<OrgId>) -> Result<(u64, u64), Failure> {
+    let read = work.read(move |view| {
+        let floor = query::audit_floor(view, chain.as_ref())?.number;
+        Ok((
+            floor,
+            query::removable_audit(view, chain.as_ref(), unix_ms())?.map_or(0, |last| last - floor),
+        ))
+    });
+    Ok(read.await?)
+}

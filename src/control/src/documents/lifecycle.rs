@@ -1,0 +1,217 @@
+//! Collection policies, erasure, the resolution of divergences, and the counts of documents. (ADR 0062)
+
+use peat_gateway_api_types::{DocumentStatus, DocumentTotalsView, PoliciesBody, PoliciesView};
+use peat_gateway_state::command::{ChangeDocument, Extension, SetPolicies};
+use peat_gateway_state::ids::{DocumentKey, Hash32};
+use peat_gateway_state::record::{DocumentAction, Formation, may_remove_more};
+use peat_gateway_state::{ReadError, Reader, query};
+
+use super::Documents;
+use crate::access::{Operation, Resource, authorize};
+use crate::formation_ref::FormationRef;
+use crate::scope::Scope;
+use crate::{Call, Error, Page, Reply};
+
+/// The percentage of the document quota from which operators are warned.
+const NEAR_QUOTA_PERCENT: u64 = 80;
+
+impl Documents {
+    /// Returns a formation's collection policies.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn policies(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+    ) -> Result<Reply<PoliciesView>, Error> {
+        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
+        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        scope.formation(&snapshot)?;
+        let stored = query::collection_policies(snapshot.reader(), &scope.org, &scope.app)?;
+        let mut view = PoliciesView::default();
+        (view.policies, view.revision) =
+            (stored.policies.into_iter().map(Into::into).collect(), stored.revision);
+        Ok(Reply { value: view, index: snapshot.index() })
+    }
+
+    /// Replaces a formation's collection policies.
+    ///
+    /// # Errors
+    /// `not_found`, `invalid_settings`, `precondition_failed`, `version_not_enabled`. Policies that may delete stored
+    /// documents need the permission to change retention, and fall under the two-person rule.
+    pub async fn set_policies(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        expected_revision: Option<u64>,
+        body: &PoliciesBody,
+    ) -> Result<Reply<PoliciesView>, Error> {
+        authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
+        let invalid = |(pointer, rule): (String, String)| {
+            Error::field("invalid_settings", &pointer, format!("{pointer} {rule}"))
+        };
+        let (scope, policies) =
+            (FormationRef::parse(org, app)?, body.to_policies().map_err(invalid)?);
+        let snapshot = self.store.read_linearizable(0).await?;
+        let stored = query::collection_policies(snapshot.reader(), &scope.org, &scope.app)?;
+        if scope.formation(&snapshot)?.documents > 0 && may_remove_more(&stored.policies, &policies)
+        {
+            authorize(&call.caller, Operation::ChangeRetention, Resource::Formation(org, app))?;
+        }
+        drop(snapshot);
+        let mut view = PoliciesView::default();
+        view.policies = policies.iter().cloned().map(Into::into).collect();
+        let command = SetPolicies::new((scope.org, scope.app), expected_revision, policies);
+        let index = self.store.propose(call, Extension::SetPolicies(command).into()).await?.index;
+        view.revision = index;
+        Ok(Reply { value: view, index })
+    }
+
+    /// Returns why a document is deleted, and what is still being done to it.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn status(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        key: &str,
+    ) -> Result<Reply<DocumentStatus>, Error> {
+        authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
+        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        Ok(Reply {
+            value: status(snapshot.reader(), &scope, &document_key(key)?)?,
+            index: snapshot.index(),
+        })
+    }
+
+    /// Starts to erase a document.
+    ///
+    /// # Errors
+    /// `not_found`, `quota_exceeded`, `version_not_enabled`, and `approval_required` under the two-person rule.
+    pub async fn erase(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        key: &str,
+    ) -> Result<Reply<DocumentStatus>, Error> {
+        authorize(&call.caller, Operation::ChangeRetention, Resource::Formation(org, app))?;
+        self.request(call, FormationRef::parse(org, app)?, key, DocumentAction::Erase).await
+    }
+
+    /// Ends a document's divergence in favor of the version with these heads, or of the current one.
+    ///
+    /// # Errors
+    /// `not_found`, `invalid_body`, `quota_exceeded`, `version_not_enabled`.
+    pub async fn resolve(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        key: &str,
+        heads: Option<&[String]>,
+    ) -> Result<Reply<DocumentStatus>, Error> {
+        authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
+        let parse = |text: &String| {
+            let mut hash = Hash32::default();
+            let invalid = |_| {
+                Error::field("invalid_body", "/heads", "each head must have 64 hexadecimal digits")
+            };
+            hex::decode_to_slice(text.trim(), &mut hash.0).map(|()| hash).map_err(invalid)
+        };
+        let heads = heads.map(|heads| heads.iter().map(parse).collect()).transpose()?;
+        self.request(call, FormationRef::parse(org, app)?, key, DocumentAction::Resolve(heads))
+            .await
+    }
+
+    async fn request(
+        &self,
+        call: &Call,
+        scope: FormationRef,
+        key: &str,
+        action: DocumentAction,
+    ) -> Result<Reply<DocumentStatus>, Error> {
+        let key = document_key(key)?;
+        let command =
+            ChangeDocument::new((scope.org.clone(), scope.app.clone()), key.clone(), action);
+        let index =
+            self.store.propose(call, Extension::ChangeDocument(command).into()).await?.index;
+        Ok(Reply {
+            value: status(self.store.read_since(index).await?.reader(), &scope, &key)?,
+            index,
+        })
+    }
+
+    /// Returns the numbers of documents of the formations in `scope` that the caller may read, starting after the
+    /// organization and formation in `after`, which a space separates.
+    ///
+    /// # Errors
+    /// The caller isn't allowed to read any formation in `scope`, or the organization doesn't exist.
+    pub async fn totals(
+        &self,
+        call: &Call,
+        scope: Scope,
+        after: Option<String>,
+        limit: usize,
+    ) -> Result<Reply<Page<DocumentTotalsView>>, Error> {
+        scope.authorize(&call.caller, Operation::ReadFormation)?;
+        let read = move |reader: &dyn Reader, caller: &_| {
+            let formations = scope.formations(reader, caller, Operation::ReadFormation)?;
+            let is_later =
+                |one: &&Formation| after < Some(format!("{} {}", one.org_id, one.app_id));
+            let all: Result<_, _> = formations
+                .iter()
+                .filter(is_later)
+                .take(limit + 1)
+                .map(|formation| totals(reader, formation))
+                .collect();
+            Ok(Page::cut(all?, limit))
+        };
+        self.store.read_blocking(call, read).await
+    }
+}
+
+/// Returns a formation's numbers of documents.
+///
+/// # Errors
+/// The state can't be read.
+pub fn totals(reader: &dyn Reader, formation: &Formation) -> Result<DocumentTotalsView, ReadError> {
+    let Formation { org_id, app_id, documents, .. } = formation;
+    let (stored, mut view) =
+        (query::document_totals(reader, org_id, app_id)?, DocumentTotalsView::default());
+    (view.org_id, view.app_id) = (org_id.to_string(), app_id.to_string());
+    (view.live, view.deleted, view.diverged) = (
+        documents.saturating_sub(stored.deleted).into(),
+        stored.deleted.into(),
+        stored.diverged.into(),
+    );
+    view.quota = query::organization(reader, org_id)?
+        .map_or(0, |found| found.quotas.max_documents_per_formation.into());
+    view.near_quota = view.live > 0 && 100 * view.live >= NEAR_QUOTA_PERCENT * view.quota;
+    Ok(view)
+}
+
+pub(super) fn document_key(key: &str) -> Result<DocumentKey, Error> {
+    DocumentKey::parse(key).map_err(|_| Error::not_found("document", key))
+}
+
+fn status(
+    reader: &dyn Reader,
+    FormationRef { org, app, .. }: &FormationRef,
+    key: &DocumentKey,
+) -> Result<DocumentStatus, Error> {
+    let head = query::document(reader, org, app, key)?
+        .ok_or_else(|| Error::not_found("document", key.as_str()))?;
+    let deletion =
+        query::document_notes(reader, (org, app), key)?.deletion.filter(|_| head.deleted);
+    let request =
+        query::document_requests(reader, org, app)?.pending.remove(key).map(|(action, _)| action);
+    let is_rewriting =
+        query::erasures(reader, org)?.iter().any(|one| one.app_id == *app && one.document == *key);
+    let mut status = DocumentStatus::default();
+    (status.deleted, status.diverged) = (head.deleted, head.divergence.is_some());
+    status.reason = deletion.map(|deletion| deletion.reason.word().to_owned());
+    status.erasing = is_rewriting || request == Some(DocumentAction::Erase);
+    status.resolving = matches!(request, Some(DocumentAction::Resolve(_)));
+    Ok(status)
+}

@@ -1,0 +1,372 @@
+//! Deletions as versions: tombstones, the gateway's own deletions, and what brings a document back. (ADR 0062)
+
+use std::cmp::Ordering;
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_mesh::tombstone::Tombstone;
+use peat_gateway_state::command::{NewEvent, POLICIES_FROM};
+use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
+use peat_gateway_state::record::{Deletion, DeletionReason};
+use peat_gateway_state::space::ReadError;
+
+use super::{EXTENSIONS_VERSION, Origin, REORDER_WINDOW, REVIVAL_DELAY, Transport, VersionError};
+use crate::device::Pending;
+use crate::document::event;
+use crate::document::replica::Replica;
+use crate::document::rule::{Decision, Position, Relation, Report, Role, decide};
+use crate::document::version::Version;
+use crate::document_message::DocumentMessage;
+use crate::journal::Journal;
+use crate::observation::Observation;
+use crate::reply::{GATEWAY, LinkId};
+
+/// The content of a version that is a deletion.
+pub(crate) const TOMBSTONE_CONTENT: &str = "null";
+/// Maximum number of suspects. The documents of further ones stay.
+const SUSPECTS_MAX: usize = 10_000;
+
+/// The live documents whose holder has reported a known or outdated tombstone for them, each with that tombstone.
+///
+/// A device resends its tombstones even after it has written the document again. Only a list shows which it is.
+pub(crate) type Suspects = HashMap<(PublicKey, DocumentKey), (Deletion, String)>;
+
+impl<J: Journal> Observation<J> {
+    /// Processes a tombstone, even if its document is on hold: deletion fixes that, and a device announces it only once.
+    pub(in crate::observation) fn take_tombstone(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        message: DocumentMessage,
+        now: Instant,
+    ) -> Result<(), ReadError> {
+        let (Some(state), DocumentMessage::Tombstone { payload, deleted_by, .. }) =
+            (self.links.get_mut(link), &message)
+        else {
+            return Ok(());
+        };
+        let (device, hash) = (state.peer, event::tombstone_hash(payload));
+        let is_repeated = !state.probes.record_deleted(document, hash);
+        if self.reviews.is_ignored(document) {
+            return Ok(());
+        }
+        // Devices resend all their tombstones. Loading a replica for each would evict the replicas of live documents.
+        let is_known = self.store.new_tombstone(document, hash)?.is_none();
+        if is_known && is_repeated {
+            return Ok(());
+        }
+        let (head, deleted_at) = (self.store.head(document)?, deleted_at(payload));
+        let is_uncommitted = self.replicas.uncommitted_ticket(document).is_some();
+        if head.is_none() && !is_uncommitted && self.store.may_have_forgotten(deleted_at)? {
+            return Ok(());
+        }
+        self.doubts.remove(link, document);
+        let holder = |this: &Self| {
+            let live =
+                |one: &Replica| one.versions.holders.first().copied().filter(|_| !one.is_deleted());
+            let stored = || head.as_ref().filter(|head| !head.deleted).and_then(|head| head.holder);
+            this.replicas.peek(document, live).unwrap_or_else(stored)
+        };
+        let (tombstone, mut pending) =
+            ((Deletion::by_tombstone(hash, deleted_at), deleted_by.clone()), None);
+        if !is_known
+            || is_uncommitted
+            || head.as_ref().is_some_and(|head| head.divergence.is_some())
+        {
+            self.process_message((link, None), document, message, now)?;
+            pending = self.replicas.uncommitted_ticket(document).map(Pending::Uncommitted);
+        } else if holder(self).is_some_and(|holder| holder != device) {
+            // The device may have announced a version of the live document that is yet to arrive.
+            return Ok(());
+        }
+        if holder(self) == Some(device) && !is_repeated && self.suspects.len() < SUSPECTS_MAX {
+            self.suspects.insert((device, document.clone()), tombstone);
+            pending = Some(Pending::Dropped(Some(now + REORDER_WINDOW)));
+        }
+        self.devices.record_pending((device, link), document, pending, now);
+        Ok(())
+    }
+
+    /// Applies the rule to a tombstone.
+    pub(in crate::observation) fn process_tombstone(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        payload: &[u8],
+        deleted_by: String,
+    ) -> Result<(), VersionError> {
+        let Origin { link, device, document, .. } = origin;
+        let (hash, deleted_at) = (event::tombstone_hash(payload), deleted_at(payload));
+        // A deletion by the gateway or by a later tombstone keeps out more old copies than this one would.
+        let is_covered =
+            replica.deletion().filter(|_| replica.is_deleted()).is_some_and(|deletion| {
+                match deletion.tombstone {
+                    Some((_, at)) => at > deleted_at,
+                    None => deletion.reason != DeletionReason::Ignored,
+                }
+            });
+        let Some(id) = self
+            .store
+            .new_tombstone(document, hash)?
+            .filter(|id| !is_covered && !replica.has_event(id))
+        else {
+            return match replica.is_deleted() {
+                true => self.move_holder(origin, replica, Position::Current, &[]),
+                false => Ok(()),
+            };
+        };
+        let arrived_at = match replica.newest_ticket <= self.output.committed() {
+            true => self.store.head(document)?.map_or(0, |head| head.last_modified),
+            false => unix_ms(),
+        };
+        let has_content = !replica.is_deleted() && !replica.is_new();
+        if has_content && deleted_at < arrived_at && self.store.journal.version() >= POLICIES_FROM {
+            let fields = self.reviews.version_fields(document);
+            let order = (!fields.is_empty())
+                .then(|| replica.fields().compare_with_time(deleted_at, fields))
+                .flatten();
+            let report = self.report(origin, replica, Relation::LateTombstone);
+            match decide(Report { order: order.map(Ordering::reverse), is_source: false, ..report })
+            {
+                Decision::Ignore => {
+                    return self.move_holder(origin, replica, Position::Superseded, &[]);
+                }
+                Decision::Diverge => {
+                    return self.add_alternative(
+                        origin,
+                        replica,
+                        (vec![hash], TOMBSTONE_CONTENT.to_owned()),
+                        Vec::new(),
+                    );
+                }
+                Decision::Replace | Decision::ReplaceAndDiverge => {}
+            }
+        }
+        replica.record_event(id);
+        let is_live = self.links.is_live(link, origin.now)
+            || self.holdings.is_live_on(document, (device, link));
+        self.learn_deleter(origin, replica, is_live);
+        self.delete(
+            link,
+            document,
+            replica,
+            (hash, Deletion::by_tombstone(hash, deleted_at)),
+            Some(deleted_by),
+        );
+        self.holdings.settle(document, device, Position::Current);
+        Ok(())
+    }
+
+    /// Records that a device's tombstone is about to become current. Tombstones spread faster than anything else, so
+    /// who sends one first says nothing about who writes the document.
+    fn learn_deleter(&mut self, origin: Origin<'_>, replica: &Replica, is_live: bool) {
+        if self.evidence(origin, replica).role != Role::Relay {
+            self.learn_writer(origin, replica, is_live);
+        } else if let Some(holder) = replica.versions.holders.first() {
+            self.holdings.assume_writer(origin.document, *holder);
+        }
+    }
+
+    /// Deletes a document whose holder turned out to have only its tombstone.
+    pub(in crate::observation) fn confirm_suspect(
+        &mut self,
+        device: PublicKey,
+        document: DocumentKey,
+        now: Instant,
+    ) -> Result<(), ReadError> {
+        let Some((mut deletion, deleted_by)) = self.suspects.remove(&(device, document.clone()))
+        else {
+            return Ok(());
+        };
+        let link = self.links.link_of(&device).unwrap_or(GATEWAY);
+        self.with_replica(link, &document, now, |this, replica| {
+            let others = this.other_holders(&document, replica, device);
+            let is_held = others.iter().any(|holder| this.links.is_connected(holder));
+            if !replica.is_deleted()
+                && replica.versions.holders.first() == Some(&device)
+                && !is_held
+            {
+                let (fields, content) = (this.reviews.version_fields(&document), replica.fields());
+                // An absent device may still have a version that is newer than the tombstone.
+                let is_newer =
+                    |(_, at)| content.compare_with_time(at, fields) == Some(Ordering::Greater);
+                deletion.last_version =
+                    content.version(fields).filter(|_| deletion.tombstone.is_some_and(is_newer));
+                this.delete(
+                    link,
+                    &document,
+                    replica,
+                    (event::unique_hash(), deletion),
+                    Some(deleted_by),
+                );
+            }
+            Ok(true)
+        })
+    }
+
+    /// Deletes a document on the gateway's own behalf.
+    pub(in crate::observation) fn remove(
+        &mut self,
+        document: &DocumentKey,
+        replica: &mut Replica,
+        reason: DeletionReason,
+    ) {
+        let (mut deletion, fields) =
+            (Deletion::by_gateway(reason), self.reviews.version_fields(document));
+        if matches!(
+            reason,
+            DeletionReason::Expired | DeletionReason::Unheld | DeletionReason::SoftDeleted
+        ) && !fields.is_empty()
+        {
+            deletion.last_version = replica.fields().version(fields);
+        }
+        self.delete(GATEWAY, document, replica, (event::unique_hash(), deletion), None);
+    }
+
+    /// Deletes a document, with an event that has the change hash `hash`.
+    pub(in crate::observation) fn delete(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        replica: &mut Replica,
+        (hash, deletion): (Hash32, Deletion),
+        deleted_by: Option<String>,
+    ) {
+        let event = match self.store.journal.version() >= POLICIES_FROM {
+            true => NewEvent::of_deletion(hash, &deletion, deleted_by),
+            false => event::of_tombstone(hash, deleted_by.unwrap_or_default()),
+        };
+        // Without a tombstone, the devices still have the document, and what they have announced is still to come.
+        if deletion.reason == DeletionReason::Tombstone
+            || deletion.reason == DeletionReason::Ignored
+        {
+            self.forget_exchanges(document);
+            self.devices.record_deleted(document);
+        }
+        replica.delete(deletion);
+        self.holdings.supersede(document);
+        self.enqueue(link, document, replica, vec![event]);
+    }
+
+    /// Whether a version that the gateway knew before the deletion may bring the document back.
+    pub(super) fn may_restore(&mut self, origin: Origin<'_>, replica: &Replica) -> bool {
+        let sent = self.links.tombstone(origin.link, origin.document);
+        let has_both = match replica.deletion() {
+            Some(deletion) if deletion.reason == DeletionReason::Ignored => return true,
+            Some(Deletion { tombstone: Some(_), last_version: Some(_), .. }) => return true,
+            Some(deletion) => sent.is_some() && sent == deletion.tombstone.map(|(hash, _)| hash),
+            None => sent.is_some(),
+        };
+        // Any other device is lagging. One with the tombstone rejects sync messages, so only a snapshot counts.
+        has_both
+            && origin.transport == Transport::Snapshot
+            && self.evidence(origin, replica).role != Role::Relay
+    }
+
+    /// Applies the rule to a version of a deleted document.
+    pub(super) fn process_after_deletion(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        version: Version,
+    ) -> Result<(), VersionError> {
+        let Origin { link, document, .. } = origin;
+        let deletion = replica.deletion().cloned();
+        let is_tombstone =
+            deletion.as_ref().is_none_or(|deletion| deletion.reason == DeletionReason::Tombstone);
+        if is_tombstone
+            && !replica.is_diverged()
+            && !self.has_outlasted_tombstone(origin, replica, &version)?
+        {
+            return Ok(());
+        }
+        let is_new = self.learn_report(origin, replica, &version)?;
+        let fields = self.reviews.version_fields(document);
+        let content = (!fields.is_empty() || self.reviews.has_soft_deletes(document))
+            .then(|| version.fields());
+        if self.reviews.has_soft_deletes(document)
+            && content.as_ref().is_some_and(|content| content.is_soft_deleted())
+        {
+            return self.ignore(origin, replica, &version);
+        }
+        let order = content.zip(deletion).and_then(|(content, deletion)| {
+            match (&deletion.last_version, deletion.tombstone) {
+                (Some(last), None) => content.compare_with_version(last),
+                (Some(last), Some(_)) => {
+                    content.compare_with_version(last).map(|order| order.then(Ordering::Greater))
+                }
+                (None, Some((_, deleted_at))) => content.compare_with_time(deleted_at, fields),
+                (None, None) => None,
+            }
+        });
+        let mut report = Report { order, ..self.report(origin, replica, Relation::AfterTombstone) };
+        let has_tombstone = self.links.tombstone(link, document).is_some();
+        if report.role == Role::Writer && has_tombstone && is_new {
+            // It wrote the document after it deleted it, whatever time the content has.
+            report.order = None;
+        }
+        if !is_tombstone || has_tombstone || self.store.journal.version() < POLICIES_FROM {
+            // No device disagrees with the version.
+            report.role = Role::Unknown;
+        }
+        report.is_reset = self.is_reset(origin, report.order.filter(|_| is_new));
+        let decision = decide(report);
+        if self.waits(origin, replica, &version, (report, decision)) {
+            return Ok(());
+        }
+        match decision {
+            Decision::Ignore => self.ignore(origin, replica, &version),
+            Decision::Diverge => self.diverge(origin, replica, &version),
+            Decision::Replace | Decision::ReplaceAndDiverge => {
+                self.supersede(origin, replica, version, report, None)
+            }
+        }
+    }
+
+    /// Whether a device still has a version after the tombstone has had time to reach it. If not, it is probed again.
+    fn has_outlasted_tombstone(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &Replica,
+        version: &Version,
+    ) -> Result<bool, ReadError> {
+        let Origin { link, document, now, .. } = origin;
+        if self.store.journal.version() < EXTENSIONS_VERSION {
+            return Ok(false);
+        }
+        let mut is_recreated = true;
+        // Not only the roots, which retention may have forgotten.
+        for node in version.nodes().iter().rev() {
+            is_recreated = is_recreated && !self.store.knows(document, replica, &[node.hash])?;
+        }
+        // A device that responds to a request for changes has proved that it still has the document.
+        if is_recreated && origin.transport == Transport::Sync {
+            return Ok(true);
+        }
+        let delay = if is_recreated { REORDER_WINDOW } else { REVIVAL_DELAY };
+        if self.deleted_for(document, replica)? > delay {
+            return Ok(true);
+        }
+        // A device that has the tombstone ignores the probe, so the document stays outstanding until it is listed.
+        self.links.recheck(link, document, now);
+        Ok(false)
+    }
+
+    /// Returns how long ago a document was deleted; zero until the deletion is committed.
+    pub(in crate::observation) fn deleted_for(
+        &self,
+        document: &DocumentKey,
+        replica: &Replica,
+    ) -> Result<Duration, ReadError> {
+        match replica.newest_ticket <= self.output.committed() {
+            true => self.store.deleted_for(document),
+            false => Ok(Duration::ZERO),
+        }
+    }
+}
+
+/// Returns a tombstone's Unix time in ms, by the clock of the deleting device.
+fn deleted_at(payload: &[u8]) -> u64 {
+    Tombstone::decode(payload).map_or_else(|_| unix_ms(), |tombstone| tombstone.deleted_at_ms)
+}

@@ -1,0 +1,125 @@
+//! Versions whose decision waits for more evidence.
+//!
+//! A relay often reports a version just before its writer does, or just before it catches up. Marking the document as
+//! diverged for that moment would flag a disagreement that nobody has. While it waits, the version is outstanding.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use automerge::ChangeHash;
+use bytes::Bytes;
+use peat_gateway_state::ids::DocumentKey;
+
+use crate::memory::{Charge, MemoryBudget, Usage};
+use crate::reply::LinkId;
+
+/// How long a version waits. That includes a probe of the writer, which is sent after 2 to 3 s.
+pub(crate) const DOUBT_DELAY: Duration = Duration::from_secs(5);
+/// Maximum memory of a formation's waiting versions. Further ones are decided immediately.
+const DOUBTS_BYTES_MAX: usize = 16 << 20;
+/// Estimated memory of an entry, without its key and its content.
+const ENTRY_BYTES: usize = 256;
+
+/// A version that waits.
+pub(crate) struct Doubt {
+    /// Sorted.
+    pub heads: Vec<ChangeHash>,
+    pub saved: Bytes,
+    pub is_live: bool,
+    /// See [`crate::document::rule::Report::is_outdated`].
+    pub is_outdated: bool,
+}
+
+/// The waiting versions of one formation, at most one for each document and link.
+pub(crate) struct Doubts {
+    waiting: BTreeMap<(DocumentKey, LinkId), (Doubt, Instant)>,
+    deadlines: BTreeSet<(Instant, DocumentKey, LinkId)>,
+    charge: Charge,
+}
+
+impl Doubts {
+    pub(crate) fn new(budget: &MemoryBudget) -> Self {
+        Self {
+            waiting: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
+            charge: budget.charge(Usage::Buffers, 0),
+        }
+    }
+
+    /// Makes a version wait instead of the link's previous one. Returns `false` if there is no room.
+    pub(crate) fn insert(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        doubt: Doubt,
+        now: Instant,
+    ) -> bool {
+        self.remove(link, document);
+        if self.charge.bytes() + bytes(document, &doubt) > DOUBTS_BYTES_MAX {
+            return false;
+        }
+        self.charge.add(bytes(document, &doubt));
+        self.deadlines.insert((now + DOUBT_DELAY, document.clone(), link));
+        self.waiting.insert((document.clone(), link), (doubt, now + DOUBT_DELAY));
+        true
+    }
+
+    pub(crate) fn get(&self, link: LinkId, document: &DocumentKey) -> Option<&Doubt> {
+        if self.waiting.is_empty() {
+            return None;
+        }
+        self.waiting.get(&(document.clone(), link)).map(|(doubt, _)| doubt)
+    }
+
+    pub(crate) fn remove(&mut self, link: LinkId, document: &DocumentKey) -> Option<Doubt> {
+        self.get(link, document)?;
+        let (doubt, deadline) = self.waiting.remove(&(document.clone(), link))?;
+        self.deadlines.remove(&(deadline, document.clone(), link));
+        self.charge.subtract(bytes(document, &doubt));
+        Some(doubt)
+    }
+
+    /// Records a document's new version, and ends the wait of those that equal it. Returns their links.
+    pub(crate) fn record_current(
+        &mut self,
+        document: &DocumentKey,
+        heads: &[ChangeHash],
+        is_live_write: bool,
+    ) -> Vec<LinkId> {
+        let mut confirmed = Vec::new();
+        for ((_, link), (doubt, _)) in
+            self.waiting.range_mut((document.clone(), 0)..=(document.clone(), LinkId::MAX))
+        {
+            doubt.is_outdated |= is_live_write;
+            confirmed.extend((doubt.heads == heads).then_some(*link));
+        }
+        confirmed.iter().for_each(|link| drop(self.remove(*link, document)));
+        confirmed
+    }
+
+    /// Returns when the next version must be decided.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        self.deadlines.first().map(|(deadline, ..)| *deadline)
+    }
+
+    /// Takes a version that must be decided.
+    pub(crate) fn take_due(&mut self, now: Instant) -> Option<(LinkId, DocumentKey, Doubt)> {
+        let (_, document, link) =
+            self.deadlines.first().filter(|(deadline, ..)| *deadline <= now)?.clone();
+        self.remove(link, &document).map(|doubt| (link, document, doubt))
+    }
+
+    pub(crate) fn has_link(&self, link: LinkId) -> bool {
+        self.waiting.keys().any(|(_, other)| *other == link)
+    }
+
+    pub(crate) fn forget_link(&mut self, link: LinkId) {
+        let documents: Vec<_> =
+            self.waiting.keys().filter(|(_, other)| *other == link).cloned().collect();
+        documents.iter().for_each(|(document, _)| drop(self.remove(link, document)));
+    }
+}
+
+fn bytes(document: &DocumentKey, doubt: &Doubt) -> usize {
+    ENTRY_BYTES + 2 * document.as_str().len() + doubt.saved.len()
+}

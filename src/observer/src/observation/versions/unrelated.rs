@@ -1,0 +1,330 @@
+//! Gathers the evidence about a version with a separate history, and carries out the rule's decision.
+
+use std::cmp::Ordering;
+
+use peat_gateway_mesh::value_wrapper;
+use peat_gateway_state::command::{DIVERGENCE_FROM, NewEvent};
+use peat_gateway_state::ids::{DocumentKey, PublicKey};
+use peat_gateway_state::record::{Alternative, Divergence};
+use peat_gateway_state::space::ReadError;
+
+use super::doubts::Doubt;
+use super::{Origin, Transport, VersionError, remove_holders};
+use crate::document::event;
+use crate::document::fields::Content;
+use crate::document::replica::Replica;
+use crate::document::rule::{Decision, Gap, Position, Relation, Report, Role, Writer, decide};
+use crate::document::version::Version;
+use crate::journal::Journal;
+use crate::observation::Observation;
+
+impl<J: Journal> Observation<J> {
+    /// Applies the rule to a version with a history that the current version lacks.
+    pub(super) fn process_other_history(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        version: Version,
+    ) -> Result<(), VersionError> {
+        let (document, heads) = (origin.document, version.heads());
+        if replica.is_deleted() {
+            return self.process_after_deletion(origin, replica, version);
+        }
+        let is_new = self.learn_report(origin, replica, &version)?;
+        let fields = self.reviews.version_fields(document);
+        let order = (!fields.is_empty())
+            .then(|| version.fields().compare(&replica.fields(), fields))
+            .flatten();
+        let relation = self.relation(document, replica, &version)?;
+        // A write on top of the current version is later than it, even if the writer's clock went back.
+        let order = order.filter(|_| relation != Relation::Successor);
+        let current = replica.state().content_text();
+        let report = Report {
+            order,
+            is_reset: self.is_reset(origin, order.filter(|_| is_new)),
+            has_same_content: current == version.content_text(),
+            ..self.report(origin, replica, relation)
+        };
+        let can_diverge = self.store.journal.version() >= DIVERGENCE_FROM;
+        let decision = if can_diverge { decide(report) } else { Decision::Replace };
+        if self.waits(origin, replica, &version, (report, decision)) {
+            return Ok(());
+        }
+        match decision {
+            Decision::Diverge => self.diverge(origin, replica, &version),
+            Decision::Ignore if report.order == Some(Ordering::Less) => {
+                self.ignore(origin, replica, &version)
+            }
+            Decision::Ignore => {
+                // It may have been another writer's, so sinks get to see it.
+                let (heads, content) = (event::sorted(&heads), Some(version.content_text()));
+                self.ignore(origin, replica, &version)?;
+                self.report_losers(
+                    origin,
+                    replica,
+                    vec![Alternative { heads, holders: Vec::new(), content }],
+                )
+            }
+            Decision::Replace => self.supersede(origin, replica, version, report, None),
+            Decision::ReplaceAndDiverge => {
+                self.supersede(origin, replica, version, report, Some(current))
+            }
+        }
+    }
+
+    /// Records that the rule is about to decide on a version. Returns whether the gateway sees it for the first time.
+    pub(super) fn learn_report(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &Replica,
+        version: &Version,
+    ) -> Result<bool, ReadError> {
+        let (Origin { device, document, .. }, heads) = (origin, version.heads());
+        let is_new = !self.store.knows(document, replica, &heads)?;
+        if is_new {
+            self.holdings.record_lead(document, device, event::snapshot_hash(&heads));
+            if !self.is_live(origin) {
+                self.holdings.record_gap(document);
+            }
+        }
+        Ok(is_new)
+    }
+
+    /// Records how the version field orders a new version. Returns [`Report::is_reset`].
+    pub(super) fn is_reset(&mut self, origin: Origin<'_>, order: Option<Ordering>) -> bool {
+        order == Some(Ordering::Less)
+            && self.holdings.record_regression(origin.document, origin.device)
+    }
+
+    /// Returns the inputs to the rule that don't depend on the content.
+    pub(super) fn report(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &Replica,
+        relation: Relation,
+    ) -> Report {
+        let Origin { device, document, .. } = origin;
+        let (holders, evidence) =
+            (self.other_holders(document, replica, device), self.evidence(origin, replica));
+        Report {
+            relation,
+            position: self.position(origin, replica),
+            role: evidence.role,
+            writer: self.writer_state(document, replica, evidence.writer),
+            gap: evidence.gap,
+            order: None,
+            is_source: evidence.is_source,
+            is_reset: false,
+            is_live: self.is_live(origin),
+            is_outdated: origin.waited.is_some_and(|waited| waited.is_outdated),
+            is_recorded_holder: replica.versions.holders.contains(&device),
+            is_held_by_connected: holders.iter().any(|holder| self.links.is_connected(holder)),
+            is_held_by_any: !holders.is_empty(),
+            has_same_content: false,
+        }
+    }
+
+    /// Postpones a divergence that a relay's snapshot would cause, and probes the writer. Returns whether it did.
+    pub(super) fn waits(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &Replica,
+        version: &Version,
+        (report, decision): (Report, Decision),
+    ) -> bool {
+        let Origin { link, device, document, now, .. } = origin;
+        // A device that syncs change by change would resend a version that isn't acknowledged.
+        let may_wait = origin.transport == Transport::Snapshot && origin.waited.is_none();
+        // An absent writer brings no evidence, and its newest version mustn't be held back.
+        let is_diverging = decision == Decision::Diverge
+            || decision == Decision::ReplaceAndDiverge && report.writer != Writer::Absent;
+        if !may_wait
+            || !is_diverging
+            || report.role != Role::Relay
+            || report.is_source
+            || report.is_reset
+        {
+            return false;
+        }
+        let (heads, saved) = (version.heads(), version.save().into());
+        if !self.doubts.insert(
+            link,
+            document,
+            Doubt { heads, saved, is_live: report.is_live, is_outdated: false },
+            now,
+        ) {
+            return false;
+        }
+        self.holdings.of(document, device).is_live = true;
+        if report.writer == Writer::Connected
+            && !replica.is_deleted()
+            && let Some(writer) = self.evidence(origin, replica).writer
+        {
+            self.links.recheck_device(&writer, document, now);
+        }
+        true
+    }
+
+    /// Treats a version as one that has been replaced.
+    pub(super) fn ignore(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        version: &Version,
+    ) -> Result<(), VersionError> {
+        // Only the replica learns the hashes, because a stale copy isn't worth an event.
+        replica.record_alternative(version);
+        self.move_holder(origin, replica, Position::Superseded, &version.heads())
+    }
+
+    /// Makes a version the current one. With `displaced`, the previous content becomes an alternative.
+    pub(super) fn supersede(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        version: Version,
+        report: Report,
+        displaced: Option<String>,
+    ) -> Result<(), VersionError> {
+        let Origin { link, device, document, .. } = origin;
+        let mut next = self.remaining_versions(origin, replica, &version, report);
+        let mut holders = self.other_holders(document, replica, device);
+        if holders.iter().any(|holder| self.links.is_connected(holder)) {
+            holders.retain(|holder| self.links.is_connected(holder));
+        }
+        self.learn_writer(origin, replica, report.is_live);
+        if replica.is_deleted() || !version.contains(replica) {
+            self.holdings.supersede(document);
+            next.holders.clear();
+        }
+        if displaced.is_some() {
+            holders.iter().for_each(|holder| {
+                self.holdings.of(document, *holder).position = Position::Alternative
+            });
+            next.alternatives.push(Alternative {
+                heads: event::sorted(&replica.heads()),
+                holders,
+                content: displaced,
+            });
+        }
+        self.replace(origin, replica, version)?;
+        self.holdings.settle(document, device, Position::Current);
+        self.confirm_doubts(origin, replica, report.is_live && report.role == Role::Writer);
+        next.holders.insert(0, device);
+        self.record_versions((link, document), replica, next, Vec::new())
+    }
+
+    /// Returns the holders and alternatives that a new version doesn't make obsolete.
+    fn remaining_versions(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &Replica,
+        version: &Version,
+        report: Report,
+    ) -> Divergence {
+        let Origin { device, document, .. } = origin;
+        let mut next = replica.versions.clone();
+        remove_holders(&mut next, |holder| *holder == device);
+        if next.alternatives.is_empty() {
+            return next;
+        }
+        if report.is_live
+            && matches!(report.relation, Relation::Unrelated | Relation::AfterTombstone)
+        {
+            // A live write is later than anything that an absent device has reported, or that a relay holds. So is
+            // any version of a device that has written nothing during several of them.
+            let holders = next.alternatives.iter().flat_map(|one| &one.holders).copied();
+            let is_relay = |holder: &PublicKey| {
+                report.role == Role::Writer
+                    && (report.is_source || self.holdings.has_copied(document, *holder))
+            };
+            let relays: Vec<PublicKey> = holders.filter(is_relay).collect();
+            relays.iter().for_each(|relay| {
+                self.holdings.of(document, *relay).position = Position::Superseded
+            });
+            remove_holders(&mut next, |holder| {
+                !self.links.is_connected(holder) || relays.contains(holder)
+            });
+        }
+        let fields = self.reviews.version_fields(document);
+        if !fields.is_empty() {
+            let (content, unwrapped) =
+                (version.fields(), |text: &String| value_wrapper::unwrap_content(text.as_bytes()));
+            let parse = |text| Content::parse(&unwrapped(text).unwrap_or_else(|| text.clone()));
+            let is_older = |text| parse(text).compare(&content, fields) == Some(Ordering::Less);
+            let older: Vec<bool> = next
+                .alternatives
+                .iter()
+                .map(|one| one.content.as_ref().is_some_and(is_older))
+                .collect();
+            let mut older = older.into_iter();
+            next.alternatives.retain(|_| older.next() == Some(false));
+        }
+        next
+    }
+
+    /// Makes the relays whose waiting version has become current its holders.
+    fn confirm_doubts(&mut self, origin: Origin<'_>, replica: &Replica, is_live_write: bool) {
+        let Origin { document, now, .. } = origin;
+        self.links.cancel_recheck(origin.link, document);
+        for link in self.doubts.record_current(document, &replica.heads(), is_live_write) {
+            let Some(device) = self.links.device_of(link) else { continue };
+            self.holdings.record_held(document, device);
+            self.devices.record_pending((device, link), document, None, now);
+            self.release_if_closed(link);
+        }
+    }
+
+    /// Makes the version that an operator chose the current one, and ends the divergence.
+    pub(super) fn adopt_chosen(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        version: Version,
+    ) -> Result<(), VersionError> {
+        let Origin { link, device, document, .. } = origin;
+        self.reviews.finish_request(document);
+        self.holdings.supersede(document);
+        self.holdings.record_write(document, device, Gap::None, false);
+        let event = replica.replace(version, event::unique_hash())?;
+        self.enqueue(link, document, replica, vec![event]);
+        self.holdings.settle(document, device, Position::Current);
+        let agreed = Divergence { holders: vec![device], alternatives: Vec::new() };
+        self.record_versions((link, document), replica, agreed, Vec::new())
+    }
+
+    /// Enqueues the events that replace the replica's content.
+    fn replace(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        version: Version,
+    ) -> Result<(), VersionError> {
+        let heads = version.heads();
+        let may_repeat = self.store.may_repeat(origin.document, replica, &heads)?;
+        let events: Vec<NewEvent> = match origin.transport {
+            Transport::Sync if replica.is_all_new(&version) => {
+                replica.replay(&version, may_repeat)?
+            }
+            _ => vec![replica.replace(version, event::version_hash(&heads, may_repeat))?],
+        };
+        self.enqueue(origin.link, origin.document, replica, events);
+        Ok(())
+    }
+
+    fn relation(
+        &self,
+        document: &DocumentKey,
+        replica: &Replica,
+        version: &Version,
+    ) -> Result<Relation, ReadError> {
+        let heads = version.heads();
+        let is_new = !self.store.knows(document, replica, &heads)?;
+        Ok(match version.contains(replica) {
+            true if heads.len() == 1 => Relation::Successor,
+            true if is_new => Relation::MergeWithNew,
+            false if is_new && !version.shares_changes(replica) => Relation::Unrelated,
+            _ => Relation::Recombination,
+        })
+    }
+}
