@@ -88,6 +88,55 @@ test('a diverged document is marked and shows each version until the devices agr
   await Promise.all([north.stop(), south.stop()]);
 });
 
+test('an operator ends a divergence that the overview counts, and erases the document', async ({
+  user,
+  site,
+  page,
+}) => {
+  const org = await site.organization();
+  const { path, start } = await formationOf(site, org, ['north', 'south']);
+  const north = start('north');
+  north.write('cells:alpha', '{"side":"north"}');
+  await eventually(async () => expect(await site.api('GET', `${path}/documents`)).toHaveLength(1));
+  const south = start('south');
+  south.write('cells:alpha', '{"side":"south"}');
+  await user.enter(site);
+  await page.getByText(`1 document is diverged in ${org}/hill`).click();
+  await user.click(user.link('cells:alpha'));
+  await user.act('Keep this version…', {});
+  await expect(page.getByRole('region', { name: 'Current version' })).toHaveCount(0);
+  await user.act('Erase…', { Reason: 'spill' });
+  await user.sees('It was erased.');
+  await Promise.all([north.stop(), south.stop()]);
+});
+
+test('policies are suggested for a new formation, and edited in order', async ({ user, site }) => {
+  const org = await site.organization();
+  const path = `/orgs/${org}/formations/hill`;
+  const stored = async () => (await site.api('GET', `${path}/policies`)).policies;
+  await user.enter(site, `/orgs/${org}`);
+  await user.act('New formation', {
+    ID: 'hill',
+    Policy: 'Open',
+    "Use Peat's default collection policies (recommended)": 'on',
+  });
+  await user.click(user.link('Policies'));
+  await expect(user.row('beacons')).toContainText('after 1 h');
+  await user.act('New policy', {
+    Collection: 'nats.*',
+    'Expire after': '10 min',
+    'Version fields': 'seq, at',
+  });
+  await expect(user.row('nats.*')).toContainText('after 10 min');
+  expect((await stored()).slice(-2)).toEqual([
+    { collection: 'nats.*', expire_after_ms: 600_000, version_fields: ['seq', 'at'] },
+    { collection: '*', soft_delete: true },
+  ]);
+  await user.row('beacons').getByRole('button', { name: 'Remove…' }).click();
+  await user.submit();
+  await expect(user.row('beacons')).toHaveCount(0);
+});
+
 test('a formation over its document quota shows as incomplete, also on the overview', async ({
   user,
   site,
@@ -113,6 +162,7 @@ test('a formation over its document quota shows as incomplete, also on the overv
 
     await user.enter(site);
     await user.sees(`Formation ${org_id}/hill is incomplete`);
+    await user.sees(`Formation ${org_id}/hill uses 1 of its 1 document`);
     await expect(page.getByText('Nothing needs attention.')).toHaveCount(0);
   } finally {
     // An incomplete formation would show on the overview of later tests.

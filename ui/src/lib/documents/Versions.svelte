@@ -4,14 +4,16 @@
   import Code from '$lib/components/Code.svelte';
   import Name from '$lib/components/Name.svelte';
   import Notice from '$lib/components/Notice.svelte';
+  import { type DocumentRef, keepVersion } from '$lib/documents/acts';
+  import ActButton from '$lib/forms/ActButton.svelte';
   import { prettyJson } from '$lib/text/json';
 
-  let { versions }: { versions: Schemas['DocumentVersion'][] } = $props();
+  let { document, versions }: { document: DocumentRef; versions: Schemas['DocumentVersion'][] } = $props();
 </script>
 
 <Notice tone="warn">
   Diverged: devices hold conflicting versions of this document, and the gateway can't tell which is the
-  latest. The mark clears when the devices agree.
+  latest. The mark clears when the devices agree, or when you choose a version.
 </Notice>
 {#each versions as { current, held_by, content }, index (index)}
   {const title = $derived(current ? 'Current version' : `Version ${index + 1}`)}
@@ -25,5 +27,6 @@
     {:else}
       <Code label="JSON" text={prettyJson(content)} />
     {/if}
+    <ActButton act={keepVersion(document, versions[index])} />
   </section>
 {/each}

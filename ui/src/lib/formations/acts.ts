@@ -3,6 +3,7 @@ import { readOnce, send } from '$lib/api/client';
 import type { InFormation, InOrganization, Schemas } from '$lib/api/routes';
 import { affectedDevices, confirmDisconnecting } from '$lib/devices/disconnections';
 import { createToken } from '$lib/devices/tokens';
+import { PRESET_SUMMARY, savePolicies } from '$lib/formations/policies';
 import type { Act } from '$lib/forms/acts.svelte';
 import { Entered, type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
 import { changedFields } from '$lib/forms/merge';
@@ -123,6 +124,12 @@ export function createFormation({ org_id }: InOrganization): Act {
       fields: [
         { name: 'app_id', label: 'ID', hint: ID_HINT, required: true },
         POLICY,
+        {
+          name: 'preset',
+          label: "Use Peat's default collection policies (recommended)",
+          hint: `${PRESET_SUMMARY} Otherwise nothing expires.`,
+          kind: 'check',
+        },
         ...[...SETTINGS, sharedPort, genesis, ...sharedKey].map((field) => ({ ...field, advanced: true })),
       ],
     },
@@ -139,6 +146,7 @@ export function createFormation({ org_id }: InOrganization): Act {
       if ((body.shared_key || body.shared_port) && body.enrollment.mesh_access === 'automatic')
         body.enrollment.mesh_access = undefined;
       const formation = await send('post', '/orgs/{org_id}/formations', { org_id }, { body });
+      if (form.flag('preset')) await savePolicies(formation, { preset: true });
       return formation.enrollment_policy === 'Controlled' && !body.shared_key
         ? { address: `${formationPage(formation)}/tokens`, next: createToken(formation) }
         : { address: formationPage(formation) };

@@ -39,6 +39,9 @@ function sources() {
     members: seesCluster ? read('/cluster/health', {}) : undefined,
     backups: seesCluster ? read('/cluster/backups', {}) : undefined,
     completeness: allCompleteness(),
+    documents: session.maySomewhere('formation:read')
+      ? read('/document-totals', {}, { limit: FORMATIONS_MAX })
+      : undefined,
     enrollments: session.maySomewhere('enrollment:read') ? read('/enrollments/counts', {}) : undefined,
     certificates: session.maySomewhere('certificate:read')
       ? read('/certificates', {}, { expiring_within_ms: 7 * DAY_MS, sort: 'valid_until' })
@@ -182,6 +185,28 @@ function completenessNeeds(): Need[] {
   return needs;
 }
 
+function quotaNeeds(): Need[] {
+  return (sources().documents?.data ?? [])
+    .filter(({ near_quota }) => near_quota)
+    .map((totals) => ({
+      tone: 'warn',
+      text: `Formation ${formationName(totals)} uses ${amount(totals.live)} of its ${counted(totals.quota, 'document')}`,
+      detail: 'At the quota, new documents are rejected. Let documents expire, or raise the quota.',
+      href: `${formationPage(totals)}/policies`,
+    }));
+}
+
+function divergenceNeeds(): Need[] {
+  return (sources().documents?.data ?? [])
+    .filter(({ diverged }) => diverged)
+    .map((totals) => ({
+      tone: 'warn',
+      text: `${counted(totals.diverged, 'document is', 'documents are')} diverged in ${formationName(totals)}`,
+      detail: 'Devices hold conflicting versions.',
+      href: `${formationPage(totals)}/documents?diverged=true`,
+    }));
+}
+
 function inboxNeeds(): Need[] {
   const counts = sources().enrollments?.data;
   if (!counts || !counts.waiting) return [];
@@ -232,7 +257,7 @@ function backupNeeds(): Need[] {
 
 /** Returns all issues, most severe first. */
 export function currentNeeds(): Need[] {
-  const details = { completeness: completenessNeeds(), sinks: sinkNeeds() };
+  const details = { completeness: completenessNeeds(), sinks: sinkNeeds(), document_quota: quotaNeeds() };
   const listed = Object.entries(details).flatMap(([subject, needs]) =>
     needs.length || connection.uncertain ? [subject] : [],
   );
@@ -241,6 +266,8 @@ export function currentNeeds(): Need[] {
     clusterNeeds(),
     details.completeness,
     details.sinks,
+    details.document_quota,
+    divergenceNeeds(),
     inboxNeeds(),
     certificateNeeds(),
     backupNeeds(),

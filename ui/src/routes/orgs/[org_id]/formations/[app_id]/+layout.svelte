@@ -35,6 +35,7 @@
           ['Revocations', `${base}/revocations`, 'certificate:read'],
           ['Tokens', `${base}/tokens`, 'token:read'],
           ['Documents', `${base}/documents`, 'document:read'],
+          ['Policies', `${base}/policies`],
           ['Map', `${base}/map`, 'document:read'],
           ['Audit log', `${base}/history`, 'audit:read'],
         ]}

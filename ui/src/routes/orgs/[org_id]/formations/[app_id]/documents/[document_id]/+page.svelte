@@ -18,7 +18,9 @@
   import Origin from '$lib/documents/Origin.svelte';
   import Timeline from '$lib/documents/Timeline.svelte';
   import Versions from '$lib/documents/Versions.svelte';
+  import { DELETION_REASONS, eraseDocument } from '$lib/documents/acts';
   import { saveFile } from '$lib/download';
+  import ActButton from '$lib/forms/ActButton.svelte';
   import { patchSummary, prettyJson } from '$lib/text/json';
   import { amount } from '$lib/text/units';
 
@@ -62,13 +64,14 @@
     >
       Download
     </button>
+    <ActButton act={eraseDocument(params)} />
   </div>
 </div>
 <Loaded source={current}>
   {#snippet children(latest)}
     {const { changes, deleted, last_modified, versions } = $derived(latest)}
     {const first = $derived(latest.history_from ?? 1)}
-    {#if versions}<Versions {versions} />{/if}
+    {#if versions}<Versions document={params} {versions} />{/if}
     <Tabs
       label="Document"
       current={view(param('tab'))}
@@ -80,7 +83,14 @@
         ['Deliveries', view('deliveries'), 'sink:read'],
       ]}
     />
-    {#if deleted}<Notice tone="off">Deleted at <Time at={last_modified} />.</Notice>{/if}
+    {#if deleted}
+      {const status = $derived(
+        read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}/status', params).data,
+      )}
+      <Notice tone="off">
+        Deleted at <Time at={last_modified} />. {DELETION_REASONS[status?.reason ?? '']}
+      </Notice>
+    {/if}
     {#if first > 1 && param('tab') !== 'deliveries'}
       <p class="quiet">
         History is kept from change {amount(first)}. The organization's history retention has removed earlier

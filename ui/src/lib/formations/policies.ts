@@ -1,0 +1,167 @@
+// A formation's collection policies: how they are described and edited. The gateway stores them as one ordered list.
+
+import { send } from '$lib/api/client';
+import type { InFormation, Schemas } from '$lib/api/routes';
+import type { Act, Outcome } from '$lib/forms/acts.svelte';
+import { type Entered, type FieldSpec, toValues } from '$lib/forms/fields';
+import { commandLine } from '$lib/text/shell';
+import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+
+export type Rule = Schemas['PolicyRule'];
+type Stored = Schemas['PoliciesView'];
+
+export const PRESET_SUMMARY =
+  'Beacons, platforms and positions expire, _deleted: true deletes a document, and timestamps decide which version is newer.';
+const DELETES_STORED =
+  'It applies to the stored documents too, and deletes those that it covers with their history.';
+const FIELDS: FieldSpec[] = [
+  {
+    name: 'expire_after_ms',
+    label: 'Expire after',
+    hint: 'Time without an update, such as 1 h. Leave empty for never.',
+  },
+  { name: 'expire_unheld', label: 'Expire when no device holds the document any more', kind: 'check' },
+  { name: 'soft_delete', label: 'Treat _deleted: true as a deletion', kind: 'check' },
+  {
+    name: 'version_fields',
+    label: 'Version fields',
+    hint: 'Comma-separated paths of timestamps or counters. The first that two versions have decides which is newer.',
+  },
+  { name: 'ignore', label: 'Ignore: neither store nor deliver the documents', kind: 'check' },
+  {
+    name: 'absence_ms',
+    label: 'Absence limit',
+    hint: 'How long a disconnected device counts as holding its documents. The default is 24 h.',
+    advanced: true,
+  },
+];
+
+export function expiryOf({ ignore, expire_after_ms, expire_unheld }: Rule): string {
+  if (ignore) return 'ignored';
+  const after = expire_after_ms ? `after ${exactQuantity(expire_after_ms, TIME_UNITS)}` : '';
+  return [after, expire_unheld && 'when no device holds it'].filter(Boolean).join(', or ') || 'never';
+}
+
+/** Whether a pattern, in which `*` matches any text, matches a name. */
+function matches(pattern: string, name: string): boolean {
+  const [first, ...others] = pattern.split('*');
+  const last = others.pop();
+  if (last === undefined || !name.startsWith(first)) return name === pattern;
+  let at = first.length;
+  for (const part of others) {
+    const found = name.indexOf(part, at);
+    if (found < 0) return false;
+    at = found + part.length;
+  }
+  return name.slice(at).endsWith(last);
+}
+
+/** Replaces the policy with the same pattern, or adds one before the first pattern that would hide it. */
+export function withRule(policies: Rule[], rule: Rule): Rule[] {
+  const at = policies.findIndex(({ collection }) => matches(collection, rule.collection));
+  return at < 0
+    ? [...policies, rule]
+    : policies.toSpliced(at, Number(policies[at].collection === rule.collection), rule);
+}
+
+function ruleOf(form: Entered, collection: string): Rule {
+  return {
+    collection,
+    expire_after_ms: form.milliseconds('expire_after_ms'),
+    expire_unheld: form.flag('expire_unheld'),
+    soft_delete: form.flag('soft_delete'),
+    ignore: form.flag('ignore'),
+    version_fields: form.list('version_fields'),
+    absence_ms: form.milliseconds('absence_ms'),
+  };
+}
+
+export async function savePolicies(
+  formation: InFormation,
+  body: Schemas['PoliciesBody'],
+  revision?: number,
+): Promise<Outcome> {
+  await send('put', '/orgs/{org_id}/formations/{app_id}/policies', formation, { body, revision });
+  return { message: 'Saved.' };
+}
+
+/** Without a rule, adds one. */
+export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule): Act {
+  const collection: FieldSpec = {
+    name: 'collection',
+    label: 'Collection',
+    hint: '* matches any text.',
+    required: true,
+  };
+  const pattern = (form: Entered) => rule?.collection ?? form.text('collection');
+  return {
+    label: rule ? 'Edit…' : 'New policy',
+    permission: 'formation:update',
+    scope: formation,
+    dialog: {
+      title: rule ? `Policy for ${rule.collection}` : 'New policy',
+      submit: 'Save',
+      text: DELETES_STORED,
+      fields: rule ? FIELDS : [collection, ...FIELDS],
+      values:
+        rule &&
+        toValues({
+          ...rule,
+          expire_after_ms: exactQuantity(rule.expire_after_ms, TIME_UNITS),
+          absence_ms: exactQuantity(rule.absence_ms, TIME_UNITS),
+        }),
+      command: (form) =>
+        commandLine('formation policy set', [formation.app_id, pattern(form)], {
+          org: formation.org_id,
+          'expire-after': form.text('expire_after_ms').replace(' ', ''),
+          'expire-unheld': form.flag('expire_unheld'),
+          'soft-delete': form.flag('soft_delete'),
+          'version-field': form.list('version_fields').join(','),
+          ignore: form.flag('ignore'),
+          absence: form.text('absence_ms').replace(' ', ''),
+        }),
+    },
+    run: async (form) =>
+      savePolicies(
+        formation,
+        { policies: withRule(stored.policies, ruleOf(form, pattern(form))) },
+        stored.revision,
+      ),
+  };
+}
+
+export function removePolicy(formation: InFormation, stored: Stored, { collection }: Rule): Act {
+  return {
+    label: 'Remove…',
+    permission: 'formation:update',
+    scope: formation,
+    dialog: {
+      title: `Remove the policy for ${collection}`,
+      submit: 'Remove',
+      text: "The next policy that matches then applies. Documents that have expired don't return.",
+      command: () =>
+        commandLine('formation policy remove', [formation.app_id, collection], { org: formation.org_id }),
+    },
+    run: () =>
+      savePolicies(
+        formation,
+        { policies: stored.policies.filter((rule) => rule.collection !== collection) },
+        stored.revision,
+      ),
+  };
+}
+
+export function addPreset(formation: InFormation, { policies, revision }: Stored): Act {
+  return {
+    label: "Add Peat's defaults…",
+    permission: 'formation:update',
+    scope: formation,
+    dialog: {
+      title: "Add Peat's defaults",
+      submit: 'Add',
+      text: `${PRESET_SUMMARY} ${DELETES_STORED}`,
+      command: () => commandLine('formation policy preset', [formation.app_id], { org: formation.org_id }),
+    },
+    run: () => savePolicies(formation, { policies, preset: true }, revision),
+  };
+}

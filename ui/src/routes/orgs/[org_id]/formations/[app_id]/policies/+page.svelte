@@ -1,0 +1,44 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import { addPreset, editPolicy, expiryOf, removePolicy } from '$lib/formations/policies';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import { commandLine } from '$lib/text/shell';
+  import { amount } from '$lib/text/units';
+
+  let { params } = $props();
+  const totals = $derived(read('/document-totals', {}, params).data?.[0]);
+</script>
+
+<Loaded source={read('/orgs/{org_id}/formations/{app_id}/policies', params)}>
+  {#snippet children(stored)}
+    <Part title="Collection policies" offers={[editPolicy(params, stored), addPreset(params, stored)]}>
+      <p class="quiet">
+        The first policy that matches a collection applies.
+        {#if totals}Live documents use {amount(totals.live)} of the quota of {amount(totals.quota)}.{/if}
+      </p>
+      <Table
+        label="Collection policies"
+        rows={stored.policies}
+        key={({ collection }) => collection}
+        columns={['Collection', 'Expires', 'Soft deletion', 'Version fields', '']}
+        empty="No policies: documents stay until a device sends a tombstone."
+        command={commandLine('formation policy preset', [params.app_id], { org: params.org_id })}
+      >
+        {#snippet cells(rule)}
+          <td><Name text={rule.collection} /></td>
+          <td>{expiryOf(rule)}</td>
+          <td>{rule.soft_delete ? 'yes' : 'no'}</td>
+          <td><Name text={rule.version_fields?.join(', ') || '–'} /></td>
+          <td>
+            <ActButton act={editPolicy(params, stored, rule)} />
+            <ActButton act={removePolicy(params, stored, rule)} />
+          </td>
+        {/snippet}
+      </Table>
+    </Part>
+  {/snippet}
+</Loaded>
