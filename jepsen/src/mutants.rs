@@ -30,7 +30,8 @@ pub const MUTANTS: [Mutant; 18] = [
         name: "AcknowledgedBeforeSync",
         does: "an append counts as durable before it is synced",
         // Usually the leader detects that a follower has lost acknowledged entries, and exits.
-        caught_by: &["processes", "versions", "linear", "audit", "state"],
+        // Its peers remember the lost entries, so the node takes its disk for rolled back and goes out of service.
+        caught_by: &["processes", "versions", "linear", "audit", "state", "liveness"],
         faults: &[Class::PowerCut, Class::PowerCutAtSync],
     },
     Mutant {
@@ -96,7 +97,8 @@ pub const MUTANTS: [Mutant; 18] = [
     Mutant {
         name: "VoteNotSaved",
         does: "a vote is granted but never persisted",
-        caught_by: &["leaders", "versions", "linear", "processes"],
+        // Its peers remember the term, so the node takes its disk for rolled back and goes out of service.
+        caught_by: &["leaders", "versions", "linear", "processes", "liveness"],
         faults: &[Class::MajorityShift],
     },
     Mutant {

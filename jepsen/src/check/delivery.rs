@@ -1,7 +1,7 @@
 //! Checks delivery from mesh nodes to every sink: no loss, no reordering, and byte-identical duplicates.
 //!
 //! The source of truth is what the mesh nodes saved themselves: every change of every full-history
-//! document, in order. The gateway is not queried.
+//! document, in order, and a log of their writes to the latest-only ones. The gateway is not queried.
 //!
 //! After a rollback, a destination may receive later events before the lost ones, or a snapshot in their place.
 //! Both are allowed only if the sink has recorded a repair, and the later events must then follow again.
@@ -10,11 +10,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::Finding;
 use super::repairs::Repairs;
-use crate::history::{Delivery, Event, Payload, Written, phase};
-
-/// The collections that sync only their latest state, which `content` and `destinations` check. They can have changes
-/// as well as snapshots, because a device responds to the gateway's probes with sync messages.
-const LATEST_ONLY: [&str; 2] = ["platforms:", "tracks:"];
+use crate::history::{Delivery, Event, Extension, Payload, VersionsWritten, Written, phase};
 
 /// The hashes of each document's changes in the order of arrival, with their indexes in the history. A change that
 /// a snapshot replaced has no hash.
@@ -24,6 +20,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
     let mut finding = Finding::new("delivery", "deliveries");
     let mut sinks: BTreeMap<&str, Vec<(&Delivery, u64)>> = BTreeMap::new();
     let mut truth: Vec<&Written> = Vec::new();
+    let mut latest_only: HashMap<&str, &VersionsWritten> = HashMap::new();
     let mut drained = false;
     for event in events {
         match &event.what {
@@ -32,6 +29,9 @@ pub(super) fn check(events: &[Event]) -> Finding {
                 sinks.entry(&delivery.sink).or_default().push((delivery, event.index));
             }
             Payload::Written(written) => truth.push(written),
+            Payload::Extension(Extension::Versions(written)) => {
+                latest_only.extend([(written.document.as_str(), written)])
+            }
             Payload::Phase(name) if name == phase::DRAINED => drained = true,
             _ => {}
         }
@@ -41,10 +41,24 @@ pub(super) fn check(events: &[Event]) -> Finding {
     for (sink, deliveries) in &sinks {
         let distinct: HashSet<_> = deliveries.iter().map(|(delivery, _)| &delivery.event).collect();
         repeated += deliveries.len() - distinct.len();
-        let arrived = order(sink, deliveries, &Repairs::of(sink, events), drained, &mut finding);
+        let mut arrived =
+            order(sink, deliveries, &Repairs::of(sink, events), drained, &mut finding);
         if truth.is_empty() {
             continue;
         }
+        for (delivery, event) in deliveries {
+            if latest_only
+                .get(delivery.document.as_str())
+                .is_some_and(|written| !is_written(delivery, written))
+            {
+                let (kind, document) = (&delivery.kind, &delivery.document);
+                finding.violation(
+                    format!("{sink}: no mesh node wrote this {kind} of {document}"),
+                    &[*event],
+                );
+            }
+        }
+        arrived.retain(|document, _| !latest_only.contains_key(document));
         complete(sink, arrived, &truth, drained, &mut finding);
     }
     if truth.is_empty() {
@@ -59,6 +73,16 @@ pub(super) fn check(events: &[Event]) -> Finding {
         sinks.len()
     ));
     finding.unknown_if_empty()
+}
+
+/// Whether an event stands for a write. A latest-only document has changes too, when the gateway's probe fetched them.
+fn is_written(delivery: &Delivery, written: &VersionsWritten) -> bool {
+    let is_known = match delivery.kind.as_str() {
+        "change" => written.changes.contains(&delivery.change),
+        "tombstone" => written.is_deleted,
+        _ => true,
+    };
+    is_known && delivery.content.as_ref().is_none_or(|content| written.contents.contains(content))
 }
 
 /// Checks that an event has the same bytes in every delivery, and in all sinks with the same format.
@@ -167,7 +191,6 @@ fn complete(
             finding.violation(message, &[]);
         }
     }
-    arrived.retain(|document, _| !LATEST_ONLY.iter().any(|prefix| document.starts_with(prefix)));
     for (document, changes) in arrived {
         if let Some((_, event)) = changes.iter().find(|(change, _)| change.is_some()) {
             finding.violation(format!("{sink}: no mesh node wrote {document}"), &[*event]);

@@ -6,8 +6,9 @@
 //! | `linear` | a search finds a linearization of every register's history, without using indexes |
 //! | `atomic` | a tenant and its records are deleted atomically |
 //! | `tokens` | a token admits as many devices as it allows, and no use is lost |
-//! | `delivery` | every mesh node change reaches every sink, in order per document; duplicates are byte-identical |
+//! | `delivery` | every mesh node change reaches every sink, in order per document, and no other does; duplicates are byte-identical |
 //! | `content` | a latest-only document matches its device or is marked diverged; replaying each sink gives the same |
+//! | `relays` | with couriers, relay chains, late tombstones and expiry, a document never goes back or diverges |
 //! | `completeness` | a formation is `complete` only with every document of the bursts that have begun to arrive |
 //! | `destinations` | Kafka, Redis and Postgres have every event or a repair's snapshot; `before` is the previous `after`; the last value per key equals the API |
 //! | `cursors` | a cursor moves backward only in a recorded repair, and never advances past what its sink has acknowledged |
@@ -35,6 +36,7 @@ mod linear;
 mod liveness;
 mod observed;
 mod registers;
+mod relays;
 mod repairs;
 mod tokens;
 mod versions;
@@ -160,6 +162,7 @@ pub fn all(events: &[Event], demands: &Requirements) -> Vec<Finding> {
         coverage::check(events, &operations, demands),
     ];
     findings.extend(completeness::check(events));
+    findings.extend(relays::check(events));
     findings
 }
 

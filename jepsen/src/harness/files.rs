@@ -21,22 +21,30 @@ pub fn certificates(directory: &Path, hosts: &[String]) -> Result<()> {
 /// # Errors
 /// A file can't be read, or contains something other than events.
 pub fn collect(root: &Path, sink: &str, recorder: &Recorder) -> Result<usize> {
-    let mut files = Vec::new();
+    let lines = lines(root)?;
+    for (epoch, line) in &lines {
+        let delivery = delivery(line).with_context(|| format!("in {}", root.display()))?;
+        let seen =
+            Delivery { sink: sink.to_owned(), epoch: *epoch, acknowledged: true, ..delivery };
+        recorder.record_observation(sink, Payload::Delivery(seen));
+    }
+    Ok(lines.len())
+}
+
+/// Returns the lines that a file sink has written, each with the epoch of its file.
+pub(crate) fn lines(root: &Path) -> Result<Vec<(Option<u64>, Vec<u8>)>> {
+    let (mut files, mut lines) = (Vec::new(), Vec::new());
     list(root, &mut files)?;
     files.sort();
-    let mut lines = 0;
     for path in files {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let epoch = name.split(['.', '-']).next().and_then(|number| number.parse().ok());
         let bytes = std::fs::read(&path).with_context(|| format!("read {}", path.display()))?;
         // A torn last line was never acknowledged.
-        let raw_lines = bytes.split_inclusive(|byte| *byte == b'\n');
-        for line in raw_lines.filter_map(|line| line.strip_suffix(b"\n")) {
-            let delivery = delivery(line).with_context(|| format!("in {}", path.display()))?;
-            let seen = Delivery { sink: sink.to_owned(), epoch, acknowledged: true, ..delivery };
-            recorder.record_observation(sink, Payload::Delivery(seen));
-            lines += 1;
-        }
+        let whole = bytes
+            .split_inclusive(|byte| *byte == b'\n')
+            .filter_map(|line| line.strip_suffix(b"\n"));
+        lines.extend(whole.map(|line| (epoch, line.to_vec())));
     }
     Ok(lines)
 }

@@ -1,5 +1,6 @@
 //! Runs mesh nodes that write documents, and collects their writes.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -10,7 +11,8 @@ use serde_json::Value;
 
 use super::isolation;
 use super::network::{self, Network};
-use crate::history::Written;
+use super::webhook::content_hash;
+use crate::history::{VersionsWritten, Written};
 
 #[doc(hidden)]
 pub use crate::compat::harness_mesh::*;
@@ -99,6 +101,8 @@ impl MeshNodes {
                 .arg(&credentials)
                 .arg("--state")
                 .arg(&state)
+                .arg("--log-writes")
+                .arg(state.with_extension("writes"))
                 .stdin(Stdio::null())
                 .stdout(out.try_clone()?)
                 .stderr(out)
@@ -132,6 +136,30 @@ impl MeshNodes {
             Written { node, document, changes }
         };
         Ok(self.saved(&FULL_HISTORY)?.into_iter().map(written).collect())
+    }
+
+    /// Returns every write to the documents without full history, from the nodes' own logs.
+    pub(crate) fn versions(&self) -> Result<Vec<VersionsWritten>> {
+        let mut all: BTreeMap<String, VersionsWritten> = BTreeMap::new();
+        for node in &self.nodes {
+            let log = std::fs::read_to_string(node.state.with_extension("writes"))?;
+            for line in log.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
+                let write: Value = serde_json::from_str(line)?;
+                let document = write["key"].as_str().context("a write has no key")?.to_owned();
+                if FULL_HISTORY.iter().any(|prefix| document.starts_with(prefix)) {
+                    continue;
+                }
+                let written = all
+                    .entry(document.clone())
+                    .or_insert_with(|| VersionsWritten { document, ..VersionsWritten::default() });
+                written
+                    .changes
+                    .extend(serde_json::from_value::<Vec<String>>(write["heads"].clone())?);
+                written.contents.push(content_hash(&write["content"]));
+                written.is_deleted |= write["content"].is_null();
+            }
+        }
+        Ok(all.into_values().collect())
     }
 
     /// Returns the key and the sorted heads of each latest-only document.

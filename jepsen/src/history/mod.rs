@@ -13,6 +13,7 @@ mod destinations;
 mod edn;
 mod observed;
 mod pairs;
+mod versions;
 
 use std::io::{BufRead, Write};
 use std::path::Path;
@@ -27,6 +28,7 @@ pub use observed::{
     Enrollment, EntitySeen, FaultSeen, MemberSeen, ProcessSeen, Written,
 };
 pub use pairs::{Operation, Outcome, operations};
+pub use versions::{RelayedSeen, VersionShown, VersionsWritten};
 
 #[doc(hidden)]
 pub use crate::compat::history::*;
@@ -124,6 +126,10 @@ pub enum Payload {
 pub enum Extension {
     /// A formation's status.
     Completeness(CompletenessSeen),
+    /// Every version of a latest-only document.
+    Versions(VersionsWritten),
+    /// A document that has traveled through relays.
+    Relayed(RelayedSeen),
 }
 
 /// A change to a register.

@@ -4,7 +4,6 @@
 
 use std::io::Write;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -13,15 +12,15 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::WorkerGroup;
+use super::field_device::{Address, Site};
 use crate::harness::api::Client;
 use crate::harness::cluster::{ADMIN_TOKEN, Cluster};
 use crate::harness::recorder::Recorder;
 use crate::harness::retry::until;
-use crate::harness::{isolation, network};
 use crate::history::{CompletenessSeen, Extension, Payload};
 
 const FORMATION: &str = "/orgs/outpost/formations/radio";
-const DEVICE_PORT: u16 = 11_299;
+const DEVICE: Address<'_> = ("outpost", 11_299);
 /// The documents in a burst. The device pushes 100 of them, and the gateway has to find the others.
 const BURST_DOCUMENTS: u64 = 150;
 /// Maximum number of documents, which is within the default quota.
@@ -30,7 +29,7 @@ const DOCUMENTS_MAX: u64 = 9_000;
 const BURST_PAUSE: Duration = Duration::from_secs(6);
 const SAMPLE_PAUSE: Duration = Duration::from_millis(250);
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Timeout for creating the formation, and for the last burst to arrive.
+/// Timeout for the last burst to arrive.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The running workload.
@@ -39,26 +38,17 @@ pub(crate) struct Bursts {
     recorder: Recorder,
 }
 
-/// The device's process, which is killed when this value is dropped.
-struct Device(Child);
-
-impl Drop for Device {
-    fn drop(&mut self) {
-        self.0.kill().ok();
-        self.0.wait().ok();
-    }
-}
-
 impl Bursts {
     /// Starts the device, and adds a thread that samples the status and writes a burst once the last one has arrived.
     /// The thread stops writing when `writers` is stopped.
     pub(crate) fn start(
         (writers, watchers): (&WorkerGroup, &mut WorkerGroup),
         cluster: &Cluster,
-        (binary, directory): (&Path, &Path),
+        program: (&Path, &Path),
         recorder: &Recorder,
     ) -> Result<Self> {
-        let mut device = start_device(cluster, binary, directory)?;
+        let site = Site::create(cluster, ("outpost", "radio"), &[DEVICE], program)?;
+        let mut device = site.start(DEVICE, &["--like", "peat-node", "--failures", "1000000"])?;
         let (written, notes) = (Arc::new(AtomicU64::new(0)), recorder.clone());
         let (total, is_writing) = (Arc::clone(&written), Arc::clone(&writers.running));
         let (node_count, mut turn, mut written_at) = (cluster.node_count(), 0, None::<Instant>);
@@ -105,38 +95,6 @@ impl Bursts {
             Ok(())
         })
     }
-}
-
-fn start_device(cluster: &Cluster, binary: &Path, directory: &Path) -> Result<Device> {
-    let mesh = cluster.network.mesh();
-    let bind = format!("{}:{DEVICE_PORT}", network::address(mesh));
-    for (path, body) in [
-        ("/orgs", json!({ "org_id": "outpost", "display_name": "Outpost" })),
-        (
-            "/orgs/outpost/formations",
-            json!({ "app_id": "radio", "static_peers": [format!("outpost@{bind}")] }),
-        ),
-    ] {
-        cluster.request("POST", path, Some(&body), TIMEOUT)?;
-    }
-    let exported =
-        cluster.request("GET", &format!("{FORMATION}/credentials"), None, TIMEOUT)?.json();
-    let credentials = Path::new(isolation::MOUNT_ROOT).join("outpost-credentials");
-    std::fs::write(&credentials, exported["credentials"].as_str().context("credentials")?)?;
-    let (through, log) =
-        (cluster.network.enter(mesh), std::fs::File::create(directory.join("outpost.log"))?);
-    let child = Command::new(&through[0])
-        .args(&through[1..])
-        .arg(binary)
-        .args(["mesh-node", "--name", "outpost", "--bind", &bind, "--stdin"])
-        .args(["--like", "peat-node", "--failures", "1000000", "--credentials"])
-        .arg(&credentials)
-        .stdin(Stdio::piped())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        .spawn()
-        .context("start a mesh node")?;
-    Ok(Device(child))
 }
 
 /// Records the status, and then the number of documents, which can only have grown since.

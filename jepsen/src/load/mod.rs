@@ -2,7 +2,9 @@
 
 pub(crate) mod bursts;
 pub mod devices;
+mod field_device;
 pub mod registers;
+pub(crate) mod relays;
 mod repairs;
 pub mod tenants;
 pub mod watch;

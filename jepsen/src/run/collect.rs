@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use super::setup::{ORG, Testbed};
 use crate::harness::network::HostIndex;
 use crate::harness::{audit, files};
-use crate::history::{CanaryScan, Event, Payload, ProcessSeen};
+use crate::history::{CanaryScan, Event, Extension, Payload, ProcessSeen};
 use crate::random::Random;
 
 /// Maximum number of organization audit chains that are read from one node each.
@@ -19,6 +19,9 @@ pub(super) fn all(parts: &Testbed, random: &mut Random) -> Result<()> {
     let recorder = &parts.recorder;
     for written in parts.field.truth().context("read what mesh nodes have written")? {
         recorder.record_observation("mesh", Payload::Written(written));
+    }
+    for written in parts.field.versions().context("read the mesh nodes' logs of their writes")? {
+        recorder.record_observation("mesh", Payload::Extension(Extension::Versions(written)));
     }
     let events = parts.cluster.sinks.join(ORG);
     files::collect(&events, "file", recorder)?;

@@ -25,6 +25,7 @@ use crate::harness::recorder::Recorder;
 use crate::harness::{command, disk, isolation};
 use crate::history::{self, Event, Payload, phase};
 use crate::load::bursts::Bursts;
+use crate::load::relays::Relays;
 use crate::load::{WorkerGroup, devices, registers, tenants, watch};
 use crate::nemesis::{self, World};
 use crate::random::Random;
@@ -78,6 +79,12 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     watch::add(&mut watchers, &parts.cluster, setup::ORG, &parts.sinks, recorder)?;
     let program = (settings.gateway.as_path(), directory);
     let bursts = Bursts::start((&clients, &mut watchers), &parts.cluster, program, recorder)?;
+    // A cluster with a node of the previous release has no collection policies.
+    let relays = settings
+        .previous
+        .is_none()
+        .then(|| Relays::start((&clients, &mut watchers), &parts.cluster, program));
+    let relays = relays.transpose()?;
 
     enter(phase::WARM_UP);
     std::thread::sleep(Duration::from_secs(settings.warm_up_s));
@@ -94,6 +101,7 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     world.heal();
     enter(phase::HEALED);
     let well = recovery::wait(&parts, clients, &world, settings).and_then(|()| bursts.finish());
+    let well = well.and_then(|()| relays.map_or(Ok(()), |relays| relays.finish(recorder)));
     match well {
         Ok(()) => enter(phase::DRAINED),
         Err(error) => enter(&format!("{}: {error:#}", phase::STUCK)),
