@@ -137,6 +137,23 @@ test('policies are suggested for a new formation, and edited in order', async ({
   await expect(user.row('beacons')).toHaveCount(0);
 });
 
+test('an application key, a decrypting sink and an audit retention are set up', async ({ user, site }) => {
+  const org = await site.organization();
+  const { path } = await formationOf(site, org, []);
+  const sink = await site.api('POST', `/orgs/${org}/sinks`, { sink_type: { File: { name: 'plain' } } });
+  await user.enter(site, `${path}/policies`);
+  await user.act('Set key…', { Key: Buffer.alloc(32).toString('base64') });
+  await user.sees('A key is stored.');
+  await user.act('Remove key…');
+  await user.sees('No key is stored.');
+  await user.enter(site, `/orgs/${org}/sinks/${sink.sink_id}/settings`);
+  await user.act('Decode…', { 'Decrypt values with the application key': 'on' });
+  await user.sees('Encrypted values are decrypted.');
+  await user.enter(site, `/orgs/${org}/audit`);
+  await user.act('Retention…', { 'Keep entries for': '400 d' });
+  await user.sees('Entries are kept for 400 d.');
+});
+
 test('a formation over its document quota shows as incomplete, also on the overview', async ({
   user,
   site,

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { numberParam, param, pickParams, to } from '$lib/address';
   import AuditLog from '$lib/audit/AuditLog.svelte';
+  import Retention from '$lib/audit/Retention.svelte';
   import { forwardChain, signChain, stopForwarding, verifyChain } from '$lib/audit/acts';
   import { actionPhrase, exportUrl, readChain, readForwarding, readMatches } from '$lib/audit/log';
   import Jobs from '$lib/cluster/Jobs.svelte';
@@ -61,6 +62,7 @@
         <ActButton act={stopForwarding(org_id)} inRow />
       {/if}
     </p>
+    <Retention {org_id} />
   </div>
 {/if}
 <div class="row filters">

@@ -1,9 +1,11 @@
 <script lang="ts">
   import { read } from '$lib/api/cache';
+  import { session } from '$lib/api/session.svelte';
   import Loaded from '$lib/components/Loaded.svelte';
   import Name from '$lib/components/Name.svelte';
   import Part from '$lib/components/Part.svelte';
   import Table from '$lib/components/Table.svelte';
+  import ApplicationKey from '$lib/formations/ApplicationKey.svelte';
   import { addPreset, editPolicy, expiryOf, removePolicy } from '$lib/formations/policies';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { commandLine } from '$lib/text/shell';
@@ -42,3 +44,7 @@
     </Part>
   {/snippet}
 </Loaded>
+{#if session.may('document:read', params)}<ApplicationKey
+    org_id={params.org_id}
+    app_id={params.app_id}
+  />{/if}

@@ -4,6 +4,7 @@
   import Loaded from '$lib/components/Loaded.svelte';
   import Part from '$lib/components/Part.svelte';
   import Time from '$lib/components/Time.svelte';
+  import Decoding from '$lib/sinks/Decoding.svelte';
   import { DELIVERY_FIELDS, deleteSink, seekSink, sinkValues } from '$lib/sinks/acts';
   import { defaultSetting, settingFields } from '$lib/sinks/destination';
   import { inWords } from '$lib/text/names';
@@ -43,5 +44,6 @@
         <dd><Time at={sink.changed_at} absent="unknown" /> {sink.changed_by && `by ${sink.changed_by}`}</dd>
       </dl>
     </Part>
+    <Decoding org_id={params.org_id} sink_id={params.sink_id} />
   {/snippet}
 </Loaded>

@@ -1,0 +1,53 @@
+<!-- @component How long a chain's entries are kept. Without an organization, it is the cluster's chain. -->
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import { send } from '$lib/api/client';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import type { Act } from '$lib/forms/acts.svelte';
+  import { commandLine } from '$lib/text/shell';
+  import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+
+  let { org_id }: { org_id?: string } = $props();
+  const stored = $derived(
+    (org_id ? read('/orgs/{org_id}/audit/retention', { org_id }) : read('/cluster/audit/retention', {})).data,
+  );
+  const age = $derived(exactQuantity(stored?.max_age_ms, TIME_UNITS));
+  const act: Act = $derived({
+    label: 'Retention…',
+    permission: 'audit:forward',
+    scope: { org_id },
+    dialog: {
+      title: 'Retention of the audit log',
+      submit: 'Save',
+      text: 'Older entries are removed permanently, once they have been forwarded. The remaining log stays verifiable.',
+      values: { max_age_ms: age },
+      fields: [
+        {
+          name: 'max_age_ms',
+          label: 'Keep entries for',
+          hint: 'A duration such as 400 d. Leave empty to keep them all.',
+        },
+      ],
+      command: (form) =>
+        commandLine('audit retention', [], {
+          org: org_id,
+          'max-age': form.text('max_age_ms').replace(' ', ''),
+          off: !form.text('max_age_ms'),
+        }),
+    },
+    async run(form) {
+      const body = { max_age_ms: form.milliseconds('max_age_ms') ?? null };
+      await (org_id
+        ? send('put', '/orgs/{org_id}/audit/retention', { org_id }, { body })
+        : send('put', '/cluster/audit/retention', {}, { body }));
+      return { message: 'Saved.' };
+    },
+  });
+</script>
+
+{#if stored}
+  <p>
+    <span class="quiet">{age ? `Entries are kept for ${age}.` : 'All entries are kept.'}</span>
+    <ActButton {act} inRow />
+  </p>
+{/if}
