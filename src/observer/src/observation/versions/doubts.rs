@@ -22,7 +22,7 @@ const ENTRY_BYTES: usize = 256;
 
 /// A version that waits.
 pub(crate) struct Doubt {
-    /// Sorted.
+    /// The heads of the version, sorted so that a repeated report or a new current version can be compared with them.
     pub heads: Vec<ChangeHash>,
     pub saved: Bytes,
     pub is_live: bool,
