@@ -97,6 +97,9 @@ fn responses_decode_into_their_types_without_loss() {
             set_policies("acme", "field", &typed(json!({"preset": true}))), list_document_totals(),
             get_document_status("acme", "field", "orders:1"), get_application_key("acme", "field"),
             get_sink_decoding("acme", &sink), get_audit_retention("acme"),
+            get_sink_coverage("acme", &sink), explain_delivery("acme", &sink, "orders:1"),
+            preview_sink_update("acme", &sink, &typed(json!({"enabled": true}))),
+            start_backfill("acme", &sink, &typed(json!({}))), dismiss_backfill("acme", &sink),
             health(),
         );
         let dry_run = requests::delete_sink("acme", &sink).query(&query::DryRunQuery { dry_run: Some(true) });

@@ -120,7 +120,7 @@ spaces! {
     /// key: as above; value: [`crate::record::JournalRow`] of that one event.
     LetterEvent = 0x24 in Journal, "letter_event";
     /// key: `org` + sink ID; value: [`crate::record::SinkHistory`]. Since version 9, also
-    /// [`crate::keys::sink_decoding`].
+    /// [`crate::keys::sink_decoding`], [`crate::keys::sink_coverage`] and [`crate::keys::discarded_event`].
     SinkHistory = 0x25 in Records, "sink_history";
     /// key: node ID (16 hexadecimal digits as text); value: [`crate::record::NodeKeys`]: which keys a node
     /// can use.
@@ -232,7 +232,8 @@ spaces! {
     ChangeIndex = 0x63 in Documents, "change_index";
     /// key: `org app document` + event ID (32 bytes), or before version 9, `org app` + event ID; value: empty. Snapshots
     /// and tombstones, which are not identified by a change hash. A document with a floor gets rows only for tombstones.
-    /// The key `org app document` holds the [`crate::record::DocumentNotes`].
+    /// The key `org app document` holds the [`crate::record::DocumentNotes`]. Keys with an empty `app` are
+    /// [`crate::keys::deleted_formation`], [`crate::keys::leftover`] and [`crate::keys::last_sink_deletion`].
     EventIndex = 0x64 in Documents, "event_index";
     /// key: `org app document` + 32-byte staging ID + be32 part; value: one part of a payload too
     /// large for one command, kept until used.

@@ -25,6 +25,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(list_formations, create_formation))
         .routes(routes!(get_formation, update_formation, delete_formation))
+        .routes(routes!(send_deletions))
         .routes(routes!(suspend_formation))
         .routes(routes!(resume_formation))
         .routes(routes!(get_mesh_credentials))
@@ -138,6 +139,24 @@ async fn delete_formation(
     deletion: Deletion,
 ) -> HandlerResult<DeletionPreview> {
     delete(&api, &org, Part::Formation(app), deletion).await
+}
+
+/// Sends the sinks a deletion for each document that a deleted formation had. Has no effect on a formation that exists,
+/// or the second time. Creating a formation with the same ID also sends them.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/deletions",
+    tag = "formations",
+    responses((status = 204))
+)]
+async fn send_deletions(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    request: WriteRequest<Empty>,
+) -> HandlerResult<()> {
+    Ok(ApiResponse::no_content(
+        api.service.formations.send_deletions(&request.call, &org, &app).await?,
+    ))
 }
 
 /// Stops observing a formation's mesh. Events already in the journal are still delivered.

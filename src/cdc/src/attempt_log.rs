@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 
 use super::journal::{Journal, WorkError};
 use super::milliseconds;
-use super::sinks::{Delivery, Failure, Receipt, SinkType};
+use super::sinks::{Delivery, Failure, Kind, Receipt, Settings};
 
 /// A sink is disabled after its destination has been failing for this long (five days).
 pub const FAILING_MS_MAX: u64 = 5 * 86_400_000;
@@ -37,6 +37,8 @@ struct PendingReport {
     halt: Option<HaltCause>,
     /// The result of the latest check, once there has been one.
     warnings: Option<Vec<String>>,
+    /// The warning about documents that the destination lacks.
+    missing: Option<String>,
 }
 
 impl AttemptLog {
@@ -102,6 +104,13 @@ impl AttemptLog {
         }
     }
 
+    /// Records the warning about documents that the destination lacks.
+    pub(crate) fn set_missing(&self, warning: Option<String>) {
+        if self.pending().missing != warning {
+            self.update_pending(|pending| pending.missing = warning);
+        }
+    }
+
     /// Requests that the cluster halt the sink.
     pub(crate) fn halt(&self, cause: HaltCause) {
         self.update_pending(|pending| pending.halt = Some(cause));
@@ -109,8 +118,8 @@ impl AttemptLog {
 
     /// Reports new entries to the cluster until the future is dropped.
     pub(crate) async fn report<J: Journal>(&self, journal: &J) -> ! {
-        let request = SinkType::read(&self.sink.sink_type)
-            .map(|settings| truncate(&settings.kind().request()));
+        let request =
+            Settings::read(&self.sink.sink_type).map(|settings| truncate(&settings.request()));
         let request = request.unwrap_or_default();
         loop {
             self.changed.notified().await;
@@ -156,7 +165,8 @@ impl AttemptLog {
 
     /// Reports the warnings if they differ from the stored ones.
     async fn report_warnings<J: Journal>(&self, journal: &J) -> Result<(), WorkError> {
-        let Some(warnings) = self.pending().warnings.clone() else { return Ok(()) };
+        let Some(mut warnings) = self.pending().warnings.clone() else { return Ok(()) };
+        warnings.splice(..0, self.pending().missing.clone());
         let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
         let history =
             journal.history(org, sink).map_err(|error| WorkError::Retryable(error.to_string()))?;

@@ -95,7 +95,7 @@ pub(crate) fn document(
         diverged: versions.is_some(),
         versions: versions.transpose()?,
     };
-    let event = JournalEvent {
+    let mut event = JournalEvent {
         event_id: event_id(org, app, key, kind(head), &change_hash),
         app_id: app.clone(),
         document: key.clone(),
@@ -111,7 +111,9 @@ pub(crate) fn document(
         wrapping: loaded.as_ref().and_then(unwrap::wrapping_of),
         images: None,
     };
-    Ok(Some(JournaledEvent { sequence: head.sequence.unwrap_or(0), event }))
+    let sequence = head.sequence.unwrap_or(0);
+    event.bind_id(sequence, query::bound_ids_from(view)?);
+    Ok(Some(JournaledEvent { sequence, event }))
 }
 
 /// Builds a document's current state from its base or checkpoint and the changes after that.
@@ -123,6 +125,7 @@ pub fn state(stored: &DocumentContent) -> Result<State, ReadError> {
     })
 }
 
-fn kind(head: &Document) -> EventKind {
+/// Returns the kind of the event that [`document`] returns.
+pub(crate) fn kind(head: &Document) -> EventKind {
     if head.deleted { EventKind::Tombstone } else { EventKind::Snapshot }
 }

@@ -10,7 +10,7 @@ use futures_util::{FutureExt, StreamExt};
 use peat_gateway_state::ReadError;
 use peat_gateway_state::command::DeadLetterReport;
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::{DeadLetter, EventKind, Sink};
+use peat_gateway_state::record::{DeadLetter, EventKind, Sink, derived_event_id};
 use tokio::time::Instant;
 
 use super::content;
@@ -75,7 +75,7 @@ impl<J: Journal> DeadLetterSync<J> {
         stored: Vec<DeadLetter>,
     ) -> Self {
         let sink = source.sink.clone();
-        let queue = DeadLetters::new(sink.order.unwrap_or_default(), policy, stored);
+        let queue = DeadLetters::new(&sink, policy, stored);
         let operations = FuturesUnordered::new();
         Self {
             journal,
@@ -194,6 +194,9 @@ impl<J: Journal> DeadLetterSync<J> {
                 let (mut due, mut has_failed) = (Vec::new(), false);
                 for (sequence, event) in fetched {
                     match event {
+                        Ok(Some(delivery)) if self.is_obsolete(&delivery) => {
+                            self.queue.record_delivered(sequence)
+                        }
                         Ok(Some(delivery)) => due.push(delivery),
                         Ok(None) => self.queue.record_discarded(sequence),
                         Err(reason) => {
@@ -212,6 +215,16 @@ impl<J: Journal> DeadLetterSync<J> {
                 Task::Redeliver(due)
             }
         }
+    }
+
+    /// Whether a dead letter would overwrite a newer state, which may have been delivered under an earlier leader.
+    /// This read is the last step before the lanes, so any newer event that it misses is queued after the dead letter.
+    fn is_obsolete(&self, letter: &Delivery) -> bool {
+        let latest =
+            || self.journal.latest_sequence(&self.sink.org_id, &letter.app, &letter.document);
+        self.queue.supersedes()
+            && (!self.queue.contains(letter.sequence)
+                || latest().is_ok_and(|latest| latest > Some(letter.sequence)))
     }
 
     /// Starts reporting new results to the cluster; returns whether there were any.
@@ -283,6 +296,7 @@ fn redelivery<J: Journal>(
                     (EventKind::Tombstone, b"[]".to_vec(), None)
             }
         }
+        event.event_id = derived_event_id(&event.event_id, &sequence.to_be_bytes());
     }
     Ok(Some(source.renderer.delivery(&stored, true)))
 }

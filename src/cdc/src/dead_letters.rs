@@ -10,13 +10,18 @@
 //! for redelivery, and which results haven't been reported. An event remains outstanding until the cluster
 //! has stored its dead letter. A rejected dead letter is also retried without a redrive, at growing intervals that
 //! follow from its stored times.
+//!
+//! With the payload `state`, a document's dead letter blocks nothing. Its next event supersedes it, once that event is
+//! delivered or is a dead letter itself.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{DeadLetterReport, REPORT_ENTRIES_MAX, RejectedEvent};
-use peat_gateway_state::record::{DeadLetter, DeadLetterCount, DeadLetterState, DeliveryOrder};
+use peat_gateway_state::record::{
+    DeadLetter, DeadLetterCount, DeadLetterState, DeliveryOrder, Payload, Sink,
+};
 
 use super::attempt_log::truncate;
 use super::journal::UnjournaledEvents;
@@ -29,6 +34,10 @@ use super::sinks::{Delivery, Failure};
 #[derive(Default)]
 pub(crate) struct DeadLetters {
     order: DeliveryOrder,
+    /// Whether each event makes the earlier ones of its document obsolete.
+    supersedes: bool,
+    /// Dead letters that were superseded before the cluster had stored them.
+    obsolete: BTreeSet<u64>,
     policy: RetryPolicy,
     entries: BTreeMap<u64, DeadLetterEntry>,
     documents: HashMap<DocumentId, BTreeSet<u64>>,
@@ -65,8 +74,11 @@ enum Stage {
 
 impl DeadLetters {
     /// Builds the set from the dead letters stored in the cluster.
-    pub(crate) fn new(order: DeliveryOrder, policy: RetryPolicy, stored: Vec<DeadLetter>) -> Self {
-        let mut queue = Self { order, policy, ..Self::default() };
+    pub(crate) fn new(sink: &Sink, policy: RetryPolicy, stored: Vec<DeadLetter>) -> Self {
+        // If the filter omits some kinds of events, the next one may never be delivered.
+        let supersedes = sink.payload == Some(Payload::State) && sink.filter.kinds.is_none();
+        let mut queue =
+            Self { order: sink.order.unwrap_or_default(), supersedes, policy, ..Self::default() };
         queue.replace(stored);
         queue
     }
@@ -78,9 +90,36 @@ impl DeadLetters {
 
     /// Whether an event is blocked by a dead letter of the same document.
     pub(crate) fn blocks(&self, delivery: &Delivery) -> bool {
-        self.order == DeliveryOrder::Strict
-            && !self.documents.is_empty()
-            && self.documents.contains_key(&document(delivery))
+        self.order == DeliveryOrder::Strict && !self.supersedes && self.has_document(delivery)
+    }
+
+    /// Whether each event makes the earlier ones of its document obsolete.
+    pub(crate) fn supersedes(&self) -> bool {
+        self.supersedes
+    }
+
+    /// Whether an event takes the place of a dead letter.
+    pub(crate) fn is_superseded_by(&self, delivery: &Delivery) -> bool {
+        self.supersedes && self.has_document(delivery)
+    }
+
+    fn has_document(&self, delivery: &Delivery) -> bool {
+        !self.documents.is_empty() && self.documents.contains_key(&document(delivery))
+    }
+
+    /// Removes the dead letters up to sequence `through` that a settled event has made obsolete.
+    pub(crate) fn supersede(&mut self, by: &Delivery, through: u64) {
+        if !self.is_superseded_by(by) {
+            return;
+        }
+        let earlier =
+            self.documents.get(&document(by)).into_iter().flat_map(|all| all.range(..=through));
+        for sequence in earlier.copied().collect::<Vec<_>>() {
+            match self.entries.get(&sequence).map(|entry| entry.stage) {
+                Some(Stage::Pending(_)) => drop(self.obsolete.insert(sequence)),
+                _ => self.record_delivered(sequence),
+            }
+        }
     }
 
     /// Whether the dead-letter queue has room for another event of this size.
@@ -99,6 +138,11 @@ impl DeadLetters {
         let state = if attempts > 0 { DeadLetterState::Refused } else { DeadLetterState::Due };
         let (sequence, bytes) = (delivery.sequence, delivery.body.len() as u64);
         let (stage, now) = (Stage::Pending(state), unix_ms());
+        self.report.set_aside.push(report_entry(sequence, attempts, failure));
+        // A backfill's snapshot has the sequence of its document's latest event. The report only acknowledges it.
+        if self.contains(sequence) {
+            return;
+        }
         self.insert(
             sequence,
             DeadLetterEntry {
@@ -110,7 +154,6 @@ impl DeadLetters {
             },
         );
         self.unjournaled.extend(delivery.unjournalled.clone().map(|event| (sequence, event)));
-        self.report.set_aside.push(report_entry(sequence, attempts, failure));
     }
 
     /// Marks the rejected dead letters as ready whose automatic retry is due at `now`, in Unix ms.
@@ -215,6 +258,9 @@ impl DeadLetters {
     pub(crate) fn record_committed(&mut self, report: &DeadLetterReport) {
         for RejectedEvent { sequence, .. } in &report.set_aside {
             self.unjournaled.remove(sequence);
+            if self.obsolete.remove(sequence) {
+                self.record_delivered(*sequence);
+            }
             let Some(entry) = self.entries.get_mut(sequence) else { continue };
             if let Stage::Pending(state) = entry.stage {
                 entry.stage = Stage::Stored(state);

@@ -21,13 +21,19 @@ use super::versions;
 pub(crate) struct Decoder {
     decoding: Decoding,
     keys: BTreeMap<AppId, ApplicationKey>,
+    /// A digest of the settings and the keys.
+    pub(crate) fingerprint: [u8; 32],
     /// For each formation, the first document that couldn't be decrypted. A new key starts a new decoder.
     failures: Mutex<BTreeMap<AppId, (DocumentKey, DecryptError)>>,
 }
 
 impl Decoder {
-    pub(crate) fn new(decoding: Decoding, keys: BTreeMap<AppId, ApplicationKey>) -> Self {
-        Self { decoding, keys, failures: Mutex::default() }
+    pub(crate) fn new(
+        decoding: Decoding,
+        keys: BTreeMap<AppId, ApplicationKey>,
+        fingerprint: [u8; 32],
+    ) -> Self {
+        Self { decoding, keys, fingerprint, failures: Mutex::default() }
     }
 
     pub(crate) fn is_on(&self) -> bool {
@@ -40,7 +46,7 @@ impl Decoder {
         let warning = |(app, (document, error)): (&AppId, &(DocumentKey, DecryptError))| {
             format!(
                 "failed to decrypt {document} of {app}, which was delivered encrypted: {error}; set the key with \
-                 `formation application-key set`, then run `sink verify --repair` or `sink seek`"
+                 `formation application-key set`, then run `sink backfill`"
             )
         };
         failures.iter().map(warning).collect()

@@ -91,7 +91,9 @@ pub(crate) fn encode(org: &OrgId, stored: &JournaledEvent) -> Bytes {
 
 /// The parts of a `state` event that depend on the sink's settings, as JSON text.
 pub(crate) struct State<'a> {
-    /// The document before the event, if there was one.
+    /// Whether the document existed before the event.
+    pub(crate) existed: bool,
+    /// The document before the event, unless there was none or the sink omits it.
     pub(crate) before: Option<Cow<'a, [u8]>>,
     /// The document after the event, unless it was deleted.
     pub(crate) after: Option<Cow<'a, [u8]>>,
@@ -123,12 +125,12 @@ struct StateTail<'a> {
 /// Returns an event's JSON object for the `state` payload.
 pub(crate) fn encode_state(org: &OrgId, stored: &JournaledEvent, state: &State<'_>) -> Bytes {
     let JournaledEvent { sequence, event } = stored;
-    let op = match (event.kind, &event.images, &state.before) {
+    let op = match (event.kind, &event.images, state.existed) {
         (EventKind::Tombstone, ..) => "delete",
         // Only an event that was read from the stored document has no images.
         (_, None, _) => "snapshot",
-        (_, _, None) => "create",
-        (_, _, Some(_)) => "update",
+        (_, _, false) => "create",
+        (_, _, true) => "update",
     };
     let head = json(&StateHead {
         org_id: org.as_str(),

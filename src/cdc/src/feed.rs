@@ -4,7 +4,7 @@
 //! The feed buffers one batch and reads one more, then waits for the worker. At the end of the journal it
 //! waits for the next row to be applied. A sink that is catching up from current content receives its
 //! document snapshots first. A sink that reaches an event without the images that it needs has them rebuilt or, if
-//! that isn't possible, catches up in the same way.
+//! that isn't possible, catches up in the same way. A `backfill` inserts snapshots between the journal's events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +12,9 @@ use std::time::Duration;
 use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{JournalEvent, Sink};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
+use super::backfill::Backfills;
 use super::committer::COMMIT_INTERVAL;
 use super::content::Contents;
 use super::journal::{BlockingReadError, Journal, READ_BYTES_MAX, read_blocking};
@@ -35,6 +36,8 @@ pub(crate) struct Batch {
     pub(crate) through: u64,
     /// Whether the range ends early, because the next event lacks the images that the sink needs.
     pub(crate) lacks_images: bool,
+    /// Set if the events are a backfill's snapshots. Signals that all of them are delivered or dead-lettered.
+    pub(crate) backfilled: Option<oneshot::Sender<()>>,
 }
 
 /// Selects and encodes the events that a feed reads.
@@ -60,16 +63,24 @@ pub(crate) async fn run<J: Journal>(
     batches: mpsc::Sender<Batch>,
 ) {
     let (mut changes, mut replay) = (journal.changes(), None);
+    let mut backfills = Backfills::default();
     loop {
         if let Some(contents) = contents.take() {
             let Some(through) = catch_up(&source, contents, after, &batches).await else { return };
             (after, replay) = (through, None);
+            // A chunk that was read earlier would now follow newer snapshots.
+            if backfills.due_at().is_some() {
+                backfills = Backfills::Idle;
+            }
         }
         // Reserve a slot first, so that a batch can be sent as soon as it is read.
         let Ok(slot) = batches.reserve().await else { return };
         // Sample the counter before reading, so that a row written during the read wakes the wait below.
         let seen = changes.borrow_and_update().journal;
-        match read(&journal, &source, after, &mut replay).await {
+        backfills.advance(&journal, &source).await;
+        let end = backfills.due_at().unwrap_or(u64::MAX);
+        match read(&journal, &source, (after, end), &mut replay).await {
+            Ok(Some(batch)) if batch.through == after && !batch.lacks_images => {}
             Ok(Some(batch)) => {
                 after = batch.through;
                 let lacks_images = batch.lacks_images;
@@ -80,7 +91,12 @@ pub(crate) async fn run<J: Journal>(
                 }
                 continue;
             }
-            Ok(None) => {}
+            Ok(None) => {
+                if let Some(batch) = backfills.take_batch(after) {
+                    slot.send(batch);
+                    continue;
+                }
+            }
             Err(reason) => {
                 tracing::error!(org = %source.sink.org_id, after, %reason, "failed to read the journal");
             }
@@ -88,6 +104,7 @@ pub(crate) async fn run<J: Journal>(
         drop(slot);
         tokio::select! {
             () = batches.closed() => return,
+            () = backfills.settled() => {}
             _ = tokio::time::timeout(
                 RECHECK_INTERVAL,
                 changes.wait_for(|newest| newest.journal != seen),
@@ -161,25 +178,36 @@ async fn catch_up(
 /// Encodes the result of [`Contents::read`].
 fn snapshots(source: &Source, (events, through): (Vec<JournaledEvent>, u64)) -> Batch {
     let deliveries = events.into_iter().map(|snapshot| with_copy(source, snapshot)).collect();
-    Batch { deliveries, through, lacks_images: false }
+    Batch { deliveries, through, lacks_images: false, backfilled: None }
 }
 
 /// Encodes an event that the journal doesn't have in this form.
-fn with_copy(source: &Source, stored: JournaledEvent) -> Delivery {
+pub(crate) fn with_copy(source: &Source, stored: JournaledEvent) -> Delivery {
     let delivery = source.renderer.delivery(&stored, false);
     Delivery { unjournalled: Some(Arc::new(stored.event)), ..delivery }
 }
 
-/// Reads and encodes one batch on a blocking thread. `replay` is kept for as long as events lack images.
+/// Reads and encodes one batch of the events after `after` and up to `end`, on a blocking thread. `replay` is kept for as long as events lack images.
 async fn read<J: Journal>(
     journal: &Arc<J>,
     source: &Arc<Source>,
-    after: u64,
+    (after, end): (u64, u64),
     replay: &mut Option<Replay>,
 ) -> Result<Option<Batch>, BlockingReadError> {
     let (source, kept) = (Arc::clone(source), replay.take());
     let reading = read_blocking(journal, move |journal| {
-        let events = journal.events(&source.sink.org_id, after)?;
+        let mut events = journal.events(&source.sink.org_id, after)?;
+        events.retain(|stored| stored.sequence <= end);
+        // Events that follow a change of the sink are for its next worker, which has the new filter and redaction.
+        if !events.is_empty() && !journal.is_current(&source.sink)? {
+            let unchanged = Batch {
+                deliveries: Vec::new(),
+                through: after,
+                lacks_images: false,
+                backfilled: None,
+            };
+            return Ok((Some(unchanged), kept));
+        }
         let mut wanted =
             events.iter().map(|stored| &stored.event).filter(|event| source.wants(event));
         let mut replay = match kept {
@@ -224,13 +252,23 @@ pub(crate) fn batch(
             rebuilt_bytes += stored.event.images.insert(images).bytes();
             deliveries.push(with_copy(source, stored));
         } else if source.renderer.lacks_images(&stored.event) {
-            return Some(Batch { deliveries, through: sequence - 1, lacks_images: true });
+            return Some(Batch {
+                deliveries,
+                through: sequence - 1,
+                lacks_images: true,
+                backfilled: None,
+            });
         } else {
             deliveries.push(source.renderer.delivery(&stored, false));
         }
         if rebuilt_bytes >= READ_BYTES_MAX {
-            return Some(Batch { deliveries, through: sequence, lacks_images: false });
+            return Some(Batch {
+                deliveries,
+                through: sequence,
+                lacks_images: false,
+                backfilled: None,
+            });
         }
     }
-    Some(Batch { deliveries, through: last, lacks_images: false })
+    Some(Batch { deliveries, through: last, lacks_images: false, backfilled: None })
 }

@@ -4,15 +4,17 @@
 //! first event is being retried, the whole lane is parked and all other lanes continue.
 //!
 //! The response to a batch doesn't identify which event was rejected. A lane therefore halves its batch size
-//! until that event is isolated, and doubles it again after each success. The event's document then moves to a
+//! until that event is alone, and grows it again after successes. The event's document then moves to a
 //! lane of its own, so that the other documents can show whether the destination accepts anything at all.
 
 use std::collections::hash_map::DefaultHasher;
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::{Hash, Hasher};
+use std::time::Duration;
 
 use peat_gateway_state::ids::{AppId, DocumentKey};
 
+use super::batch_size::BatchSize;
 use super::sinks::{Delivery, DeliveryLimits};
 
 /// Maximum number of events in one sink's lanes. At the limit, the worker stops reading.
@@ -53,8 +55,7 @@ struct Lane {
     queue: VecDeque<Delivery>,
     /// Whether the lane is ready, in flight or parked, and so must not be added to the ready queue again.
     is_scheduled: bool,
-    /// Maximum number of events in the next batch. Set after a batch fails.
-    batch_events: Option<usize>,
+    size: BatchSize,
 }
 
 impl Lanes {
@@ -104,8 +105,11 @@ impl Lanes {
     /// Takes the next ready lane and a batch of at least one event from the front of its queue.
     pub(crate) fn next_attempt(&mut self) -> Option<(usize, Vec<Delivery>)> {
         let index = self.ready.pop_front()?;
-        let Lane { queue, batch_events, .. } = &mut self.lanes[index];
-        let limit = batch_events.unwrap_or(self.limits.batch_events);
+        let limit = match self.is_isolated(index) {
+            true => 1,
+            false => self.lanes[index].size.limit().min(self.limits.batch_events),
+        };
+        let queue = &mut self.lanes[index].queue;
         let mut batch: Vec<Delivery> = Vec::new();
         let mut bytes = 0;
         while let Some(next) = queue.front() {
@@ -151,14 +155,40 @@ impl Lanes {
         if self.is_isolated(index) {
             return index;
         }
-        let queue = self.take_document(index, failed).into();
+        let own = self.move_document(index, failed);
         self.schedule(index);
+        own
+    }
+
+    /// Gives one queued document of a lane that has no attempt in flight the next attempt, in a lane of its own. It
+    /// is the first of a collection that isn't in `tried`, or else the newest, because similar events tend to be
+    /// neighbors.
+    pub(crate) fn promote(&mut self, index: usize, tried: &mut HashSet<(AppId, String)>) {
+        let collection = |one: &Delivery| (one.app.clone(), one.document.collection().to_owned());
+        let queue = &self.lanes[index].queue;
+        let Some(first) = queue.front().map(document) else { return };
+        // The first document stays, because the lane is scheduled.
+        let mut others =
+            queue.iter().filter(|one| (&one.app, &one.document) != (&first.0, &first.1));
+        let newest = others.clone().next_back();
+        let Some(chosen) = others.find(|one| !tried.contains(&collection(one))).or(newest).cloned()
+        else {
+            return;
+        };
+        tried.insert(collection(&chosen));
+        let own = self.move_document(index, &chosen);
+        self.ready.push_front(own);
+    }
+
+    /// Moves a document's queued events to a new lane, which counts as scheduled.
+    fn move_document(&mut self, index: usize, of: &Delivery) -> usize {
+        let queue = self.take_document(index, of).into();
         let own = self.spare.pop().unwrap_or_else(|| {
             self.lanes.push(Lane::default());
             self.lanes.len() - 1
         });
-        self.lanes[own] = Lane { queue, is_scheduled: true, batch_events: Some(1) };
-        self.isolated.insert(document(failed), own);
+        self.lanes[own] = Lane { queue, is_scheduled: true, size: BatchSize::default() };
+        self.isolated.insert(document(of), own);
         own
     }
 
@@ -167,9 +197,19 @@ impl Lanes {
         index >= self.limits.lanes.max(1)
     }
 
-    /// Returns the isolated documents, each with its lane.
-    pub(crate) fn isolated(&self) -> &HashMap<DocumentId, usize> {
-        &self.isolated
+    /// Returns the documents that have queued events.
+    pub(crate) fn documents(&self) -> impl Iterator<Item = DocumentId> {
+        self.lanes.iter().flat_map(|lane| &lane.queue).map(document)
+    }
+
+    /// Returns the number of a lane's events that aren't in flight.
+    pub(crate) fn queued(&self, index: usize) -> usize {
+        self.lanes[index].queue.len()
+    }
+
+    /// Whether the queued events would fill a batch.
+    pub(crate) fn has_full_batch(&self) -> bool {
+        self.events >= self.limits.batch_events || self.bytes >= self.limits.batch_bytes
     }
 
     /// Releases a batch that was delivered, so that the lane continues. An isolated document returns to its shared lane.
@@ -178,11 +218,6 @@ impl Lanes {
         if let (true, Some(first)) = (self.is_isolated(index), batch.first()) {
             return self.dissolve(index, first);
         }
-        let lane = &mut self.lanes[index];
-        lane.batch_events = lane
-            .batch_events
-            .map(|limit| limit * 2)
-            .filter(|limit| *limit < self.limits.batch_events);
         self.schedule(index);
     }
 
@@ -233,9 +268,19 @@ impl Lanes {
         self.ready.push_front(index);
     }
 
-    /// Limits a lane's next batch to half the size of the one that failed.
-    pub(crate) fn halve(&mut self, index: usize, failed_events: usize) {
-        self.lanes[index].batch_events = Some(failed_events.div_ceil(2));
+    /// Adapts a lane's batch size to the result of an attempt.
+    pub(crate) fn resize(
+        &mut self,
+        index: usize,
+        events: usize,
+        duration: Duration,
+        is_delivered: bool,
+    ) {
+        let size = &mut self.lanes[index].size;
+        match is_delivered {
+            true => size.record_success(events, duration),
+            false => size.record_failure(events, duration),
+        }
     }
 
     /// Whether no events are queued or in flight.

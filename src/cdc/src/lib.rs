@@ -27,7 +27,9 @@
 //!   describes it.
 //! * `replay`: rebuilds whole documents for events that were journaled with patches only.
 //! * `open`: builds a sink's destination and renderer.
-//! * `worker`: the delivery loop of one sink, built on `lanes`, `circuit_breaker`, `retry` and `progress`.
+//! * `worker`: the delivery loop of one sink, built on `lanes`, `batch_size`, `circuit_breaker`, `throttle`, `retry`
+//!   and `progress`.
+//! * `coverage`: what a sink lacks. `backfill` reads those documents for the feed.
 //! * `dead_letters`, `dead_letter_sync`: dead letters, and their synchronization with the cluster.
 //! * `attempt_log`: a sink's recent attempts, replicated so that any node can report them.
 //! * `committer`, `trimmer`: commit cursors and trim the journal in the replicated state.
@@ -36,10 +38,13 @@
 //! * `sinks`: the destinations. They depend neither on Raft nor on one another.
 
 pub mod attempt_log;
+mod backfill;
+mod batch_size;
 mod circuit_breaker;
 mod committer;
 mod compat;
 pub mod content;
+pub mod coverage;
 mod dead_letter_sync;
 mod dead_letters;
 mod decoder;
@@ -58,6 +63,7 @@ mod retry;
 pub mod schemas;
 pub mod sinks;
 mod supervisor;
+mod throttle;
 mod trimmer;
 pub mod unwrap;
 mod verify;
@@ -75,6 +81,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use encoder::{test_event, test_event_with};
 pub use peat_gateway_api_types::SinkState;
+pub use sinks::file::retention::expire_files;
 
 /// Delivers to every enabled sink until `work.shutdown` is canceled or the cluster rejects this leader's
 /// cursors. Returns once all workers have stopped, at most two seconds later.

@@ -4,16 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use peat_gateway_mesh::decode::ApplicationKey;
+use peat_gateway_state::command::CoverageUpdate;
 use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, query};
+use sha2::{Digest, Sha256};
 use thiserror::Error;
 
-use super::content;
 use super::decoder::Decoder;
-use super::journal::{CredentialsError, Journal};
+use super::journal::{CredentialsError, Journal, WorkError};
 use super::render::Renderer;
 use super::sinks::credentials::{DecodeError, SinkCredentials};
-use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, SinkType};
+use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, Settings};
+use super::{content, coverage};
 
 /// Everything that is needed to send a sink its events.
 pub(crate) struct Opened {
@@ -38,6 +40,9 @@ pub(crate) enum OpenError {
     /// The settings are invalid for this build.
     #[error(transparent)]
     Invalid(#[from] Invalid),
+    /// The change of the settings could not be recorded.
+    #[error(transparent)]
+    Record(#[from] WorkError),
 }
 
 /// Opens a sink for a worker that resumes from `cursor`.
@@ -48,7 +53,7 @@ pub(crate) async fn for_delivery<J: Journal>(
     cursor: &Cursor,
 ) -> Result<Opened, OpenError> {
     let lineage = journal.supports_repairs().then(|| journal.lineage(&sink.org_id)).transpose()?;
-    open(journal, node, sink, cursor, lineage).await
+    open(journal, node, (sink, true), cursor, lineage).await
 }
 
 /// Opens a sink beside its worker. Only the worker's destination reports losses.
@@ -58,21 +63,35 @@ pub(crate) async fn for_verification<J: Journal>(
     sink: &Sink,
 ) -> Result<Opened, OpenError> {
     let cursor = Cursor { checkpoint: None, ..journal.cursor(&sink.org_id, &sink.sink_id)? };
-    open(journal, node, sink, &cursor, None).await
+    open(journal, node, (sink, false), &cursor, None).await
 }
 
 async fn open<J: Journal>(
     journal: &Arc<J>,
     node: &NodeSettings,
-    sink: &Sink,
+    (sink, is_for_worker): (&Sink, bool),
     cursor: &Cursor,
     lineage: Option<String>,
 ) -> Result<Opened, OpenError> {
     let credentials = journal.credentials(sink).await?;
     let credentials = credentials.map(|plaintext| SinkCredentials::from_json(&plaintext));
     let credentials = credentials.transpose()?.unwrap_or_default();
-    let renderer =
-        Arc::new(Renderer::new(sink, &credentials, decoder(journal.as_ref(), sink).await?)?);
+    let (settings, decoder) =
+        (Settings::read(&sink.sink_type)?, decoder(journal.as_ref(), sink).await?);
+    let format = coverage::format_fingerprint(sink, &settings, &credentials, decoder.fingerprint);
+    let mut renderer = Renderer::new(sink, &credentials, decoder)?;
+    if let Some(mut recorded) = journal.coverage(sink)? {
+        let mut opening = coverage::opening(&settings, cursor);
+        opening.format = Some(format);
+        let is_recorded = (recorded.destination, recorded.format, &recorded.filter)
+            == (Some(opening.destination), opening.format, &sink.filter);
+        if is_for_worker && !is_recorded {
+            journal.report_coverage(sink, CoverageUpdate::Opened(opening)).await?;
+            recorded = journal.coverage(sink)?.unwrap_or(recorded);
+        }
+        renderer.reformatted_through = recorded.reformatted_through;
+    }
+    let renderer = Arc::new(renderer);
     let (reader, preparer, org) = (Arc::clone(journal), Arc::clone(&renderer), sink.org_id.clone());
     let context = OpenContext {
         org: &sink.org_id,
@@ -94,19 +113,21 @@ async fn open<J: Journal>(
         checkpoint: cursor.checkpoint.clone(),
         lineage,
     };
-    Ok(Opened { destination: SinkType::read(&sink.sink_type)?.open(&context)?, renderer })
+    Ok(Opened { destination: settings.open(&context)?, renderer })
 }
 
 async fn decoder<J: Journal>(journal: &J, sink: &Sink) -> Result<Decoder, OpenError> {
     let decoding = journal.decoding(sink)?;
-    let mut keys = BTreeMap::new();
+    let (mut keys, mut inputs) = (BTreeMap::new(), Sha256::new());
+    inputs.update([u8::from(decoding.records), u8::from(decoding.decrypt)]);
     if decoding.decrypt {
         let formations =
             query::formations(journal.view().as_ref(), &sink.org_id, None, usize::MAX)?;
         for app in formations.into_iter().map(|formation| formation.app_id) {
             let key = journal.application_key(&sink.org_id, &app).await?;
+            key.iter().for_each(|key| inputs.update(key.as_slice()));
             keys.extend(key.and_then(|key| ApplicationKey::new(&key)).map(|key| (app, key)));
         }
     }
-    Ok(Decoder::new(decoding, keys))
+    Ok(Decoder::new(decoding, keys, inputs.finalize().into()))
 }

@@ -3,16 +3,17 @@
 
 use std::borrow::Cow;
 
+use bytes::Bytes;
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::JournaledEvent;
-use peat_gateway_state::record::{EventKind, JournalEvent, Payload, Sink};
+use peat_gateway_state::record::{EventKind, JournalEvent, Payload, Sink, derived_event_id};
 
 use super::decoder::Decoder;
 use super::encoder::{self, State};
 use super::redaction::Redactor;
 use super::sinks::credentials::SinkCredentials;
-use super::sinks::{Delivery, Invalid};
+use super::sinks::{Delivery, Invalid, Settings};
 use super::{unwrap, versions};
 
 /// Renders events for one sink. The result depends only on the event and the sink's settings.
@@ -21,6 +22,9 @@ pub(crate) struct Renderer {
     payload: Payload,
     unwrap_value: Option<bool>,
     redactor: Option<Redactor>,
+    omits_before: bool,
+    /// Events up to this sequence may have been delivered with other settings, so their IDs depend on their bytes.
+    pub(crate) reformatted_through: u64,
     pub(crate) decoder: Decoder,
 }
 
@@ -31,9 +35,12 @@ impl Renderer {
         credentials: &SinkCredentials,
         decoder: Decoder,
     ) -> Result<Self, Invalid> {
-        let redactor = sink.redaction.as_ref();
-        let redactor = redactor
-            .map(|fields| Redactor::new(fields, credentials.hash_key.as_ref()))
+        let options = Settings::read(&sink.sink_type)?.options;
+        let redacts = sink.redaction.is_some() || !options.keep_fields.is_empty();
+        let (redaction, key) =
+            (sink.redaction.clone().unwrap_or_default(), credentials.hash_key.as_ref());
+        let redactor = redacts
+            .then(|| Redactor::keeping(&options.keep_fields, &redaction, key))
             .transpose()?;
         Ok(Self {
             org: sink.org_id.clone(),
@@ -41,6 +48,8 @@ impl Renderer {
             // Fields inside the wrapper's text would escape redaction.
             unwrap_value: if redactor.is_some() { Some(true) } else { sink.unwrap_value },
             redactor,
+            omits_before: options.omit_before,
+            reformatted_through: 0,
             decoder,
         })
     }
@@ -59,21 +68,16 @@ impl Renderer {
     /// Encodes an event for delivery.
     pub(crate) fn delivery(&self, stored: &JournaledEvent, is_letter: bool) -> Delivery {
         let stored = &*self.decoder.event(stored, self.unwrap_value == Some(true));
-        let event = &stored.event;
-        let body = match self.payload {
-            Payload::Patches => encoder::encode(&self.org, &self.prepared(stored)),
-            Payload::State => {
-                let state = State {
-                    before: self.before(event).map(|content| self.redacted(content)),
-                    after: self.after(event).map(|content| self.redacted(content)),
-                    versions: self.versions(event),
-                };
-                encoder::encode_state(&self.org, stored, &state)
-            }
-        };
+        let (event, mut body) = (&stored.event, self.body(stored));
+        let mut event_id = event.event_id;
+        if (1..=self.reformatted_through).contains(&stored.sequence) {
+            event_id = derived_event_id(&event_id, &body);
+            let event = JournalEvent { event_id, ..event.clone() };
+            body = self.body(&JournaledEvent { sequence: stored.sequence, event });
+        }
         Delivery {
             sequence: stored.sequence,
-            event_id: event.event_id,
+            event_id,
             app: event.app_id.clone(),
             document: event.document.clone(),
             observed_at: event.observed_at,
@@ -81,6 +85,25 @@ impl Renderer {
             is_letter,
             kind: event.kind.word(),
             unjournalled: None,
+        }
+    }
+
+    fn body(&self, stored: &JournaledEvent) -> Bytes {
+        let event = &stored.event;
+        match self.payload {
+            Payload::Patches => encoder::encode(&self.org, &self.prepared(stored)),
+            Payload::State => {
+                let before = self.before(event);
+                let state = State {
+                    existed: before.is_some(),
+                    before: before
+                        .filter(|_| !self.omits_before)
+                        .map(|content| self.redacted(content)),
+                    after: self.after(event).map(|content| self.redacted(content)),
+                    versions: self.versions(event),
+                };
+                encoder::encode_state(&self.org, stored, &state)
+            }
         }
     }
 

@@ -20,8 +20,8 @@ use super::metrics::Metrics;
 use super::open::{self, Opened};
 use super::retry::{Backoff, RetryPolicy};
 use super::sinks::{Failure, NodeSettings};
-use super::trimmer;
 use super::worker::{self, WorkerContext};
+use super::{coverage, trimmer};
 
 /// Minimum interval between reconciliations, no matter how often the configuration changes.
 const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -116,8 +116,8 @@ struct Environment<J> {
 
 struct Running {
     revision: u64,
-    /// Whether the cluster supported repairs when the worker started. An upgrade restarts the worker.
-    supports_repairs: bool,
+    /// The cluster version when the worker started. An upgrade restarts the worker.
+    version: u16,
     stop: CancellationToken,
     task: JoinHandle<Option<Cursor>>,
     /// The worker's result, once its task has been joined.
@@ -160,16 +160,14 @@ impl<J: Journal> Workers<J> {
     }
 
     async fn reconcile(&mut self, desired: &BTreeMap<SinkKey, Sink>) {
-        let supports_repairs = self.environment.journal.supports_repairs();
+        let version = self.environment.journal.version();
         let to_stop: Vec<SinkKey> = self
             .running
             .iter()
             .filter(|(key, running)| {
                 let is_current =
                     desired.get(key).is_some_and(|sink| sink.revision == running.revision);
-                !is_current
-                    || running.supports_repairs != supports_repairs
-                    || running.task.is_finished()
+                !is_current || running.version != version || running.task.is_finished()
             })
             .map(|(key, _)| key.clone())
             .collect();
@@ -211,11 +209,10 @@ impl<J: Journal> Workers<J> {
 
     fn start(&mut self, key: SinkKey, sink: Sink, previous: Option<Cursor>) {
         let stop = CancellationToken::new();
-        let (revision, supports_repairs) =
-            (sink.revision, self.environment.journal.supports_repairs());
+        let (revision, version) = (sink.revision, self.environment.journal.version());
         let environment = Arc::clone(&self.environment);
         let task = tokio::spawn(serve(environment, sink, previous, stop.clone()));
-        self.running.insert(key, Running { revision, supports_repairs, stop, task, result: None });
+        self.running.insert(key, Running { revision, version, stop, task, result: None });
     }
 }
 
@@ -248,6 +245,7 @@ async fn serve<J: Journal>(
     tokio::select! {
         cursors = Box::pin(delivering) => cursors,
         never = Box::pin(attempt_log.report(journal)) => never,
+        never = Box::pin(coverage::warn(&environment.journal, &sink, &attempt_log)) => never,
     }
 }
 

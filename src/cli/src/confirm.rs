@@ -1,9 +1,10 @@
-//! Lists the devices that a command would disconnect, and asks for confirmation.
+//! Shows the consequences of a command, such as the devices that it would disconnect, and asks for confirmation.
 
 use std::io::{self, IsTerminal as _};
 
 use clap::Args;
 use peat_gateway_api_types::AffectedDevice;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_client::Request;
 use serde_json::Value;
 
@@ -25,7 +26,7 @@ const COLUMNS: &[Column] = columns! { AffectedDevice:
 pub(super) struct Confirm {
     /// Don't ask before disconnecting devices
     #[arg(long, short)]
-    yes: bool,
+    pub(super) yes: bool,
 }
 
 impl Confirm {
@@ -57,19 +58,72 @@ impl Confirm {
     }
 }
 
+/// The options of commands whose changes can expose data, drop events or undo an operator's decision.
+#[derive(Args, Clone, Copy, Debug)]
+pub(crate) struct Warnings {
+    /// Don't ask before a change that exposes a redacted field, widens a filter, drops undelivered events, or re-enables
+    /// what an operator disabled
+    #[arg(long, short)]
+    yes: bool,
+    /// Fail instead of making such a change
+    #[arg(long)]
+    fail_on_warning: bool,
+}
+
+impl Warnings {
+    /// Whether the operator doesn't want to be asked anything.
+    pub(crate) fn is_unattended(self) -> bool {
+        self.yes || self.fail_on_warning
+    }
+
+    /// Prints warnings on stderr, and continues as [`Warnings::confirm`].
+    pub(crate) fn print_and_confirm(self, warnings: &[String]) -> Result<(), Failure> {
+        for warning in warnings {
+            eprintln!("warning: {}", replace_invisible(warning));
+        }
+        self.confirm(warnings.len(), true)
+    }
+
+    /// Decides whether to continue after this many warnings.
+    ///
+    /// # Errors
+    /// `--fail-on-warning` is set, or the operator declined.
+    pub(crate) fn confirm(self, count: usize, may_ask: bool) -> Result<(), Failure> {
+        if count > 0 && self.fail_on_warning {
+            let message = format!(
+                "--fail-on-warning is set, and there are warnings ({count}); nothing was changed"
+            );
+            return Err(Failure::new(Exit::Refused, message));
+        }
+        ask(self.yes || count == 0 || !may_ask).map(drop)
+    }
+}
+
 /// Asks whether to continue, unless `yes` is set or there is no terminal. Returns whether the operator confirmed.
 ///
 /// # Errors
 /// The operator declined.
 pub(super) fn ask(yes: bool) -> Result<bool, Failure> {
-    if yes || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+    if yes || !has_terminal() {
         return Ok(yes);
     }
-    eprint!("Continue? [y/N] ");
+    match offer("Continue?")? {
+        true => Ok(true),
+        false => Err(Failure::new(Exit::Refused, "canceled; nothing was changed")),
+    }
+}
+
+/// Returns whether the operator accepts an optional step. Without a terminal, the step is left out.
+pub(crate) fn offer(question: &str) -> Result<bool, Failure> {
+    if !has_terminal() {
+        return Ok(false);
+    }
+    eprint!("{question} [y/N] ");
     let mut reply = String::new();
     io::stdin().read_line(&mut reply)?;
-    match reply.trim().to_lowercase().as_str() {
-        "y" | "yes" => Ok(true),
-        _ => Err(Failure::new(Exit::Refused, "canceled; nothing was changed")),
-    }
+    Ok(matches!(reply.trim().to_lowercase().as_str(), "y" | "yes"))
+}
+
+fn has_terminal() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
 }

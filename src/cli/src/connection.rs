@@ -245,6 +245,18 @@ impl Context {
         Ok(output::write(&format!("\n{}", output::table_in_full(columns, rows)))?)
     }
 
+    /// Prints rows without truncating their text.
+    pub(crate) fn print_rows_in_full(
+        &self,
+        columns: &[Column],
+        rows: &[Value],
+    ) -> Result<(), Failure> {
+        match self.format {
+            Format::Table => Ok(output::write(&output::table_in_full(columns, rows))?),
+            _ => self.print_rows(columns, rows),
+        }
+    }
+
     /// Renders rows in the selected format.
     pub(crate) fn rows(&self, columns: &[Column], rows: &[Value]) -> String {
         output::rows(self.format, columns, rows)

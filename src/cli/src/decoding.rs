@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::fields::columns;
 use super::output::Column;
+use super::sink::coverage::offer_backfill;
 use super::{Context, Failure, peat_node};
 
 #[derive(Subcommand, Debug)]
@@ -93,9 +94,16 @@ pub(crate) async fn key(context: &Context, org: &str, verb: KeyVerb) -> Result<(
 pub(crate) async fn sink(context: &Context, org: &str, decode: &Decode) -> Result<(), Failure> {
     let mut decoding = SinkDecoding::default();
     (decoding.records, decoding.decrypt) = (decode.records, decode.decrypt);
-    let request = match decode.off || decoding != SinkDecoding::default() {
-        true => requests::set_sink_decoding(org, &decode.sink, &decoding),
-        false => requests::get_sink_decoding(org, &decode.sink),
-    };
-    context.print_record(DECODING_COLUMNS, context.client.send(request).await?.json())
+    let stored = context.client.send(requests::get_sink_decoding(org, &decode.sink)).await?;
+    if !decode.off && decoding == SinkDecoding::default() {
+        return context.print_record(DECODING_COLUMNS, stored.json());
+    }
+    context
+        .show(requests::set_sink_decoding(org, &decode.sink, &decoding), DECODING_COLUMNS)
+        .await?;
+    if stored.decode()? == decoding {
+        return Ok(());
+    }
+    let reason = "the destination keeps each document in its old form until the document changes";
+    offer_backfill(context, (org, &decode.sink), reason, None).await
 }

@@ -180,6 +180,9 @@ enum Verb {
         dry_run: DryRun,
         #[command(flatten)]
         confirm: Confirm,
+        /// Send the sinks a deletion for each of the formation's documents; also works after the formation is deleted
+        #[arg(long, conflicts_with = "dry_run")]
+        send_deletions: bool,
     },
     /// Show whether content is missing, why, and how to fix it. Without --org, covers all organizations
     Completeness {
@@ -295,10 +298,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Credentials { app, settings } => {
             return credentials(&context, org, &app.id(), &settings).await;
         }
-        Verb::Delete { target, dry_run, confirm } => {
-            let request =
-                requests::delete_formation(org, target.app.id()).if_match(target.if_match);
-            return dry_run.delete_confirmed(&context, request, &confirm).await;
+        Verb::Delete { target, dry_run, confirm, send_deletions } => {
+            let (app, flags) = (target.app.id(), (&dry_run, &confirm, send_deletions));
+            return crate::formation_deletion::run(&context, (org, &app), target.if_match, flags)
+                .await;
         }
         Verb::Create {
             app,

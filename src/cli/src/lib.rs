@@ -25,6 +25,7 @@ mod enrollment;
 pub mod examples;
 mod fields;
 mod formation;
+mod formation_deletion;
 mod grant;
 mod history;
 mod idp;

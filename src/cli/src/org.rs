@@ -175,7 +175,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Delete { org, if_match, dry_run, confirm } => {
             let request = requests::delete_organization(org).if_match(if_match);
-            return dry_run.delete_confirmed(&context, request, &confirm).await;
+            return dry_run.delete_confirmed(&context, request, &confirm).await.map(drop);
         }
     };
     context.show(request, COLUMNS).await

@@ -121,25 +121,28 @@ impl DryRun {
         Ok(())
     }
 
-    /// Like [`DryRun::delete`], but first asks whether to disconnect the devices that are affected.
+    /// Like [`DryRun::delete`], but first asks whether to disconnect the devices that are affected. Returns what
+    /// was removed, if that is known.
     pub(super) async fn delete_confirmed(
         &self,
         context: &Context,
         request: Request<Option<DeletionPreview>>,
         confirm: &Confirm,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<DeletionPreview>, Failure> {
+        let mut removed = None;
         if !self.dry_run {
             match context.client.send(request.clone().query(&DRY_RUN)).await {
                 Ok(preview) => {
                     confirm.devices(
                         field!(DeletionPreview: connected_devices).items(preview.json()),
                     )?;
+                    removed = preview.decode().ok().flatten();
                 }
                 // The first release has no dry run, and rejects the parameter.
                 Err(error) if exit_of(&error) == Exit::Refused => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        self.delete(context, request).await
+        self.delete(context, request).await.map(|()| removed)
     }
 }

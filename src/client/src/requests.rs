@@ -169,6 +169,7 @@ operations! {
     dismiss_outstanding(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/links/dismiss" body LinkSelection => ();
     list_waiting_transfers(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/waiting-transfers" => Vec<WaitingTransfer>;
     resume_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/resume" => FormationView;
+    send_deletions(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/deletions" => ();
     suspend_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/suspend" => FormationView;
 
     health(): GET "/health" => HealthView;
@@ -245,6 +246,12 @@ operations! {
     get_sink(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}" => SinkView;
     update_sink(org_id, sink_id): PATCH "/orgs/{org_id}/sinks/{sink_id}" body SinkPatch => SinkView;
     list_attempts(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/attempts" => Vec<AttemptView>;
+    start_backfill(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/backfill" body BackfillBody => SinkCoverage;
+    dismiss_backfill(org_id, sink_id): DELETE "/orgs/{org_id}/sinks/{sink_id}/backfill" => SinkCoverage;
+    get_sink_coverage(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/coverage" => SinkCoverage;
+    explain_delivery(org_id, sink_id, document_id): GET "/orgs/{org_id}/sinks/{sink_id}/deliveries/{document_id}" => Vec<DeliveryExplanation>;
+    preview_sink_update(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/preview" body SinkPatch => SinkUpdatePreview;
+    decide_repair(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/repair" body RepairDecision => SinkCoverage;
     get_credential_names(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/credentials" => CredentialNames;
     get_cursor(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/cursor" => CursorView;
     list_letters(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/dead-letters" => Vec<LetterView>;
@@ -285,6 +292,7 @@ pub mod specs {
         test_new_sink(org_id): POST "/orgs/{org_id}/sinks/test" body SinkSpec => AttemptView;
         get_sink(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}" => SinkResource;
         update_sink(org_id, sink_id): PATCH "/orgs/{org_id}/sinks/{sink_id}" body SinkSpec => SinkResource;
+        preview_sink_update(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/preview" body SinkSpec => SinkUpdatePreview;
         pause_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/pause" => SinkResource;
         resume_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/resume" => SinkResource;
         seek_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/seek" body SeekBody => SinkResource;

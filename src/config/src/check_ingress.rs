@@ -3,6 +3,7 @@
 use super::Ingress;
 use super::check::has_scheme;
 use super::raw::RawConfig;
+use crate::IngressUrl;
 
 /// The roles that allow at least one command, and are confined to an organization.
 const ROLES: [&str; 3] = ["org-admin", "org-operator", "enrollment-officer"];
@@ -53,6 +54,10 @@ pub(super) fn ingress(given: &mut RawConfig, ingress: &Ingress) {
         );
     }
     let Some(url) = &ingress.nats_url else { return };
+    let url = match IngressUrl::parse(url) {
+        Ok(url) => url.servers,
+        Err(why) => return given.problem(format!("ingress.nats_url: {why}")),
+    };
     if !cfg!(feature = "nats") {
         given.problem(
             "ingress.nats_url requires the feature nats, which this build doesn't include".into(),

@@ -341,7 +341,8 @@ components! {
     Ingress in "ingress" {
         /// NATS server with JetStream, such as `nats://host:4222`, or a comma-separated list of servers in one
         /// cluster. Enables the ingress: anyone who may publish to an organization's subjects acts with `role`.
-        /// Requires the `nats` feature.
+        /// Append `?domain=hub` for a JetStream domain, and `max_bytes=1073741824` if the account requires a limit on
+        /// the stream. Requires the `nats` feature.
         nats_url: Option<String> = "", "PEAT_INGRESS_NATS_URL", "ingress-nats-url";
         /// The role that a command has in its subject's organization: `enrollment-officer`, `org-operator` or
         /// `org-admin`. Only `org-admin` allows `formations.destroy` and `idp.claims.refresh`.

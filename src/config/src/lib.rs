@@ -18,6 +18,7 @@ mod check_ingress;
 mod check_keys;
 mod components;
 mod flags;
+mod ingress_url;
 mod log_filter;
 mod network;
 mod path;
@@ -39,6 +40,7 @@ pub use components::{
     Backup, Cdc, Cluster, Gateway, Identity, Ingress, Keys, Log, Mesh, SECTIONS, Storage,
 };
 pub use flags::Flags;
+pub use ingress_url::IngressUrl;
 pub use network::Network;
 pub use path::PathError;
 pub use path::argument as path_argument;

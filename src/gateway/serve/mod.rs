@@ -200,6 +200,10 @@ where
     let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
     let tasks = leader_tasks::LeaderTasks::new(&config, &service, &problems, &registry);
     background.spawn(tasks.clone().monitor(handle.clone()));
+    background.spawn(peat_gateway_cdc::expire_files(
+        handle.clone(),
+        sink_settings.file_sink_root.clone(),
+    ));
     let providers = service.providers.clone();
     let leadership = Leadership {
         handle: handle.clone(),

@@ -45,7 +45,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The configured ingress of one node. Cheap to clone.
 #[derive(Clone)]
 pub struct Ingress {
-    url: String,
+    url: config::IngressUrl,
     settings: config::Ingress,
     service: Service,
     metrics: Metrics,
@@ -55,7 +55,8 @@ impl Ingress {
     /// Enables the ingress in the service layer and registers its metrics. Returns `None` if no server is
     /// configured.
     pub fn new(settings: &config::Ingress, service: &Service, registry: &Registry) -> Option<Self> {
-        let url = settings.nats_url.clone()?;
+        // The configuration has been validated.
+        let url = config::IngressUrl::parse(settings.nats_url.as_ref()?).ok()?;
         service.ingress.enable(*Role::ALL.iter().find(|role| role.name() == settings.role)?);
         let metrics = Metrics::register(registry);
         Some(Self { url, settings: settings.clone(), service: service.clone(), metrics })

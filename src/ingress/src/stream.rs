@@ -9,8 +9,9 @@ use std::time::Duration;
 use async_nats::jetstream::response::Response;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, RetentionPolicy, StorageType};
 use async_nats::jetstream::{self, Context, ErrorCode};
-use peat_gateway_config::Ingress as Settings;
 use serde_json::{Value, json};
+
+use crate::Ingress;
 
 /// A stream needs at least one subject. This one can't belong to an organization, because its ID is reserved.
 const PLACEHOLDER: &str = "peat._org.ctl.>";
@@ -31,7 +32,7 @@ pub(crate) struct Subjects {
 /// library doesn't know. A missing stream is created, unless it `existed` a moment ago.
 pub(crate) async fn open(
     jetstream: &Context,
-    settings: &Settings,
+    Ingress { settings, url, .. }: &Ingress,
     existed: bool,
 ) -> Result<Value, String> {
     let name = &settings.stream_name;
@@ -53,6 +54,7 @@ pub(crate) async fn open(
                 storage: StorageType::File,
                 num_replicas: usize::try_from(settings.stream_replicas).unwrap_or(1),
                 max_messages_per_subject: COMMANDS_PER_SUBJECT_MAX,
+                max_bytes: url.max_bytes.unwrap_or(0),
                 discard: DiscardPolicy::New,
                 discard_new_per_subject: true,
                 duplicate_window: DUPLICATE_WINDOW,

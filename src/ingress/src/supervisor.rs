@@ -32,7 +32,8 @@ type Tenants = BTreeMap<(OrgId, u64), Vec<String>>;
 pub(crate) async fn run(ingress: &Ingress, leader: &Leader) -> String {
     let opened = async {
         let credentials = credentials(&ingress.settings).await?;
-        NatsConnection::open(&ingress.url, "peat-gateway ingress", credentials).await
+        let (servers, domain) = (&ingress.url.servers, ingress.url.domain.as_deref());
+        NatsConnection::open_in_domain(servers, "peat-gateway ingress", domain, credentials).await
     };
     let connection = match Box::pin(opened).await {
         Ok(connection) => Arc::new(connection),
@@ -71,7 +72,7 @@ async fn supervise(
     leader: &Leader,
     connection: &Arc<NatsConnection>,
 ) -> Result<Infallible, String> {
-    let (jetstream, settings) = (connection.jetstream(), &ingress.settings);
+    let jetstream = connection.jetstream();
     let subjects = watch::Sender::new(Subjects::default());
     let mut workers: BTreeMap<(OrgId, u64), (Arc<Worker>, AbortOnDropHandle<()>)> = BTreeMap::new();
     let changes = leader.0.handle.changes();
@@ -79,7 +80,7 @@ async fn supervise(
     loop {
         let now = *changes.borrow();
         let seen = revision(&now);
-        let config = stream::open(jetstream, settings, last_seen.is_some()).await?;
+        let config = stream::open(jetstream, ingress, last_seen.is_some()).await?;
         subjects.send_modify(|known| known.captured = stream::subjects(&config));
         let has_changed = last_seen.replace(seen) != Some(seen);
         if has_changed {

@@ -112,26 +112,29 @@ impl KmsKey {
     async fn client(&self) -> &Client {
         self.client
             .get_or_init(|| async {
-                let provider = tls::Provider::Rustls(CryptoMode::Ring);
-                let proxy = proxy();
-                let http = aws_smithy_http_client::Builder::new().build_with_connector_fn(
-                    move |settings, _| {
-                        let mut connector = Connector::builder().proxy_config(proxy.clone());
-                        connector.set_connector_settings(settings.cloned());
-                        connector.tls_provider(provider.clone()).build()
-                    },
-                );
                 // Use the region in the ARN, regardless of this machine's region.
                 let region = self.arn.split(':').nth(3).unwrap_or_default().to_owned();
-                let config = aws_config::defaults(BehaviorVersion::latest())
-                    .http_client(http)
-                    .region(Region::new(region))
-                    .load()
-                    .await;
-                Client::new(&config)
+                Client::new(&aws_config(region).await)
             })
             .await
     }
+}
+
+/// Returns the AWS SDK's configuration for this node, with its default credential chain and the environment's proxy.
+pub async fn aws_config(region: String) -> aws_config::SdkConfig {
+    let provider = tls::Provider::Rustls(CryptoMode::Ring);
+    let proxy = proxy();
+    let http =
+        aws_smithy_http_client::Builder::new().build_with_connector_fn(move |settings, _| {
+            let mut connector = Connector::builder().proxy_config(proxy.clone());
+            connector.set_connector_settings(settings.cloned());
+            connector.tls_provider(provider.clone()).build()
+        });
+    aws_config::defaults(BehaviorVersion::latest())
+        .http_client(http)
+        .region(Region::new(region))
+        .load()
+        .await
 }
 
 /// Returns the environment's proxy for HTTPS. Malformed variables are reported by `config check`.

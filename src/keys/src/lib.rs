@@ -55,7 +55,7 @@ use peat_gateway_state::Space;
 use thiserror::Error;
 
 #[cfg(feature = "aws-kms")]
-pub use kms::KmsKey;
+pub use kms::{KmsKey, aws_config};
 pub use local::{Kek, KekFileError, NotAKek};
 pub use ring::{KeySource, Keyring};
 #[cfg(feature = "vault")]

@@ -17,7 +17,7 @@ static RECENT: Mutex<Recent> = Mutex::new(Recent::new());
 
 /// Remembers the trace that an event belongs to, unless it already belongs to one.
 pub fn remember(event: EventId, context: TraceContext) {
-    RECENT.lock().unwrap_or_else(PoisonError::into_inner).insert(event, context);
+    RECENT.lock().unwrap_or_else(PoisonError::into_inner).insert(shared_part(&event), context);
 }
 
 /// Returns the context that is remembered for an event.
@@ -25,7 +25,14 @@ pub fn context_of(event: &EventId) -> Option<TraceContext> {
     if !is_enabled() {
         return None;
     }
-    RECENT.lock().unwrap_or_else(PoisonError::into_inner).contexts.get(event).copied()
+    RECENT.lock().unwrap_or_else(PoisonError::into_inner).contexts.get(&shared_part(event)).copied()
+}
+
+/// Returns the part of an ID that is known before the event is journaled. The IDs that sinks see start with it.
+fn shared_part(event: &EventId) -> EventId {
+    let mut part = *event;
+    part[8..].fill(0);
+    part
 }
 
 struct Recent {

@@ -50,6 +50,23 @@ pub(super) async fn create_topic(
     }
 }
 
+/// Raises the number of a topic's partitions.
+pub(super) async fn add_partitions(kafka: &Server, topic: &str, total: i32) {
+    let no_assignments = (-1_i32).to_be_bytes();
+    let body = [
+        &ONE[..],
+        &string(topic),
+        &total.to_be_bytes(),
+        &no_assignments,
+        &REQUEST_TIMEOUT_MS,
+        &[0],
+    ];
+    request(kafka, (37, 1), &body.concat(), 10 + topic.len()).await;
+    for partition in 0..total {
+        wait_for_partition(kafka, (topic, partition), NO_ERROR).await;
+    }
+}
+
 /// Deletes a topic. The controller responds before the broker has removed it, so this also waits for the broker.
 pub(super) async fn delete_topic(kafka: &Server, topic: &str) {
     let body = [&ONE[..], &string(topic), &REQUEST_TIMEOUT_MS];

@@ -1,5 +1,6 @@
 //! Delivery from a real device through a real cluster to real servers.
 
+mod backfills;
 mod catching_up;
 mod consumer;
 mod contract;
@@ -8,10 +9,14 @@ mod isolation;
 mod kafka_admin;
 mod kafka_connect;
 mod kafka_losses;
+mod kafka_options;
 mod kafka_topics;
 mod limits;
+mod nats_domains;
 mod nats_losses;
+mod object_storage;
 mod outages;
+mod postgres_cleanup;
 mod postgres_connections;
 mod postgres_repairs;
 mod postgres_tables;
@@ -113,6 +118,11 @@ impl Fixture {
     fn sink(&self, line: &str) -> cli::CommandOutput {
         let line = format!("sink {line} --org acme -o json --url {}", self.cluster.nodes[0].url());
         cli::run(&line.split_whitespace().collect::<Vec<_>>())
+    }
+
+    /// Runs `peat-gateway sink create …`, and returns the sink's ID.
+    fn create_with(&self, options: &str) -> String {
+        text(&self.sink(&format!("create {options}")).json(), "sink_id")
     }
 
     /// Polls a sink's subresource (`status`, `cursor`, `attempts`) until it satisfies `is_wanted`, and returns it.

@@ -6,6 +6,9 @@ mod keycloak_saml;
 #[path = "keycloak_hardened.rs"]
 mod hardened;
 
+#[path = "keycloak_kafka.rs"]
+mod kafka;
+
 #[path = "keycloak_leaver.rs"]
 mod leaver;
 
@@ -49,6 +52,7 @@ fn keycloak_signs_people_in_by_openid_connect_and_saml() {
         leaver::run(&keycloak, &cluster).await;
         saml(&keycloak, &cluster).await;
         keycloak_saml::signed_encrypted_and_rolled_over(&keycloak, &cluster).await;
+        kafka::run(&keycloak, &cluster).await;
     });
 }
 

@@ -21,8 +21,9 @@ pub const VAULT_ROOT: &str = "canary-vault-root";
 
 /// Runs an installer in `tests/servers` to get a program's path. Prints `NOT RUN` if the program is unavailable.
 pub fn program(script: &str, what: &str) -> Option<PathBuf> {
-    let script_path = root().join("tests/servers").join(script);
-    let output = Command::new(script_path).output().expect("the script can be run");
+    let mut words = script.split(' ');
+    let script_path = root().join("tests/servers").join(words.next().expect("a script"));
+    let output = Command::new(script_path).args(words).output().expect("the script can be run");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     match output.status.code() {
         Some(0) => {

@@ -180,6 +180,12 @@ impl Subject {
             Command::Extension(Extension::SetSinkDecoding(c)) => {
                 sink(Action::UpdateSink, &c.org_id, c.sink_id.as_str())
             }
+            Command::Extension(Extension::ChangeCoverage(c)) => {
+                sink(Action::UpdateSink, &c.org_id, c.sink_id.as_str())
+            }
+            Command::Extension(Extension::SendDeletions(c)) => {
+                formation(Action::DeleteFormation, &c.org_id, c.app_id.as_str())
+            }
             Command::Extension(Extension::SetAuditRetention(c)) => {
                 let chain = c.org_id.as_ref();
                 (super::audit_retention::action(chain), c.org_id.clone(), chain_target(chain))
@@ -227,7 +233,10 @@ impl Subject {
             | Command::TrimJournal(_)
             | Command::RememberPeers(_)
             | Command::Extension(
-                Extension::ReportLinks(_) | Extension::ContinueErasure(_) | Extension::TrimAudit(_),
+                Extension::ReportLinks(_)
+                | Extension::ContinueErasure(_)
+                | Extension::TrimAudit(_)
+                | Extension::ReportCoverage(_),
             )
             | Command::RaiseVersion(_)
             | Command::RecordMembership(_)

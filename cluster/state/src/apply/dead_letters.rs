@@ -10,7 +10,7 @@
 //! that the journal can be trimmed up to the cursor as usual.
 
 use super::work::{ApplyContext, Decided, reject};
-use super::{cursors, jobs, sink, staging, version};
+use super::{coverage, cursors, jobs, sink, staging, version};
 use crate::codec;
 use crate::command::{
     Actor, DeadLetterReport, DiscardDeadLetters, IDENTITY_FROM, RedriveDeadLetters, RejectedEvent,
@@ -105,6 +105,7 @@ pub(super) fn discard(work: &mut ApplyContext<'_>, command: &DiscardDeadLetters)
     }
     let of = (org_id, sink_id);
     let letters = selected(work, of, choice)?;
+    coverage::record_discards(work, of, &letters)?;
     remove_all(work, of, &letters)
 }
 
@@ -188,9 +189,10 @@ fn add_dead_letter(
             count: count.letters,
         });
     }
-    let Some((sequence, stored)) = row.clone().into_events(of.0, event.sequence).next() else {
+    let Some((sequence, mut stored)) = row.clone().into_events(of.0, event.sequence).next() else {
         return Ok(());
     };
+    stored.bind_id(sequence, query::bound_ids_from(&work.rows)?);
     count.letters += 1;
     count.bytes += bytes;
     let was_tried = event.attempts > 0;

@@ -1,9 +1,9 @@
 //! Applies the commands that create, change and delete formations.
 
-use super::cascade;
 use super::overlay::Overlay;
 use super::slots;
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
+use super::{cascade, deleted_formations};
 use crate::command::{CreateFormation, DeleteFormation, UpdateFormation};
 use crate::ids::{AppId, OrgId, check_name};
 use crate::keys;
@@ -56,6 +56,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateFormation) -> D
     let key = keys::formation(&org_id, &app_id);
     let owner = MeshIdOwner { org_id: org_id.clone(), app_id: app_id.clone() };
     work.rows.put_record(Space::OrganizationCounters, keys::organization(&org_id), &counters)?;
+    deleted_formations::replace(work, &org_id, &app_id)?;
     work.rows.put_record(Space::MeshId, keys::mesh_id(&mesh_id), &owner)?;
     work.rows.put_record(Space::Genesis, key, &genesis)?;
     let mesh_slot = match &shared_port_key {
@@ -125,6 +126,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> 
         work.rows.delete(Space::Genesis, keys::application_key(org_id, app_id))?;
         super::content::reopen_decrypting_sinks(work, org_id)?;
     }
+    deleted_formations::record(work, org_id, app_id)?;
     cascade::delete_formation_rows(&mut work.rows, &keys::formation_range(org_id, app_id))?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.formations = counters.formations.saturating_sub(1);

@@ -17,8 +17,10 @@ mod chain;
 mod clock;
 mod compaction;
 mod content;
+mod coverage;
 mod cursors;
 mod dead_letters;
+mod deleted_formations;
 mod delivery;
 mod details;
 mod documents;
@@ -354,6 +356,13 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
             Extension::SetApplicationKey(command) => content::set_application_key(work, command),
             Extension::SetSinkDecoding(command) => content::set_decoding(work, &command),
             Extension::SetAuditRetention(command) => audit_retention::set(work, &command),
+            Extension::ChangeCoverage(command) => coverage::change(work, actor, command),
+            Extension::ReportCoverage(command) => coverage::report(work, command),
+            Extension::SendDeletions(command) => {
+                work.parent_organization(&command.org_id)?;
+                deleted_formations::send_deletions(work, &command.org_id, &command.app_id)?;
+                Ok(Outcome::Done)
+            }
             Extension::TrimAudit(command) => audit_retention::trim(work, actor, &command),
         },
     }

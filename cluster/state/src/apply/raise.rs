@@ -2,11 +2,15 @@
 
 use super::work::{ApplyContext, Decided, reject};
 use super::{audit, documents, formation, settings, slots};
-use crate::command::{ACCESS_FROM, Actor, DELIVERY_FROM, POLICIES_FROM, RaiseVersion};
+use crate::command::{
+    ACCESS_FROM, Actor, COVERAGE_FROM, DELIVERY_FROM, POLICIES_FROM, RaiseVersion,
+};
+use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{AuditAction, ClusterSettings};
 use crate::rejection::Message;
+use crate::space::Space;
 
 /// Raises the version; never lowers it.
 pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseVersion) -> Decided {
@@ -30,6 +34,9 @@ pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseV
     }
     if passed.contains(&POLICIES_FROM) {
         documents::lifecycle::count_all(work)?;
+    }
+    if passed.contains(&COVERAGE_FROM) {
+        work.rows.put_record(Space::Cluster, keys::bound_ids_from(), &(work.entry.now + 1))?;
     }
     settings::write(work, &ClusterSettings { version: command.version, ..settings })?;
     let target = format!("version/{}", command.version);

@@ -1,8 +1,8 @@
 //! Rewinds a sink whose destination has lost data. (ADR 0045)
 
 use super::audit::{self, NewEntry};
-use super::cursors;
 use super::work::{ApplyContext, Decided, truncated};
+use super::{coverage, cursors};
 use crate::command::{Actor, RepairFrom};
 use crate::keys;
 use crate::query;
@@ -40,6 +40,7 @@ pub(super) fn start(
             0
         }
     };
+    coverage::record_move(work, sink, through, cursor.acknowledged)?;
     cursor.ahead.clear();
     cursor.round = Some(work.entry.index);
     cursor.checkpoint = cursors::bounded(loss.checkpoint);

@@ -1,7 +1,7 @@
 //! Sinks, their credentials and their start positions.
 
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use super::{cascade, cursors, sink_history, version};
+use super::{cascade, coverage, cursors, sink_history, version};
 use crate::command::{
     CreateSink, DELIVERY_FROM, DeleteSink, REPAIR_FROM, SeekSink, SeekTarget, UpdateSink,
 };
@@ -53,6 +53,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decide
     if version::current(&work.rows)? >= REPAIR_FROM {
         cursor.origin = Some(cursor.acknowledged);
     }
+    coverage::create(work, (&org_id, &sink_id), &filter, cursor.acknowledged)?;
     cursors::write(work, (&org_id, &sink_id), cursor)?;
     let mut sink = Sink {
         sink_id,
@@ -152,7 +153,9 @@ pub(super) fn seek(work: &mut ApplyContext<'_>, command: &SeekSink) -> Decided {
     let sink = existing(work, org_id, sink_id)?;
     check_revision(*expected_revision, sink.revision)?;
     let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
+    let from = cursor.acknowledged;
     cursors::set_position(&mut cursor, *to, &query::counters(&work.rows, org_id)?)?;
+    coverage::record_move(work, &sink, from, cursor.acknowledged)?;
     cursor.round = Some(work.entry.index);
     cursor.origin = cursor.origin.map(|origin| origin.min(cursor.acknowledged));
     cursors::write(work, (org_id, sink_id), cursor)?;
@@ -169,6 +172,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteSink) -> Decid
         work.rows.delete(space, keys::sink(org_id, sink_id))?;
     }
     work.rows.delete(Space::SinkHistory, keys::sink_decoding(org_id, sink_id))?;
+    coverage::delete(work, (org_id, sink_id))?;
     cascade::delete_dead_letters(&mut work.rows, &keys::dead_letter_range(org_id, sink_id))?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.sinks = counters.sinks.saturating_sub(1);

@@ -2,10 +2,11 @@
 
 use minicbor::{Decode, Encode};
 
-use super::version::{LINKS_FROM, POLICIES_FROM};
+use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM};
 use super::{
-    ChangeDocument, ChangeLinks, Command, ContinueErasure, Fence, ReportLinks, SetApplicationKey,
-    SetAuditRetention, SetPolicies, SetSinkDecoding, TrimAudit,
+    ChangeCoverage, ChangeDocument, ChangeLinks, Command, ContinueErasure, Fence, ReportCoverage,
+    ReportLinks, SendDeletions, SetApplicationKey, SetAuditRetention, SetPolicies, SetSinkDecoding,
+    TrimAudit,
 };
 use crate::ids::OrgId;
 
@@ -27,6 +28,10 @@ pub enum Extension {
     SetSinkDecoding(#[n(0)] SetSinkDecoding),
     #[n(6)]
     SetAuditRetention(#[n(0)] SetAuditRetention),
+    #[n(9)]
+    ChangeCoverage(#[n(0)] ChangeCoverage),
+    #[n(10)]
+    SendDeletions(#[n(0)] SendDeletions),
     // Leader-only commands.
     #[n(1)]
     ReportLinks(#[n(0)] ReportLinks),
@@ -34,6 +39,8 @@ pub enum Extension {
     ContinueErasure(#[n(0)] ContinueErasure),
     #[n(8)]
     TrimAudit(#[n(0)] TrimAudit),
+    #[n(11)]
+    ReportCoverage(#[n(0)] ReportCoverage),
 }
 
 impl Extension {
@@ -46,7 +53,12 @@ impl Extension {
             Self::SetApplicationKey(c) => Some(&c.org_id),
             Self::SetSinkDecoding(c) => Some(&c.org_id),
             Self::SetAuditRetention(c) => c.org_id.as_ref(),
-            Self::ReportLinks(_) | Self::ContinueErasure(_) | Self::TrimAudit(_) => None,
+            Self::ChangeCoverage(c) => Some(&c.org_id),
+            Self::SendDeletions(c) => Some(&c.org_id),
+            Self::ReportLinks(_)
+            | Self::ContinueErasure(_)
+            | Self::TrimAudit(_)
+            | Self::ReportCoverage(_) => None,
         }
     }
 
@@ -57,7 +69,10 @@ impl Extension {
             | Self::ChangeDocument(_)
             | Self::SetApplicationKey(_)
             | Self::SetSinkDecoding(_)
-            | Self::SetAuditRetention(_) => None,
+            | Self::SetAuditRetention(_)
+            | Self::ChangeCoverage(_)
+            | Self::SendDeletions(_) => None,
+            Self::ReportCoverage(c) => Some(c.fence),
             Self::ContinueErasure(c) => Some(c.fence),
             Self::TrimAudit(c) => Some(c.fence),
             Self::ReportLinks(c) => Some(c.fence),
@@ -67,6 +82,9 @@ impl Extension {
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
             Self::ChangeLinks(_) | Self::ReportLinks(_) => LINKS_FROM,
+            Self::ChangeCoverage(_) | Self::SendDeletions(_) | Self::ReportCoverage(_) => {
+                COVERAGE_FROM
+            }
             Self::SetPolicies(_)
             | Self::ChangeDocument(_)
             | Self::SetApplicationKey(_)

@@ -10,6 +10,7 @@ mod access;
 mod audit;
 mod certificate;
 mod content;
+mod coverage;
 mod dead_letter;
 mod delivery;
 mod enrollment;
@@ -48,6 +49,7 @@ pub use certificate::{
 pub use content::{
     ChangeDocument, ContinueErasure, SetApplicationKey, SetPolicies, SetSinkDecoding,
 };
+pub use coverage::{ChangeCoverage, CoverageChange, CoverageUpdate, ReportCoverage, SendDeletions};
 pub use dead_letter::{
     DeadLetterReport, DiscardDeadLetters, REPORT_ENTRIES_MAX, RedriveDeadLetters, RejectedEvent,
     SettleDeadLetters, StagedDeadLetter,
@@ -89,9 +91,10 @@ pub use settings::{
 };
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 pub use version::{
-    ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION,
-    IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, LIFECYCLE_FROM, LINKS_FROM, MESSAGE_IDS_FROM,
-    ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
+    ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, COVERAGE_FROM, DELIVERY_FROM, DIVERGENCE_FROM,
+    FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, LIFECYCLE_FROM, LINKS_FROM,
+    MESSAGE_IDS_FROM, ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, RELEASE_FROM, REPAIR_FROM,
+    SHARED_PORT_FROM,
 };
 
 use crate::ids::Hash32;

@@ -96,6 +96,8 @@ pub const LINKS_FROM: u16 = 9;
 /// The first cluster version in which the quota counts live documents, deletions have reasons and are forgotten, and
 /// formations have collection policies and application keys. It also has erasure and audit retention.
 pub const POLICIES_FROM: u16 = 9;
+/// The first cluster version with sink options, records of what sinks lack, and bound event IDs.
+pub const COVERAGE_FROM: u16 = 9;
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.

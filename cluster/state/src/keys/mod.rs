@@ -7,6 +7,7 @@
 //!
 //! Keys never include their key space byte; the store prepends it.
 
+mod coverage;
 mod documents;
 
 use crate::codec::{Key, take_text};
@@ -16,6 +17,7 @@ use crate::record::{
     RoleBinding,
 };
 
+pub use coverage::*;
 pub use documents::*;
 
 #[doc(hidden)]

@@ -41,5 +41,7 @@ pub fn dead_letter_event(
     let row: Option<JournalRow> =
         record(reader, Space::LetterEvent, &keys::dead_letter(org, sink, sequence))?;
     let event = row.and_then(|row| row.into_events(org, sequence).next());
-    Ok(event.map(|(sequence, event)| JournaledEvent { sequence, event }))
+    let Some((sequence, mut event)) = event else { return Ok(None) };
+    event.bind_id(sequence, super::bound_ids_from(reader)?);
+    Ok(Some(JournaledEvent { sequence, event }))
 }

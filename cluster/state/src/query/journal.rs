@@ -1,6 +1,7 @@
 //! Reads of the journal.
 
 use super::{counters, scan_records};
+use crate::command::COVERAGE_FROM;
 use crate::ids::OrgId;
 use crate::keys;
 use crate::record::{JournalEvent, JournalRow};
@@ -75,6 +76,15 @@ pub fn journal_row(
     Ok(found)
 }
 
+/// Returns the Unix time in ms from which events have [bound IDs](JournalEvent::bind_id). Events from before cluster
+/// version 9 keep the IDs that consumers have seen.
+pub fn bound_ids_from(reader: &dyn Reader) -> Result<u64, ReadError> {
+    if super::settings(reader)?.is_none_or(|settings| settings.version < COVERAGE_FROM) {
+        return Ok(u64::MAX);
+    }
+    Ok(super::record(reader, Space::Cluster, &keys::bound_ids_from())?.unwrap_or(0))
+}
+
 /// Returns events above sequence `after`, in sequence.
 ///
 /// Returns at most `events_max` events and about `bytes_max` bytes of patches and images, but at least one
@@ -90,15 +100,16 @@ pub fn journal_events(
     let Some(from) = after.checked_add(1).filter(|_| events_max > 0) else {
         return Ok(found);
     };
-    let mut bytes = 0usize;
+    let (mut bytes, bound_from) = (0usize, bound_ids_from(reader)?);
     // Rows are keyed by their last sequence, so the first row at or above `from` contains it.
     let range = (keys::journal(org, from), keys::organization_range(org).1);
     scan_records(reader, Space::Journal, &range, false, &mut |_, row: JournalRow| {
-        for (sequence, event) in row.into_events(org, from) {
+        for (sequence, mut event) in row.into_events(org, from) {
             bytes = bytes.saturating_add(event.content_bytes());
             if found.len() >= events_max || (bytes > bytes_max && !found.is_empty()) {
                 return false;
             }
+            event.bind_id(sequence, bound_from);
             found.push(JournaledEvent { sequence, event });
         }
         found.len() < events_max && bytes < bytes_max

@@ -9,6 +9,7 @@ mod audit;
 mod audit_retention;
 mod cluster;
 mod content;
+mod coverage;
 mod dead_letter;
 mod directory;
 mod document;
@@ -44,6 +45,7 @@ pub use content::{
     application_key, collection_policies, document_notes, document_requests, document_totals,
     erasing_organizations, erasures, has_event, live_documents, sink_decoding,
 };
+pub use coverage::{coverage, deleted_formations, discarded_event};
 pub use dead_letter::{dead_letter, dead_letter_event, dead_letters};
 pub use directory::{
     account, accounts, directory_entry, indexed_entries, indexed_ids, provisioning, scan_directory,
@@ -76,8 +78,8 @@ pub use ingress::{
 };
 pub use job::{dead_letters_of_job, job, job_progress, jobs, running_jobs};
 pub use journal::{
-    JournalBounds, JournaledEvent, journal_bounds, journal_events, journal_organizations,
-    journal_row, observed_after, sequence_at,
+    JournalBounds, JournaledEvent, bound_ids_from, journal_bounds, journal_events,
+    journal_organizations, journal_row, observed_after, sequence_at,
 };
 pub use membership::{removed_node, removed_nodes};
 pub use organization::{

@@ -35,11 +35,20 @@ pub enum DeletionReason {
     /// An operator erased it.
     #[n(5)]
     Erased,
+    /// Its formation was deleted.
+    #[n(6)]
+    FormationDeleted,
 }
 
 impl DeletionReason {
-    const OF_GATEWAY: [Self; 5] =
-        [Self::Expired, Self::Unheld, Self::SoftDeleted, Self::Ignored, Self::Erased];
+    const OF_GATEWAY: [Self; 6] = [
+        Self::Expired,
+        Self::Unheld,
+        Self::SoftDeleted,
+        Self::Ignored,
+        Self::Erased,
+        Self::FormationDeleted,
+    ];
 
     /// Returns the name in events and in the API.
     pub const fn word(self) -> &'static str {
@@ -50,6 +59,7 @@ impl DeletionReason {
             Self::SoftDeleted => "soft_deleted",
             Self::Ignored => "ignored",
             Self::Erased => "erased",
+            Self::FormationDeleted => "formation_deleted",
         }
     }
 

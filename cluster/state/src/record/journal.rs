@@ -37,7 +37,7 @@ impl EventKind {
 /// One event read from the journal, with every field that a byte-identical redelivery needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalEvent {
-    /// The ID by which consumers recognize a redelivery; see [`event_id`].
+    /// The ID by which consumers recognize a redelivery; see [`event_id`] and [`JournalEvent::bind_id`].
     pub event_id: Hash32,
     /// The formation that contains the document.
     pub app_id: AppId,
@@ -70,6 +70,19 @@ impl JournalEvent {
     /// Returns the size of the patches and images, which make up most of a large event.
     pub fn content_bytes(&self) -> usize {
         self.patches.len() + self.images.as_ref().map_or(0, Images::bytes)
+    }
+
+    /// Ties the ID to this occurrence of the change, if it was observed at `from_ms` or later. The same change can be
+    /// journaled again, with other bytes, after a restore or in a re-created formation or document.
+    ///
+    /// See [`crate::query::bound_ids_from`].
+    pub fn bind_id(&mut self, sequence: u64, from_ms: u64) {
+        if self.observed_at >= from_ms {
+            let sender = self.provenance.as_ref().and_then(|from| from.received_from.as_deref());
+            let (sequence, time) = (sequence.to_be_bytes(), self.observed_at.to_be_bytes());
+            let occurrence = [&sequence[..], &time, sender.unwrap_or_default().as_bytes()].concat();
+            self.event_id = derived_event_id(&self.event_id, &occurrence);
+        }
     }
 }
 
@@ -253,7 +266,7 @@ impl EventRun {
 
 /// Returns an event's identity: SHA-256 over formation, document key, kind and change hash.
 ///
-/// `apply`, `Nats-Msg-Id` and `webhook-id` deduplicate by this ID. The formation is its organization and
+/// `apply` deduplicates by this ID, and the IDs that consumers see are derived from it. The formation is its organization and
 /// app ID; each part is preceded by its length in 4 bytes, big-endian.
 pub fn event_id(
     org: &OrgId,
@@ -271,4 +284,11 @@ pub fn event_id(
     ];
     let lengths = parts.map(|part| (part.len() as u32).to_be_bytes());
     sha256(lengths.iter().zip(parts).flat_map(|(length, part)| [&length[..], part]))
+}
+
+/// Returns the ID for one variant of an event. It keeps the first 8 bytes, by which traces find the event.
+pub fn derived_event_id(id: &Hash32, variant: &[u8]) -> Hash32 {
+    let mut derived = sha256([&id.0[..], variant]);
+    derived.0.iter_mut().zip(id.0).take(8).for_each(|(byte, kept)| *byte = kept);
+    derived
 }

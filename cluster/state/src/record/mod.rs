@@ -6,6 +6,7 @@ mod audit;
 mod certificate;
 mod checkpoint;
 mod cluster;
+mod coverage;
 mod credential;
 mod dead_letter;
 mod deletion;
@@ -47,6 +48,9 @@ pub use certificate::{
 pub use checkpoint::Checkpoint;
 pub use cluster::{
     ClusterClock, ClusterEpoch, ClusterKey, ClusterOrigin, ClusterSettings, Upgrade,
+};
+pub use coverage::{
+    BACKFILLS_MAX, Backfill, BackfillScope, Coverage, Opening, PendingRepair, Skip, SkipReason,
 };
 pub use credential::{
     API_TOKENS_MAX, ApiToken, Holder, SESSION_IDLE_MS, SESSION_LIFE_MS, SESSIONS_PER_PRINCIPAL_MAX,
@@ -102,7 +106,8 @@ pub use job::{
     JobState, JobTask,
 };
 pub use journal::{
-    EventKind, EventRun, JournalEvent, JournalRow, Provenance, RunEvent, Wrapping, event_id,
+    EventKind, EventRun, JournalEvent, JournalRow, Provenance, RunEvent, Wrapping,
+    derived_event_id, event_id,
 };
 pub use last_change::LastChange;
 pub use link::{DeviceLinkSettings, LinkReport, LinkSettings};

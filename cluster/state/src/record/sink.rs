@@ -250,6 +250,17 @@ impl Cursor {
         self.acknowledged.max(self.by_content_through.unwrap_or(0))
     }
 
+    /// Whether the event with this sequence is acknowledged.
+    pub fn covers(&self, sequence: u64) -> bool {
+        sequence <= self.acknowledged
+            || self.ahead.iter().any(|(first, last)| (*first..=*last).contains(&sequence))
+    }
+
+    /// Returns the highest acknowledged sequence.
+    pub fn highest(&self) -> u64 {
+        self.ahead.last().map_or(self.acknowledged, |(_, last)| *last)
+    }
+
     /// Returns how many sequences up to `head` aren't acknowledged.
     pub fn lag(&self, head: u64) -> u64 {
         let ahead: u64 = self.ahead.iter().map(|(first, last)| last - first + 1).sum();

@@ -236,6 +236,8 @@ messages! {
     252 DocumentVersionNotFound { 0 document: DocumentKey } => NotFound, NOT_FOUND;
     253 TooManyDocumentRequests => TooMany, QUOTA_EXCEEDED;
     254 AuditAgeTooShort { 0 age_ms: u64 } => Invalid, INVALID_SETTINGS;
+    255 TooManyBackfills => TooMany, QUOTA_EXCEEDED;
+    256 NoPendingRepair => NotFound, NOT_FOUND;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

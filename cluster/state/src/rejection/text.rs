@@ -317,6 +317,10 @@ pub(super) fn render(message: &Message) -> String {
         TooManyDocumentRequests =>
             "{} erasures or resolutions are already pending; retry when they have finished",
             crate::record::DOCUMENT_REQUESTS_MAX;
+        TooManyBackfills =>
+            "the sink already has {} unfinished backfills; retry when they have finished",
+            crate::record::BACKFILLS_MAX;
+        NoPendingRepair => "no repair of this sink is waiting for a decision; see `sink status`";
         AuditAgeTooShort { age_ms } =>
             "audit entries must be kept for at least {} ms, not {age_ms}", crate::command::AUDIT_AGE_MS_MIN;
         StagedRowMalformed { id } => "could not decode staged payload {id} as a journal row";

@@ -8,7 +8,8 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KafkaSink {
-    /// Topic name: letters, digits, `.`, `_` and `-`. Include `{app_id}` to use a separate topic per formation.
+    /// Topic name: letters, digits, `.`, `_` and `-`. Include `{app_id}` for a topic per formation, and
+    /// `{collection}` for a topic per collection.
     pub topic: String,
     /// Comma-separated list of `host:port` addresses. Defaults to the brokers in the node's configuration.
     #[serde(default, skip_serializing_if = "String::is_empty")]

@@ -6,6 +6,7 @@
 mod file;
 mod kafka;
 mod nats;
+mod options;
 mod postgres;
 mod redis;
 mod state;
@@ -17,6 +18,7 @@ use utoipa::ToSchema;
 pub use file::*;
 pub use kafka::*;
 pub use nats::*;
+pub use options::*;
 pub use postgres::*;
 pub use redis::*;
 pub use state::*;

@@ -54,3 +54,13 @@ pub struct DeadLettersQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<u64>,
 }
+
+/// Selects the formation of a document.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct DeliveryQuery {
+    /// Only this formation. Default: each one that has a document with the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub app_id: Option<String>,
+}

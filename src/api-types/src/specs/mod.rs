@@ -55,6 +55,9 @@ impl MisplacedField {
         let field = self.field;
         match self.usage {
             _ if self.is_missing => format!("missing field `{field}`"),
+            SpecUsage::Create | SpecUsage::Update if field == "renamed_from" => {
+                format!("`{field}` is only valid in a file; set `name` to rename a sink")
+            }
             SpecUsage::Create => format!("`{field}` can't be set on a new resource; remove it"),
             SpecUsage::Update => format!("`{field}` can't be set by an update; remove it"),
             SpecUsage::File | SpecUsage::Response => {

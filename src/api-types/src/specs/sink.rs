@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use super::{FieldRule, Spec, rules};
 use crate::{
     Credentials, EventKindView, Filter, OrderView, PayloadView, RedactedFields, SecretText,
-    SinkType, Start,
+    SinkOptions, SinkType, Start,
 };
 
 /// The settings of a sink.
@@ -55,6 +55,12 @@ pub struct SinkSpec<Secrets = Credentials> {
     /// The fields to drop or hash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redact: Option<RedactedFields>,
+    /// Further settings; `{}` removes them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub options: Option<SinkOptions>,
+    /// The sink's former name, so that it keeps its cursor if its destination changes along with its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renamed_from: Option<String>,
 }
 
 impl<Secrets> SinkSpec<Secrets> {
@@ -72,6 +78,8 @@ impl<Secrets> SinkSpec<Secrets> {
             unwrap_value: self.unwrap_value,
             payload: self.payload,
             redact: self.redact,
+            options: self.options,
+            renamed_from: self.renamed_from,
         }
     }
 }
@@ -83,6 +91,7 @@ impl<Secrets: Default + Serialize + 'static> Spec for SinkSpec<Secrets> {
         enabled: [Update, File, Response];
         credentials: [Create, Update, File];
         start: [Create, File];
+        renamed_from: [File];
     };
 
     fn normalize(&mut self) {
@@ -95,10 +104,17 @@ impl<Secrets: Default + Serialize + 'static> Spec for SinkSpec<Secrets> {
         self.unwrap_value.get_or_insert(true);
         self.payload.get_or_insert_default();
         self.redact.take_if(|fields| *fields == RedactedFields::default());
+        self.options.iter_mut().for_each(SinkOptions::normalize);
+        self.options.take_if(|options| *options == SinkOptions::default());
     }
 
     fn resets() -> Self {
-        Self { attempts_max: Some(0), redact: Some(RedactedFields::default()), ..Self::default() }
+        Self {
+            attempts_max: Some(0),
+            redact: Some(RedactedFields::default()),
+            options: Some(SinkOptions::default()),
+            ..Self::default()
+        }
     }
 }
 
@@ -117,6 +133,9 @@ impl From<&Sink> for SinkSpec {
             unwrap_value: Some(sink.unwrap_value == Some(true)),
             payload: Some(sink.payload.unwrap_or_default().into()),
             redact: sink.redaction.clone().map(RedactedFields::from),
+            options: Some(SinkOptions::of(&sink.sink_type))
+                .filter(|set| *set != SinkOptions::default()),
+            renamed_from: None,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Routes for sinks, the destinations for an organization's events.
 
+mod coverage;
 mod dead_letters;
 mod delivery;
 
@@ -31,6 +32,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(pause_sink))
         .routes(routes!(get_credential_names))
         .routes(routes!(resume_sink))
+        .merge(coverage::routes())
         .merge(delivery::routes())
         .merge(dead_letters::routes())
 }

@@ -4,7 +4,7 @@ use peat_gateway_state::record::Redaction;
 
 use crate::sinks::Invalid;
 
-/// Maximum number of fields in both lists together; more are rejected. Each has one bit in a [`Position`].
+/// Maximum number of fields in all lists together; more are rejected. Each has one bit in a [`Position`].
 const FIELDS_MAX: usize = u128::BITS as usize;
 /// Maximum size in bytes of one field's path; a longer one is rejected.
 const FIELD_BYTES_MAX: usize = 256;
@@ -23,9 +23,17 @@ enum Segment {
     Key(String),
 }
 
+/// The list that a field is in.
+#[derive(Clone, Copy, PartialEq)]
+enum List {
+    Drop,
+    Hash,
+    Keep,
+}
+
 struct Field {
     path: Vec<Segment>,
-    is_hashed: bool,
+    list: List,
 }
 
 /// A sink's redacted fields.
@@ -38,6 +46,8 @@ pub(super) struct Position {
     candidates: u128,
     /// Number of keys between the root and the value.
     depth: usize,
+    /// Whether only the kept fields below the value are delivered.
+    pub(super) is_restricted: bool,
 }
 
 /// What happens to the value of a key.
@@ -49,35 +59,46 @@ pub(super) enum Rule {
 }
 
 impl Position {
+    /// Whether no key lies between the root and this position.
+    pub(super) fn is_root(self) -> bool {
+        self.depth == 0
+    }
+
     /// Whether nothing at or below this position is redacted.
     pub(super) fn is_clear(self) -> bool {
-        self.candidates == 0
+        self.candidates == 0 && !self.is_restricted
     }
 }
 
 impl Fields {
-    /// Parses and validates both lists.
-    pub(super) fn parse(redaction: &Redaction) -> Result<Self, Invalid> {
-        let count = redaction.drop.len() + redaction.hash.len();
+    /// Parses and validates the lists.
+    pub(super) fn parse(keep: &[String], redaction: &Redaction) -> Result<Self, Invalid> {
+        let count = redaction.drop.len() + redaction.hash.len() + keep.len();
         if count > FIELDS_MAX {
             let why = format!("must have at most {FIELDS_MAX} fields, got {count}");
             return Err(Invalid::of("redact", &why));
         }
         let mut fields: Vec<Field> = Vec::new();
-        for (list, is_hashed) in [(&redaction.drop, false), (&redaction.hash, true)] {
-            for text in list {
+        for (texts, list) in
+            [(&redaction.drop[..], List::Drop), (&redaction.hash, List::Hash), (keep, List::Keep)]
+        {
+            let setting = if list == List::Keep { "options/keep_fields" } else { "redact" };
+            let reject =
+                |why: String| Invalid::new(setting, format!("{} {why}", setting.replace('/', ".")));
+            for text in texts {
                 if text.len() > FIELD_BYTES_MAX {
-                    let why = format!("has a field that is longer than {FIELD_BYTES_MAX} bytes");
-                    return Err(Invalid::of("redact", &why));
+                    return Err(reject(format!(
+                        "has a field that is longer than {FIELD_BYTES_MAX} bytes"
+                    )));
                 }
-                let invalid = |why: &str| {
-                    Invalid::of("redact", &format!("has an invalid field {text:?}: {why}"))
-                };
+                let invalid = |why: &str| reject(format!("has an invalid field {text:?}: {why}"));
                 let path = parse_path(text).map_err(|why| invalid(&why))?;
-                if fields.iter().any(|other| other.path == path && other.is_hashed != is_hashed) {
+                if list == List::Hash
+                    && fields.iter().any(|other| other.path == path && other.list == List::Drop)
+                {
                     return Err(invalid("it is both dropped and hashed; remove it from one list"));
                 }
-                fields.push(Field { path, is_hashed });
+                fields.push(Field { path, list });
             }
         }
         Ok(Self(fields))
@@ -85,27 +106,37 @@ impl Fields {
 
     /// Returns the position of a whole document.
     pub(super) fn root(&self) -> Position {
-        Position { candidates: self.0.iter().fold(0, |bits, _| (bits << 1) | 1), depth: 0 }
+        Position {
+            candidates: self.0.iter().fold(0, |bits, _| (bits << 1) | 1),
+            depth: 0,
+            is_restricted: self.0.iter().any(|field| field.list == List::Keep),
+        }
     }
 
     /// Returns the rule for a key of the object at `position`. If several fields match, dropping wins.
     pub(super) fn rule(&self, position: Position, key: &str) -> Rule {
-        let mut below = Position { candidates: 0, depth: position.depth + 1 };
-        let mut is_hashed = false;
+        let mut below = Position { candidates: 0, depth: position.depth + 1, ..position };
+        let (mut is_hashed, mut is_wanted) = (false, !position.is_restricted);
         for (bit, field) in self.0.iter().enumerate() {
             let matches = position.candidates & (1 << bit) != 0
                 && field.path.get(position.depth).is_some_and(|segment| match segment {
                     Segment::Any => true,
                     Segment::Key(name) => name == key,
                 });
-            match (matches, field.path.len() == below.depth) {
-                (false, _) => {}
-                (true, false) => below.candidates |= 1 << bit,
-                (true, true) if field.is_hashed => is_hashed = true,
-                (true, true) => return Rule::Drop,
+            is_wanted |= matches && field.list == List::Keep;
+            match (matches, field.path.len() == below.depth, field.list) {
+                (false, ..) => {}
+                (true, false, _) => below.candidates |= 1 << bit,
+                (true, true, List::Keep) => below.is_restricted = false,
+                (true, true, List::Hash) => is_hashed = true,
+                (true, true, List::Drop) => return Rule::Drop,
             }
         }
-        if is_hashed { Rule::Hash } else { Rule::Descend(below) }
+        match (is_wanted, is_hashed) {
+            (false, _) => Rule::Drop,
+            (true, true) => Rule::Hash,
+            (true, false) => Rule::Descend(below),
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Drops or hashes chosen fields of a sink's documents, so that their values don't leave the gateway.
+//! Keeps, drops or hashes chosen fields of a sink's documents, so that their values don't leave the gateway.
 //!
 //! ```text
 //!   drop: ["ssn"], hash: ["crew.name"]
@@ -17,7 +17,10 @@ mod replay_tests;
 mod tests;
 mod tree;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit, Mac};
+use peat_gateway_mesh::{json, value_wrapper};
 use peat_gateway_state::record::Redaction;
 use sha2::Sha256;
 use zeroize::Zeroizing;
@@ -36,7 +39,15 @@ const GENERATED_KEY_BYTES: usize = 32;
 /// # Errors
 /// There are too many fields, or one is too long, is malformed, or is in both lists.
 pub fn validate(redaction: &Redaction) -> Result<(), Invalid> {
-    Fields::parse(redaction).map(drop)
+    validate_keeping(&[], redaction)
+}
+
+/// Like [`validate`], together with the list of the only fields to keep.
+///
+/// # Errors
+/// As for [`validate`].
+pub fn validate_keeping(keep: &[String], redaction: &Redaction) -> Result<(), Invalid> {
+    Fields::parse(keep, redaction).map(drop)
 }
 
 /// Returns a random key for hashed fields, in hexadecimal. The HMAC key is this text, not the bytes that it encodes.
@@ -57,14 +68,18 @@ pub(crate) struct Redactor {
 
 impl Redactor {
     /// Builds a redactor. Fails if the fields are invalid, or if some are hashed and there is no key.
-    pub(crate) fn new(redaction: &Redaction, key: Option<&SecretText>) -> Result<Self, Invalid> {
+    pub(crate) fn keeping(
+        keep: &[String],
+        redaction: &Redaction,
+        key: Option<&SecretText>,
+    ) -> Result<Self, Invalid> {
         let key = key.map_or("", SecretText::expose);
         if key.is_empty() && !redaction.hash.is_empty() {
             let why = "is required to hash fields; set it in the sink's credentials";
             return Err(Invalid::of("hash_key", why));
         }
         let mac = Hmac::new_from_slice(key.as_bytes()).expect("HMAC accepts keys of any length");
-        Ok(Self { fields: Fields::parse(redaction)?, mac })
+        Ok(Self { fields: Fields::parse(keep, redaction)?, mac })
     }
 
     /// Returns a redacted document, or `null` if `json` can't be parsed.
@@ -111,6 +126,9 @@ impl Redactor {
 
     fn write(&self, node: &Node<'_>, position: Position, out: &mut String) {
         match &node.children {
+            Children::Object(members) if position.is_root() && is_broken_wrapper(members) => {
+                out.push_str("null")
+            }
             Children::Array(items) if !position.is_clear() => {
                 out.push('[');
                 for item in items {
@@ -136,6 +154,8 @@ impl Redactor {
                 }
                 out.push('}');
             }
+            // This value has none of the fields that are kept.
+            _ if position.is_restricted => out.push_str("null"),
             _ => out.push_str(node.text),
         }
     }
@@ -148,6 +168,27 @@ impl Redactor {
         let message = value.string().unwrap_or_else(|| value.canonical().into());
         let hash = self.mac.clone().chain_update(message.as_bytes()).finalize().into_bytes();
         out.extend(["\"", &hex::encode(hash), "\""]);
+    }
+}
+
+/// Whether an object is a wrapper that is still closed, because its content isn't valid JSON: it has `NaN`, for
+/// example. The fields inside it can't be found.
+fn is_broken_wrapper(members: &[Member<'_>]) -> bool {
+    let mut content = members.iter().filter(|member| !json::DELETION_KEYS.contains(&&*member.key));
+    matches!((content.next(), content.next()), (Some(only), None) if is_wrapped_text(&only.key, &only.value))
+}
+
+/// Whether a wrapper's field holds what was meant as a JSON object or array. Bytes appear as base64.
+fn is_wrapped_text(key: &str, value: &Node<'_>) -> bool {
+    let opens = |text: &str| {
+        text.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
+            .starts_with(['{', '['])
+    };
+    let bytes = || STANDARD.decode(&*value.string()?).ok();
+    match key {
+        value_wrapper::KEY => value.string().is_some_and(|text| opens(&text)),
+        json::WRAPPING_KEY => bytes().is_some_and(|bytes| opens(&String::from_utf8_lossy(&bytes))),
+        _ => false,
     }
 }
 

@@ -12,9 +12,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::Redactor;
 use super::fields::{Position, Rule};
 use super::tree::{Children, DEPTH_MAX, Node, separate};
+use super::{Redactor, is_wrapped_text};
 
 /// The actions whose format is known. Any other might carry content in a field that isn't redacted.
 const ACTIONS: [&str; 7] =
@@ -97,7 +97,7 @@ impl Redactor {
         Some(out)
     }
 
-    /// Writes what remains of one patch. Returns `None` if it is malformed.
+    /// Writes what remains of one patch. Returns `None` if it is malformed, or can't be redacted on its own.
     fn write_patch<'j>(
         &self,
         patch: &Node<'j>,
@@ -115,6 +115,11 @@ impl Redactor {
         };
         let path: Vec<Step<'j>> =
             patch.get("path")?.items()?.iter().map(step).collect::<Option<_>>()?;
+        if let ([Step::Key(key)], Some(value)) = (path.as_slice(), patch.get("value"))
+            && is_wrapped_text(key, value)
+        {
+            return None;
+        }
         let mut position = self.fields.root();
         for (at, step) in path.iter().enumerate() {
             let Step::Key(key) = step else { continue };
@@ -127,6 +132,13 @@ impl Redactor {
                 }
                 Rule::Hash | Rule::Drop => return Some(()),
             }
+        }
+        // Above a kept field, a text is delivered as null, so its patches wouldn't apply.
+        if position.is_restricted
+            && !(matches!(path.last(), None | Some(Step::Key(_)))
+                && ["put", "delete"].contains(&&*action))
+        {
+            return None;
         }
         if let ("insert" | "delete", [list @ .., Step::Index(_)]) = (&*action, path.as_slice()) {
             stale.shift(list);

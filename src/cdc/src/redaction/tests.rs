@@ -11,7 +11,8 @@ fn redaction(drop: &[&str], hash: &[&str]) -> Redaction {
 }
 
 pub(super) fn redactor(drop: &[&str], hash: &[&str]) -> Redactor {
-    Redactor::new(&redaction(drop, hash), Some(&SecretText::new("key"))).expect("valid fields")
+    Redactor::keeping(&[], &redaction(drop, hash), Some(&SecretText::new("key")))
+        .expect("valid fields")
 }
 
 fn text(bytes: Vec<u8>) -> String {
@@ -33,6 +34,37 @@ fn fields_are_redacted_and_everything_else_keeps_its_bytes() {
     ] {
         assert_eq!(text(redactor.document(document.as_bytes())), expected);
     }
+}
+
+#[test]
+fn only_kept_fields_remain_and_are_redacted_too() {
+    let keep = ["id", "crew.name", "by_id.*.n", "all"].map(str::to_owned);
+    let redactor = Redactor::keeping(
+        &keep,
+        &redaction(&["all.pin"], &["crew.name"]),
+        Some(&SecretText::new("key")),
+    );
+    for (document, expected) in [
+        (r#"{"id":1.10,"ssn":1,"all":{"a":[1],"pin":2}}"#, r#"{"id":1.10,"all":{"a":[1]}}"#),
+        (r#"{"crew":[{"name":"Ada","age":3},"Bob"]}"#, r##"{"crew":[{"name":"#"},null]}"##),
+        (
+            r#"{"by_id":{"7":{"n":1,"m":2}},"crew":"secret"}"#,
+            r#"{"by_id":{"7":{"n":1}},"crew":null}"#,
+        ),
+        (r#""secret""#, "null"),
+    ] {
+        assert_eq!(text(redactor.as_ref().unwrap().document(document.as_bytes())), expected);
+    }
+}
+
+#[test]
+fn a_wrapper_whose_content_cannot_be_parsed_is_withheld() {
+    let redactor = redactor(&["ssn"], &[]);
+    for content in [r#"{"ssn":"111-22","speed":NaN}"#, r#" [{"ssn":"111-22""#] {
+        let document = serde_json::json!({ "value": content }).to_string();
+        assert_eq!(text(redactor.document(document.as_bytes())), "null");
+    }
+    assert_eq!(text(redactor.document(br#"{"value":"plain"}"#)), r#"{"value":"plain"}"#);
 }
 
 #[test]
@@ -126,6 +158,6 @@ fn invalid_fields_are_rejected() {
     assert!(validate(&redaction(&["a.b"], &[" a . b"])).is_err());
     assert!(validate(&redaction(&["a"; 129], &[])).is_err());
     assert_eq!(text(redactor(&["a"; 128], &[]).document(br#"{"a":1}"#)), "{}");
-    assert!(Redactor::new(&redaction(&[], &["a"]), None).is_err());
-    assert!(Redactor::new(&redaction(&["a"], &[]), None).is_ok());
+    assert!(Redactor::keeping(&[], &redaction(&[], &["a"]), None).is_err());
+    assert!(Redactor::keeping(&[], &redaction(&["a"], &[]), None).is_ok());
 }

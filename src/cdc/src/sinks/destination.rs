@@ -40,10 +40,22 @@ pub struct Delivery {
     pub observed_at: u64,
     /// The JSON object, which is identical on every attempt.
     pub body: Bytes,
-    /// Whether the event is delivered out of sequence, as a redriven dead letter or a test event.
+    /// Whether the event is delivered out of sequence, as a redriven dead letter, a backfill or a test event.
     pub is_letter: bool,
     /// A copy of the event if it isn't in the journal, used if the event has to be dead-lettered.
     pub unjournalled: Option<Arc<JournalEvent>>,
+}
+
+impl Delivery {
+    /// Whether the event is a snapshot that a backfill sends.
+    pub(crate) fn is_backfill(&self) -> bool {
+        self.is_letter && self.unjournalled.is_some()
+    }
+
+    /// Whether the event is a dead letter that is being retried.
+    pub(crate) fn is_retried_letter(&self) -> bool {
+        self.is_letter && self.unjournalled.is_none()
+    }
 }
 
 /// A destination's limits on batching and concurrency.
@@ -118,6 +130,9 @@ pub struct Failure {
     pub(crate) retry_after: Option<Duration>,
     /// Set if the destination no longer has everything that it acknowledged.
     pub(crate) loss: Option<Box<Loss>>,
+    /// Whether a destination that seems [down](FailureClass::Down) may accept other events, because it failed only
+    /// after it was sent these.
+    pub(crate) is_ambiguous: bool,
 }
 
 /// How to repair a destination that has lost data, or that holds another gateway's.
@@ -139,6 +154,7 @@ impl Failure {
             headers: None,
             retry_after: None,
             loss: None,
+            is_ambiguous: false,
         }
     }
 
@@ -155,6 +171,17 @@ impl Failure {
     /// Builds the failure for a server that didn't respond within [`RESPONSE_TIMEOUT`].
     pub(crate) fn timeout() -> Self {
         Self::down(format!("the server did not respond within {} s", RESPONSE_TIMEOUT.as_secs()))
+            .ambiguous(true)
+    }
+
+    /// Sets whether the failure may be caused by the events.
+    pub(crate) fn ambiguous(self, is_ambiguous: bool) -> Self {
+        Self { is_ambiguous, ..self }
+    }
+
+    /// Whether the destination reported that it receives too many requests.
+    pub(crate) fn is_rate_limit(&self) -> bool {
+        self.status == Some(429)
     }
 }
 
@@ -189,6 +216,11 @@ pub trait Destination: Send + Sync {
     ///
     /// If the future is dropped, the events may or may not have arrived.
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>>;
+
+    /// Returns how long events accumulate after a batch that left nothing queued.
+    fn linger(&self) -> Duration {
+        Duration::ZERO
+    }
 
     /// Describes what the destination has acknowledged so far, in at most
     /// [`CHECKPOINT_BYTES_MAX`](peat_gateway_state::record::CHECKPOINT_BYTES_MAX). The description is committed with

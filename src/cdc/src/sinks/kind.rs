@@ -152,7 +152,7 @@ impl Invalid {
 
     /// Builds the error with a message that starts with the field name, followed by `predicate`.
     pub fn of(field: &'static str, predicate: &str) -> Self {
-        Self::new(field, format!("{field} {predicate}"))
+        Self::new(field, format!("{} {predicate}", field.replace('/', ".")))
     }
 }
 
@@ -168,5 +168,19 @@ pub(super) fn check_range(
             &format!("must be between {} and {}, got {number}", range.start(), range.end()),
         )),
         None => Ok(()),
+    }
+}
+
+/// Rejects an optional AWS region that can't be part of a host name.
+pub(super) fn check_region(field: &'static str, region: Option<&str>) -> Result<(), Invalid> {
+    let is_valid = |text: &str| {
+        (1..=63).contains(&text.len())
+            && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+    };
+    match region.is_none_or(is_valid) {
+        true => Ok(()),
+        false => {
+            Err(Invalid::of(field, "must be lowercase letters, digits and '-', such as eu-west-1"))
+        }
     }
 }

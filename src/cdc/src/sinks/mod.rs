@@ -6,7 +6,7 @@
 //!   <kind>/client.rs   `Open` and `Destination`: only in builds with the type's feature
 //! ```
 //!
-//! The settings themselves are API types, defined in `peat_gateway_api_types`.
+//! `settings` adds a sink's options to its type. The settings themselves are API types, defined in `peat_gateway_api_types`.
 //! The replicated state stores sink settings as JSON (`stored`), so adding a type changes no storage format.
 
 #![cfg_attr(
@@ -14,6 +14,8 @@
     allow(dead_code, unused_imports, reason = "each sink type uses only part of the shared code")
 )]
 
+#[cfg(feature = "aws")]
+mod aws;
 mod channel;
 mod cloudevents;
 mod credential_check;
@@ -29,6 +31,7 @@ mod postgres;
 mod redis;
 mod server_url;
 mod session;
+mod settings;
 mod stored;
 mod tls;
 mod webhook;
@@ -44,11 +47,11 @@ use serde::{Deserialize, Serialize};
 
 pub use channel::Channel;
 pub use credential_check::validate_credentials;
-pub(crate) use destination::Loss;
 pub use destination::{
     AUDIT_KIND, Delivery, DeliveryLimits, Destination, Failure, FailureClass, Receipt, Stored,
     StoredContent, TEST_KIND,
 };
+pub(crate) use destination::{Loss, RESPONSE_TIMEOUT};
 pub use kind::NodeSettings;
 pub use kind::{Documents, Invalid, Kind, Open, OpenContext};
 #[cfg(feature = "nats")]
@@ -56,6 +59,7 @@ pub use nats::NatsConnection;
 pub use outbound::Server;
 #[cfg(feature = "postgres")]
 pub use postgres::PostgresReader;
+pub use settings::Settings;
 pub use webhook::generate_signing_secret;
 
 macro_rules! kinds {

@@ -70,7 +70,9 @@ impl<S: Server> Session<S> {
     async fn take(&self, slot: &mut Option<S::Connection>) -> Result<S::Connection, Failure> {
         match slot.take() {
             Some(connection) => Ok(connection),
-            None => with_timeout(Box::pin(self.server.connect())).await,
+            None => with_timeout(Box::pin(self.server.connect()))
+                .await
+                .map_err(|failure| failure.ambiguous(false)),
         }
     }
 }

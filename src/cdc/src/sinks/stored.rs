@@ -1,5 +1,6 @@
 //! The representation of a sink's settings in the replicated state.
 
+use peat_gateway_api_types::SinkOptions;
 use peat_gateway_state::command::FIRST_VERSION;
 use peat_gateway_state::record::SinkKind;
 use serde_json::{Value, json};
@@ -30,7 +31,9 @@ impl SinkType {
         }
         match stored {
             SinkKind::Described { kind, settings, .. } => {
-                json!({ kind: serde_json::from_str::<Value>(settings).unwrap_or_default() })
+                let mut settings = serde_json::from_str::<Value>(settings).unwrap_or_default();
+                settings.as_object_mut().and_then(|fields| fields.remove(SinkOptions::STORED_KEY));
+                json!({ kind: settings })
             }
             SinkKind::Nats { url, subject_prefix } if url.is_empty() => {
                 json!({ "Nats": { "subject_prefix": subject_prefix } })

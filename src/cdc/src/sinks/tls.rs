@@ -69,6 +69,12 @@ impl Tls {
         settings
     }
 
+    /// Returns a configuration for a server other than the sink's own, whose CA may be the sink's or a public one.
+    pub(super) fn with_system_cas(&self) -> ClientConfig {
+        let own = self.ca_bundle.clone();
+        trust::settings(own.map(|own| [own, trust::system_certificates()].concat()))
+    }
+
     /// Returns the certificates of the CA bundle.
     pub(super) fn ca_bundle(&self) -> Option<&[CertificateDer<'static>]> {
         self.ca_bundle.as_deref()

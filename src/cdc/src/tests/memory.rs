@@ -6,12 +6,14 @@ use std::sync::Mutex;
 
 use peat_gateway_cluster::Changes;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::{CursorAdvance, DeadLetterReport, SinkUpdate};
+use peat_gateway_state::command::{
+    COVERAGE_FROM, CoverageUpdate, CursorAdvance, DeadLetterReport, SinkUpdate,
+};
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
-    CURSOR_RANGES_MAX, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind, JournalEvent,
-    Sink, SinkFilter, SinkHistory, SinkKind, event_id,
+    CURSOR_RANGES_MAX, Coverage, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind,
+    JournalEvent, Sink, SinkFilter, SinkHistory, SinkKind, event_id,
 };
 use peat_gateway_state::{ReadError, Reader, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};
@@ -319,8 +321,31 @@ impl Journal for MemoryJournal {
         tokio::time::Instant::now()
     }
 
-    fn supports_repairs(&self) -> bool {
-        true
+    fn version(&self) -> u16 {
+        COVERAGE_FROM
+    }
+
+    fn is_current(&self, sink: &Sink) -> Result<bool, ReadError> {
+        let state = self.state.lock().unwrap();
+        Ok(state.sinks.get(&sink.sink_id).is_some_and(|stored| stored.revision == sink.revision))
+    }
+
+    fn latest_sequence(
+        &self,
+        _: &OrgId,
+        _: &AppId,
+        key: &DocumentKey,
+    ) -> Result<Option<u64>, ReadError> {
+        let state = self.state.lock().unwrap();
+        Ok(state.events.iter().rfind(|one| one.event.document == *key).map(|one| one.sequence))
+    }
+
+    fn coverage(&self, _: &Sink) -> Result<Option<Coverage>, ReadError> {
+        Ok(None)
+    }
+
+    async fn report_coverage(&self, _: &Sink, _: CoverageUpdate) -> Result<(), WorkError> {
+        unreachable!("this journal records no skips: they are tested with real nodes")
     }
 
     fn lineage(&self, _org: &OrgId) -> Result<String, ReadError> {

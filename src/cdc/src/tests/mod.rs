@@ -6,6 +6,7 @@ mod faults;
 mod memory;
 mod outages;
 mod parts;
+mod progress;
 mod run;
 mod supervision;
 

@@ -32,9 +32,7 @@ pub(super) struct Delivered {
 impl Delivered {
     /// Whether the destination has acknowledged a document's latest event.
     pub(super) fn covers(&self, head: &Document) -> bool {
-        let sequence = head.sequence.unwrap_or(0);
-        sequence <= self.cursor.acknowledged
-            || self.cursor.ahead.iter().any(|(first, last)| (*first..=*last).contains(&sequence))
+        self.cursor.covers(head.sequence.unwrap_or(0))
     }
 }
 
@@ -89,8 +87,10 @@ impl Verification {
     fn formations(&self, view: &dyn Reader) -> Result<Vec<AppId>, ReadError> {
         let selected = &self.sink.filter.app_ids;
         let all = query::formations(view, &self.sink.org_id, None, usize::MAX)?.into_iter();
+        // Whatever the destination still has of a deleted formation is a difference.
         Ok(all
             .map(|one| one.app_id)
+            .chain(query::deleted_formations(view, &self.sink.org_id)?)
             .filter(|app| selected.is_empty() || selected.contains(app))
             .collect())
     }

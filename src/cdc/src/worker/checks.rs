@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::SinkUpdate;
+use peat_gateway_state::command::{CoverageUpdate, SinkUpdate};
+use peat_gateway_state::record::PendingRepair;
 use tokio::time::Instant;
 
 use super::Worker;
@@ -99,6 +101,16 @@ impl<J: Journal> Worker<J> {
     pub(super) async fn request_repair(&mut self) {
         let Some((reason, Loss { from, checkpoint })) = self.checks.loss.take() else { return };
         let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
+        if SinkOptions::of(&self.sink.sink_type).confirm_repairs {
+            return self
+                .await_confirmation(PendingRepair::new(
+                    self.sink.revision,
+                    from,
+                    reason,
+                    checkpoint,
+                ))
+                .await;
+        }
         let delay = self.repair_delay();
         tracing::warn!(%org, %sink, ?from, ?delay, reason, "the destination has lost data; repairing it");
         if !delay.is_zero() {
@@ -110,6 +122,24 @@ impl<J: Journal> Worker<J> {
             Ok(()) | Err(WorkError::Fenced) => {}
             Err(error) => {
                 tracing::warn!(%org, %sink, %error, "failed to start the repair; retrying")
+            }
+        }
+    }
+
+    /// Records a loss, and delivers nothing more. An operator's decision restarts the worker.
+    async fn await_confirmation(&mut self, repair: PendingRepair) {
+        let (org, sink, reason) = (&self.sink.org_id, &self.sink.sink_id, repair.reason.clone());
+        tracing::warn!(%org, %sink, reason, "the destination has lost data; waiting for a decision about its repair");
+        match self.journal.report_coverage(&self.sink, CoverageUpdate::Lost(repair)).await {
+            Ok(()) => {
+                let reason = format!(
+                    "delivery waits for `sink repair` or `sink repair --decline`, because {reason}"
+                );
+                self.attempt_log.record_unavailable(&Failure::down(reason), Duration::ZERO);
+                std::future::pending().await
+            }
+            Err(error) => {
+                tracing::warn!(%org, %sink, %error, "failed to record the loss; retrying")
             }
         }
     }

@@ -7,6 +7,9 @@
 //!   outage      a ✗   b ✗   a ✗   b ✗   a ✓   b ✓
 //!   bad event   a ✗   b ✓   a ✗   a ✗   a ✗           three strikes
 //! ```
+//!
+//! A timeout or a lost connection is weaker evidence, because links come and go. Each of its strikes needs a success
+//! of its own.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -16,6 +19,9 @@ use tokio::time::Instant;
 
 /// Number of failures that must follow the evidence. One could be chance, while a deployment is half done.
 const STRIKES_MAX: u32 = 3;
+
+/// The same number for failures that look like an outage.
+const AMBIGUOUS_STRIKES_MAX: u32 = 5;
 
 /// What was known when an attempt started.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,6 +53,18 @@ struct Suspect {
     strikes: u32,
     /// Whether failures count as strikes although no later attempt has succeeded.
     is_presumed_bad: bool,
+    /// If the latest failure looked like an outage, the number of the newest attempt that had started by then.
+    ambiguous_at: Option<u64>,
+}
+
+impl Suspect {
+    /// Whether the success of an attempt with this number makes the next failure a strike.
+    fn is_implicated_by(&self, success: u64) -> bool {
+        match self.ambiguous_at {
+            Some(newest_attempt) => success > newest_attempt,
+            None => self.is_presumed_bad || success > self.first.newest_attempt,
+        }
+    }
 }
 
 /// The outcomes of one sink's attempts, by lane.
@@ -85,15 +103,30 @@ impl Evidence {
     }
 
     /// Records a failure of a lane's first events, and returns their number of consecutive failures.
-    pub(super) fn record_failure(&mut self, lane: usize, start: Start, through: u64) -> u32 {
+    pub(super) fn record_failure(
+        &mut self,
+        (lane, start): (usize, Start),
+        through: u64,
+        is_ambiguous: bool,
+    ) -> u32 {
         let first = self.first_failure(lane, start, through);
-        let new = Suspect { first, failures: 0, strikes: 0, is_presumed_bad: false };
+        let ambiguous_at = is_ambiguous.then_some(self.now.number);
+        let new = Suspect { first, failures: 0, strikes: 0, is_presumed_bad: false, ambiguous_at };
         let suspect = self.suspects.entry(lane).or_insert(new);
-        suspect.failures = suspect.failures.saturating_add(1);
-        if suspect.is_presumed_bad || start.newest_success > suspect.first.newest_attempt {
+        // An outage is no reason to give up on an event, whatever the sink's limit on attempts.
+        suspect.failures = suspect.failures.saturating_add(u32::from(!is_ambiguous));
+        // An event that hangs is almost always in flight, so the successes during its attempt have to count.
+        let known = if is_ambiguous { self.now } else { start };
+        if suspect.is_implicated_by(known.newest_success) {
             suspect.strikes = suspect.strikes.saturating_add(1);
         }
+        suspect.ambiguous_at = ambiguous_at;
         suspect.failures
+    }
+
+    /// Whether a lane's first event has failed before.
+    pub(super) fn is_suspect(&self, lane: usize) -> bool {
+        self.suspects.contains_key(&lane)
     }
 
     fn first_failure(&self, lane: usize, start: Start, through: u64) -> FirstFailure {
@@ -109,9 +142,9 @@ impl Evidence {
 
     /// Whether another failure of a lane's first event would be a strike.
     pub(super) fn implicates(&self, lane: usize) -> bool {
-        self.suspects.get(&lane).is_some_and(|suspect| {
-            suspect.is_presumed_bad || self.now.newest_success > suspect.first.newest_attempt
-        })
+        self.suspects
+            .get(&lane)
+            .is_some_and(|suspect| suspect.is_implicated_by(self.now.newest_success))
     }
 
     /// Returns the number of strikes against a lane's first event.
@@ -121,7 +154,9 @@ impl Evidence {
 
     /// Whether a lane's first event fails while others succeed.
     pub(super) fn is_bad(&self, lane: usize) -> bool {
-        self.strikes(lane) >= STRIKES_MAX
+        self.suspects.get(&lane).is_some_and(|suspect| {
+            suspect.strikes >= suspect.ambiguous_at.map_or(STRIKES_MAX, |_| AMBIGUOUS_STRIKES_MAX)
+        })
     }
 
     /// Presumes the failing events to be bad if each has failed for `wait`, and overlapped a successful attempt.
@@ -139,7 +174,7 @@ impl Evidence {
             return false;
         }
         let mut has_changed = false;
-        for suspect in self.suspects.values_mut() {
+        for suspect in self.suspects.values_mut().filter(|one| one.ambiguous_at.is_none()) {
             has_changed |= !std::mem::replace(&mut suspect.is_presumed_bad, true);
         }
         has_changed

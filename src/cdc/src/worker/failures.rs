@@ -14,6 +14,11 @@ use crate::sinks::{Delivery, Failure, FailureClass};
 /// attempts.
 pub(crate) const DEFAULT_ATTEMPTS_MAX: u32 = 16;
 
+/// Number of consecutive failed attempts during which other documents are tried without a growing backoff.
+const SEARCH_ATTEMPTS_MAX: u64 = 64;
+/// Number of consecutive failed attempts after which documents are tried out of order.
+const ORDERED_ATTEMPTS_MAX: u64 = 8;
+
 impl<J: Journal> Worker<J> {
     /// Decides whether a failed batch is retried, split or dead-lettered.
     pub(super) fn fail(
@@ -24,18 +29,24 @@ impl<J: Journal> Worker<J> {
     ) {
         self.note_loss(failure);
         let now = Instant::now();
-        let delay = if failure.class == FailureClass::Down {
-            if let Some(delay) = self.breaker.trip(&self.policy, now) {
-                let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
-                tracing::warn!(%org, %sink, ?delay, %failure, "sink is unavailable; retrying");
+        // A failure that follows one event around says nothing about the destination.
+        let is_local = self.evidence.strikes(lane) > 1;
+        if failure.is_rate_limit() && !is_local {
+            self.throttle.record_rejection(now);
+        }
+        let delay = match (failure.class, failure.is_ambiguous) {
+            (FailureClass::Down, false) => {
+                self.trip(failure);
+                self.lanes.requeue(lane, batch);
+                Some(Duration::ZERO)
             }
-            self.lanes.requeue(lane, batch);
-            Some(Duration::ZERO)
-        } else {
-            self.breaker.record_response(now);
-            self.fail_in_lane((lane, start), batch, failure)
+            (FailureClass::Down, true) => self.fail_ambiguously((lane, start), batch, failure),
+            _ => {
+                self.breaker.record_response(now);
+                self.fail_in_lane((lane, start), batch, failure)
+            }
         };
-        if let Some(retry_delay) = failure.retry_after {
+        if let Some(retry_delay) = failure.retry_after.filter(|_| !is_local) {
             self.breaker.open_for(retry_delay.min(self.policy.retry_after_max), now);
         }
         let open_for = self.breaker.half_opens_at(now).map_or(Duration::ZERO, |at| at - now);
@@ -49,6 +60,73 @@ impl<J: Journal> Worker<J> {
         }
     }
 
+    fn trip(&mut self, failure: &Failure) {
+        if let Some(delay) = self.breaker.trip(&self.policy, Instant::now()) {
+            let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
+            tracing::warn!(%org, %sink, ?delay, %failure, "sink is unavailable; retrying");
+        }
+    }
+
+    /// Handles a failure that looks like an outage, but that these events may have caused. Attempts are paced as in an
+    /// outage, and each tries something else: a smaller batch, or another document.
+    fn fail_ambiguously(
+        &mut self,
+        (shared, start): (usize, Start),
+        batch: Vec<Delivery>,
+        failure: &Failure,
+    ) -> Option<Duration> {
+        self.failed_attempts += 1;
+        let [delivery] = &batch[..] else {
+            self.pace(failure, true);
+            self.lanes.requeue(shared, batch);
+            return Some(Duration::ZERO);
+        };
+        let (was_isolated, is_repeated) =
+            (self.lanes.is_isolated(shared), self.evidence.is_suspect(shared));
+        self.evidence.record_failure((shared, start), delivery.sequence, true);
+        let strikes = self.evidence.strikes(shared);
+        let is_final = self.evidence.is_bad(shared)
+            || self.sink.attempts_max.is_some_and(|attempts_max| strikes >= attempts_max)
+            || delivery.is_retried_letter()
+                && self.dead_letters.queue.is_automatic(delivery.sequence);
+        if is_final && self.can_dead_letter(delivery) {
+            self.dead_letter((shared, strikes + 1), delivery, failure);
+            return None;
+        }
+        if !was_isolated {
+            self.pace(failure, self.lanes.has_ready() || self.lanes.queued(shared) > 0);
+            // One failure is most likely a broken connection, which is no reason to reorder documents.
+            if !is_repeated {
+                self.lanes.requeue(shared, batch);
+                return Some(Duration::ZERO);
+            }
+        }
+        let lane = self.isolate(shared, delivery);
+        self.lanes.park(lane, batch);
+        Some(self.hold(lane))
+    }
+
+    /// Opens the circuit breaker. Its backoff doesn't grow at first if the next attempt `differs` from this one.
+    fn pace(&mut self, failure: &Failure, differs: bool) {
+        match differs && (2..=SEARCH_ATTEMPTS_MAX).contains(&self.failed_attempts) {
+            true => self.breaker.open_for(self.policy.down.delay(1), Instant::now()),
+            false => self.trip(failure),
+        }
+    }
+
+    /// Moves a failed event's document to a lane of its own, and returns that lane.
+    fn isolate(&mut self, shared: usize, delivery: &Delivery) -> usize {
+        let lane = self.lanes.isolate(shared, delivery);
+        self.evidence.transfer(shared, lane);
+        if lane != shared && self.failed_attempts >= ORDERED_ATTEMPTS_MAX {
+            self.probes
+                .tried
+                .insert((delivery.app.clone(), delivery.document.collection().to_owned()));
+            self.lanes.promote(shared, &mut self.probes.tried);
+        }
+        lane
+    }
+
     /// Handles a failure that affects only this lane. Returns the lane's backoff delay, or `None` if the lane
     /// continues immediately.
     fn fail_in_lane(
@@ -58,13 +136,16 @@ impl<J: Journal> Worker<J> {
         failure: &Failure,
     ) -> Option<Duration> {
         let through = batch.iter().map(|delivery| delivery.sequence).max().unwrap_or(0);
-        self.lanes.halve(lane, batch.len());
         if failure.class == FailureClass::Rejected && batch.len() > 1 {
             self.evidence.record_split(lane, start, through);
             self.lanes.requeue(lane, batch);
             return None;
         }
-        let failures = self.evidence.record_failure(lane, start, through);
+        // Only an event that failed alone has a record, and a smaller batch needs no longer backoff.
+        let failures = match batch.len() {
+            1 => self.evidence.record_failure((lane, start), through, false),
+            _ => 1,
+        };
         let mut backoff = self.policy.transient;
         if let [delivery] = &batch[..] {
             let is_suspect = match failure.class {
@@ -79,10 +160,13 @@ impl<J: Journal> Worker<J> {
                 }
                 backoff = self.policy.rejected;
             }
-            if is_suspect {
-                let shared = lane;
-                lane = self.lanes.isolate(shared, delivery);
-                self.evidence.transfer(shared, lane);
+            // The other documents of the lane don't wait for the verdict, unless they all seem to fail.
+            let may_block_others = failure.class == FailureClass::Transient
+                && failures > 1
+                && self.lanes.queued(lane) > 0
+                && (self.evidence.implicates(lane) || self.probes.take_search_permit());
+            if is_suspect || may_block_others {
+                lane = self.isolate(lane, delivery);
             }
         }
         if failure.class == FailureClass::Gone {
@@ -102,7 +186,9 @@ impl<J: Journal> Worker<J> {
         let delay = if may_be_outage {
             self.hold(lane)
         } else {
-            self.wake_after(lane, backoff.delay(step))
+            let requested =
+                failure.retry_after.unwrap_or_default().min(self.policy.retry_after_max);
+            self.wake_after(lane, backoff.delay(step).max(requested))
         };
         // Log at exponentially growing intervals, so that a long outage doesn't flood the log.
         self.failed_attempts += 1;
@@ -138,12 +224,16 @@ impl<J: Journal> Worker<J> {
             return false;
         }
         // A dead letter is retried on its own schedule anyway.
-        let returns = delivery.is_letter
+        let returns = delivery.is_retried_letter()
             && (failure.class == FailureClass::Rejected
                 || self.dead_letters.queue.is_automatic(delivery.sequence));
         let is_bad = is_suspect && self.evidence.is_bad(lane);
+        // The verdict on a document's earlier state stands until a later one is accepted.
+        let replaces = failure.class == FailureClass::Rejected
+            && self.dead_letters.queue.is_superseded_by(delivery);
         returns
-            || match self.sink.attempts_max {
+            || replaces
+            || match self.sink.attempts_max.filter(|_| !failure.is_rate_limit()) {
                 Some(attempts_max) => {
                     failures >= attempts_max || is_bad && failure.class == FailureClass::Rejected
                 }
@@ -153,7 +243,7 @@ impl<J: Journal> Worker<J> {
 
     /// Whether the cluster can store an event as a dead letter. If not, the event stays in its lane.
     fn can_dead_letter(&mut self, delivery: &Delivery) -> bool {
-        if delivery.is_letter {
+        if delivery.is_retried_letter() {
             return true;
         }
         if !self.dead_letters.queue.has_room(delivery.body.len()) {
@@ -175,10 +265,11 @@ impl<J: Journal> Worker<J> {
     ) {
         let queue = &mut self.dead_letters.queue;
         let is_repeated = queue.is_automatic(delivery.sequence);
-        if delivery.is_letter {
+        if delivery.is_retried_letter() {
             queue.record_rejected(delivery.sequence, attempts, failure);
         } else {
             queue.dead_letter(delivery, attempts, Some(failure));
+            queue.supersede(delivery, delivery.sequence.saturating_sub(1));
             if queue.blocks(delivery) {
                 let queued = self.lanes.remove_document(lane, delivery);
                 queued.iter().for_each(|waiting| queue.dead_letter(waiting, 0, None));

@@ -61,6 +61,9 @@ impl Lookahead {
                 Some(contents) => contents.read(self.after)?,
                 None => {
                     let events = journal.events(&sink.org_id, self.after)?;
+                    if !journal.is_current(sink)? {
+                        break;
+                    }
                     let Some(through) = events.last().map(|last| last.sequence) else { break };
                     (events, through)
                 }

@@ -12,8 +12,10 @@ mod checks;
 mod evidence;
 pub(super) mod failures;
 mod lookahead;
+mod monitoring;
 mod probes;
 mod spans;
+mod submission;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,8 +28,7 @@ use peat_gateway_cluster::Changes;
 #[cfg(feature = "mutants")]
 use peat_gateway_cluster::bugs::{Bug, is_injected};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::CursorAdvance;
-use peat_gateway_state::record::{Cursor, DeadLetter, HaltCause, Sink};
+use peat_gateway_state::record::{Cursor, DeadLetter, Sink};
 use peat_gateway_trace::{self as trace, TraceContext};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -35,9 +36,11 @@ use tokio_util::sync::CancellationToken;
 
 use self::checks::Checks;
 use self::evidence::{Evidence, Start};
+use self::monitoring::age_seconds;
 use self::probes::Probes;
 use self::spans::DeliverySpans;
 use super::attempt_log::{self, AttemptLog};
+use super::backfill::InFlight;
 use super::circuit_breaker::CircuitBreaker;
 use super::committer::Pending;
 use super::content::Contents;
@@ -50,10 +53,8 @@ use super::progress::Progress;
 use super::render::Renderer;
 use super::retry::RetryPolicy;
 use super::sinks::{Delivery, DeliveryLimits, Destination, Failure, Receipt};
+use super::throttle::Throttle;
 
-/// Minimum interval between progress submissions to the committer. Building a submission costs more than
-/// recording an acknowledgment.
-const SUBMIT_INTERVAL: Duration = Duration::from_millis(20);
 /// Grace period for in-flight attempts when the worker stops. The next worker retries any attempts that don't
 /// finish in time.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1000);
@@ -136,6 +137,12 @@ struct Worker<J> {
     pending_through: u64,
     lanes: Lanes,
     breaker: CircuitBreaker,
+    throttle: Throttle,
+    /// Until when events accumulate for the next batch.
+    lingers_until: Option<Instant>,
+    /// The newest event that the destination accepted, and when.
+    last_accepted: Option<(Delivery, Instant)>,
+    backfill: InFlight,
     progress: Progress,
     dead_letters: DeadLetterSync<J>,
     evidence: Evidence,
@@ -189,6 +196,10 @@ impl<J: Journal> Worker<J> {
             pending_through: 0,
             lanes: Lanes::new(limits),
             breaker: CircuitBreaker::new(Instant::now()),
+            throttle: Throttle::default(),
+            lingers_until: None,
+            last_accepted: None,
+            backfill: InFlight::default(),
             attempts: FuturesUnordered::new(),
             parked: FuturesUnordered::new(),
             submit_at: None,
@@ -207,7 +218,7 @@ impl<J: Journal> Worker<J> {
         self.start_check();
         while self.checks.loss.is_none() {
             self.take();
-            self.start();
+            let paced_until = self.start();
             let half_opens_at = self.breaker.half_opens_at(Instant::now());
             self.dead_letters.start_operations(half_opens_at.is_none() && self.lanes.has_room(0));
             tokio::select! {
@@ -234,6 +245,7 @@ impl<J: Journal> Worker<J> {
                 },
                 () = until(self.submit_at) => self.submit(),
                 () = until(half_opens_at) => {}
+                () = until(paced_until) => {}
                 _ = lag.tick() => self.tick(),
             }
         }
@@ -257,6 +269,9 @@ impl<J: Journal> Worker<J> {
     }
 
     fn accept(&mut self, batch: Batch) {
+        if let Some(done) = batch.backfilled {
+            self.backfill = InFlight::new(&batch.deliveries, done);
+        }
         self.pending_through = batch.through;
         self.pending = batch.deliveries.into();
         if self.pending.is_empty() {
@@ -270,18 +285,24 @@ impl<J: Journal> Worker<J> {
         while let Some(next) = self.pending.front() {
             // Every earlier event was either taken or filtered out. Advancing past them may free a range in
             // a full cursor.
-            self.progress.skip_through(next.sequence.saturating_sub(1));
+            let is_backfill = next.is_backfill();
+            if !is_backfill {
+                self.progress.skip_through(next.sequence.saturating_sub(1));
+            }
             let queue = &mut self.dead_letters.queue;
             let (is_blocked, bytes) = (queue.blocks(next), next.body.len());
             let has_room =
                 if is_blocked { queue.has_room(bytes) } else { self.lanes.has_room(bytes) };
-            if !has_room || !self.progress.may_take(next.sequence) {
+            if !has_room || !(is_backfill || self.progress.may_take(next.sequence)) {
                 return;
             }
             let Some(delivery) = self.pending.pop_front() else { return };
             let sequence = delivery.sequence;
-            if !self.progress.is_acknowledged(sequence) && !queue.contains(sequence) {
-                self.progress.take(sequence, delivery.observed_at);
+            if is_backfill || !self.progress.is_acknowledged(sequence) && !queue.contains(sequence)
+            {
+                if !is_backfill {
+                    self.progress.take(sequence, delivery.observed_at);
+                }
                 if is_blocked {
                     queue.dead_letter(&delivery, 0, None);
                 } else {
@@ -295,14 +316,23 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    /// Starts as many attempts as the destination and the circuit breaker allow.
-    fn start(&mut self) {
+    /// Starts as many attempts as the destination and the circuit breaker allow. Returns when to try again, if an
+    /// attempt has to wait for its turn.
+    fn start(&mut self) -> Option<Instant> {
         let now = Instant::now();
         while self.lanes.has_ready()
             && self.attempts.len() < self.limits.attempts_max
             && self.breaker.admits(self.attempts.len(), now)
+            && self.probes.ahead.is_empty()
         {
-            let Some((lane, batch)) = self.lanes.next_attempt() else { return };
+            let lingers_until = self.lingers_until.filter(|_| !self.lanes.has_full_batch());
+            if let Some(at) = self.throttle.next_at().max(lingers_until).filter(|at| *at > now) {
+                return Some(at);
+            }
+            let (lane, batch) = self.lanes.next_attempt()?;
+            self.throttle.record_start(now);
+            self.lingers_until =
+                (self.lanes.queued(lane) == 0).then(|| now + self.destination.linger());
             self.metrics.in_flight.add(count(batch.len()));
             #[cfg(feature = "mutants")]
             if is_injected(Bug::CursorBeforeDelivery) {
@@ -318,6 +348,7 @@ impl<J: Journal> Worker<J> {
                 Attempt { lane, start, batch, result, duration: now.elapsed(), trace }
             }));
         }
+        None
     }
 
     fn finish(&mut self, attempt: Attempt) {
@@ -330,30 +361,11 @@ impl<J: Journal> Worker<J> {
             Err(_) if is_injected(Bug::RefusalAsDelivery) => Ok(Receipt::default()),
             result => result,
         };
+        self.lanes.resize(lane, batch.len(), duration, result.is_ok());
         match result {
             Ok(receipt) => {
-                self.metrics.attempt(None);
-                self.metrics.delivered.inc_by(batch.len() as u64);
-                self.delivered += batch.len() as u64;
                 self.metrics.duplicates.inc_by(receipt.duplicates);
-                self.breaker.record_response(Instant::now());
-                self.evidence.record_success(start);
-                self.evidence.clear(lane, batch.last().map_or(0, |last| last.sequence));
-                self.failed_attempts = 0;
-                self.release_held();
-                self.attempt_log.record_recovery();
-                let (latency, now_ms) = (self.metrics.latency.local(), unix_ms());
-                for delivery in &batch {
-                    if !delivery.is_letter && delivery.unjournalled.is_none() {
-                        latency.observe(age_seconds(delivery.observed_at, now_ms));
-                    }
-                    match delivery.is_letter {
-                        true => self.dead_letters.queue.record_delivered(delivery.sequence),
-                        false => self.progress.acknowledge(delivery.sequence),
-                    }
-                }
-                self.lanes.complete(lane, &batch);
-                self.schedule_submit();
+                self.succeed((lane, start), batch);
             }
             Err(failure) => {
                 self.metrics.attempt(Some(failure.class));
@@ -363,100 +375,48 @@ impl<J: Journal> Worker<J> {
         }
     }
 
+    fn succeed(&mut self, (lane, start): (usize, Start), mut batch: Vec<Delivery>) {
+        let now = Instant::now();
+        self.metrics.attempt(None);
+        self.metrics.delivered.inc_by(batch.len() as u64);
+        self.delivered += batch.len() as u64;
+        self.breaker.record_response(now);
+        self.throttle.record_success(now);
+        self.evidence.record_success(start);
+        self.evidence.clear(lane, batch.last().map_or(0, |last| last.sequence));
+        self.failed_attempts = 0;
+        self.release_held();
+        self.attempt_log.record_recovery();
+        let (latency, now_ms) = (self.metrics.latency.local(), unix_ms());
+        for delivery in &batch {
+            if !delivery.is_letter && delivery.unjournalled.is_none() {
+                latency.observe(age_seconds(delivery.observed_at, now_ms));
+            }
+            match (delivery.is_backfill(), delivery.is_letter) {
+                (true, _) => self.backfill.settle(delivery.sequence),
+                (false, true) => self.dead_letters.queue.record_delivered(delivery.sequence),
+                (false, false) => self.progress.acknowledge(delivery.sequence),
+            }
+            self.dead_letters.queue.supersede(delivery, delivery.sequence);
+        }
+        self.lanes.complete(lane, &batch);
+        self.last_accepted = batch.pop().map(|last| (last, now));
+        self.schedule_submit();
+    }
+
     /// Executes a task from the dead-letter sync.
     fn run_task(&mut self, task: Task) {
         match task {
             Task::Acknowledge(sequences) => {
                 for sequence in sequences {
                     self.progress.acknowledge(sequence);
+                    self.backfill.settle(sequence);
                     self.schedule_submit();
                 }
             }
             Task::Redeliver(due) => due.into_iter().for_each(|delivery| self.lanes.push(delivery)),
             Task::Nothing => {}
         }
-    }
-
-    /// Schedules a progress submission.
-    fn schedule_submit(&mut self) {
-        if self.submit_at.is_none() {
-            let now = Instant::now();
-            let earliest = self.submitted_at.map_or(now, |last| last + SUBMIT_INTERVAL);
-            self.submit_at = Some(earliest.max(now));
-        }
-    }
-
-    fn submit(&mut self) {
-        self.submit_at = None;
-        self.submitted_at = Some(Instant::now());
-        let (acknowledged, ahead) = self.progress.snapshot();
-        self.metrics.cursor.set(i64::try_from(acknowledged).unwrap_or(i64::MAX));
-        self.submitted_checkpoint = self.checkpoint();
-        self.commits.submit(CursorAdvance {
-            org_id: self.sink.org_id.clone(),
-            sink_id: self.sink.sink_id.clone(),
-            acknowledged,
-            ahead,
-            round: self.round,
-            checkpoint: self.submitted_checkpoint.clone(),
-            delivered: self.supports_repairs.then_some(self.delivered),
-        });
-    }
-
-    fn checkpoint(&self) -> Option<String> {
-        self.destination.checkpoint().filter(|_| self.supports_repairs)
-    }
-
-    fn cursor(&self) -> Cursor {
-        let (acknowledged, ahead) = self.progress.snapshot();
-        Cursor {
-            acknowledged,
-            ahead,
-            round: self.round,
-            checkpoint: self.checkpoint(),
-            delivered: self.supports_repairs.then_some(self.delivered),
-            ..Cursor::default()
-        }
-    }
-
-    fn tick(&mut self) {
-        if self.source.renderer.decoder.is_on() {
-            self.report_warnings();
-        }
-        if self.evidence.presume_bad(self.policy.overlap_wait) {
-            self.release_held();
-        }
-        self.dead_letters.queue.retry_due(unix_ms());
-        self.measure();
-    }
-
-    fn measure(&self) {
-        match self.journal.extent(&self.sink.org_id) {
-            Ok(extent) => {
-                let lag = extent.last.saturating_sub(self.progress.acknowledged());
-                let is_idle =
-                    lag == 0 && self.lanes.is_empty() && !self.dead_letters.queue.is_draining();
-                if is_idle && !self.checks.is_failing() {
-                    self.attempt_log.record_recovery();
-                }
-                self.metrics.lag_events.set(i64::try_from(lag).unwrap_or(i64::MAX));
-            }
-            Err(error) => tracing::error!(%error, "failed to read the journal bounds"),
-        }
-        let blocked = self.pending.front().filter(|next| self.dead_letters.queue.blocks(next));
-        if self
-            .dead_letters
-            .is_full(blocked.map(|next| next.body.len()).or(self.blocked_event_bytes))
-        {
-            self.attempt_log.halt(HaltCause::LettersFull);
-        }
-        let waiting = self.pending.front().map(|delivery| delivery.observed_at);
-        let age = self
-            .progress
-            .oldest_observed_at()
-            .or(waiting)
-            .map_or(0.0, |at| age_seconds(at, unix_ms()));
-        self.metrics.lag_seconds.set(age);
     }
 }
 
@@ -475,8 +435,4 @@ async fn until(deadline: Option<Instant>) {
 
 fn count(events: usize) -> i64 {
     i64::try_from(events).unwrap_or(i64::MAX)
-}
-
-fn age_seconds(observed_at_ms: u64, now_ms: u64) -> f64 {
-    Duration::from_millis(now_ms.saturating_sub(observed_at_ms)).as_secs_f64()
 }

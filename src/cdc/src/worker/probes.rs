@@ -1,20 +1,26 @@
 //! Paces retries while a destination rejects everything.
 //!
 //! Isolated documents are held, and retried one at a time in rotation, with the backoff of a destination that is down.
-//! The first success releases them all.
+//! The first success releases them all. If the window has nothing else to try, a probe is taken from outside it.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use peat_gateway_state::ids::AppId;
 use tokio::time::Instant;
 
 use super::Worker;
 use super::evidence::Start;
 use super::lookahead::Lookahead;
 use crate::journal::{Journal, read_blocking};
+use crate::sinks::Delivery;
+
+/// Maximum number of documents that are isolated after transient failures without a success in between. Trying each
+/// document of the window would flood a destination that is overloaded.
+const SEARCHED_DOCUMENTS_MAX: u32 = 64;
 
 /// The held lanes of one sink, and the schedule of their retries.
 #[derive(Default)]
@@ -24,9 +30,21 @@ pub(super) struct Probes {
     pub(super) next_at: Option<Instant>,
     /// The number of retries since the last success.
     count: u32,
+    /// The number of documents that were isolated without evidence since the last success.
+    searched: u32,
+    /// The collections that have failed since the last success.
+    pub(super) tried: HashSet<(AppId, String)>,
     lookahead: Option<Lookahead>,
-    /// At most one probe with an event beyond the window.
+    /// At most one probe with an event outside the window. No attempt starts meanwhile, so none can be overtaken.
     pub(super) ahead: FuturesUnordered<BoxFuture<'static, ProbeAhead>>,
+}
+
+impl Probes {
+    /// Whether another document may be isolated although nothing suggests that it is to blame.
+    pub(super) fn take_search_permit(&mut self) -> bool {
+        self.searched = self.searched.saturating_add(1);
+        self.searched <= SEARCHED_DOCUMENTS_MAX
+    }
 }
 
 /// The result of probing with an event beyond the window.
@@ -54,7 +72,15 @@ impl<J: Journal> Worker<J> {
     /// Retries the lane that has been held for longest.
     pub(super) fn probe(&mut self) {
         self.probes.next_at = None;
-        self.probe_ahead();
+        if self.attempts.is_empty()
+            && self.parked.is_empty()
+            && self.probes.ahead.is_empty()
+            && self.breaker.half_opens_at(Instant::now()).is_none()
+            && !self.lanes.has_ready()
+        {
+            self.probe_ahead();
+            self.probe_behind();
+        }
         if let Some(lane) = self.probes.held.pop_front() {
             self.lanes.wake(lane);
         }
@@ -65,22 +91,42 @@ impl<J: Journal> Worker<J> {
 
     /// Retries all held lanes, because the destination has accepted something.
     pub(super) fn release_held(&mut self) {
-        // A probe that is still in flight could otherwise arrive after later events of its document.
         for lane in std::mem::take(&mut self.probes).held {
             self.lanes.wake(lane);
         }
     }
 
-    /// Sends an event from beyond the window, if the window is full and nothing in it is making progress.
+    /// Repeats the last accepted event, if a newer state waits behind a held one and nothing else can be tried. The
+    /// newer state can't be the probe, because its success would drop an event that only an outage had failed.
+    fn probe_behind(&mut self) {
+        let has_newer = |lane: &usize| self.lanes.queued(*lane) > 1;
+        let is_useful = self.probes.ahead.is_empty()
+            && self.dead_letters.queue.supersedes()
+            && self.probes.held.iter().any(has_newer);
+        let is_due =
+            |(_, at): &&(_, Instant)| is_useful && at.elapsed() >= self.policy.overlap_wait;
+        let Some((accepted, _)) = self.last_accepted.as_ref().filter(is_due) else { return };
+        let probe = Delivery { is_letter: true, ..accepted.clone() };
+        let (destination, start) = (Arc::clone(&self.destination), self.evidence.start());
+        let lookahead = self.probes.lookahead.take();
+        self.probes.ahead.push(Box::pin(async move {
+            ProbeAhead {
+                start,
+                is_accepted: destination.deliver(&[probe]).await.is_ok(),
+                lookahead,
+            }
+        }));
+    }
+
+    /// Sends an event from beyond the window, if the window is full.
     fn probe_ahead(&mut self) {
-        let is_stuck = self.attempts.is_empty()
-            && self.parked.is_empty()
-            && !self.lanes.has_ready()
-            && self.probes.ahead.is_empty();
-        let Some(next) = self.pending.front().filter(|_| is_stuck) else { return };
+        let Some(next) = self.pending.front().filter(|next| !next.is_backfill()) else { return };
         let mut lookahead = self.probes.lookahead.take().unwrap_or_else(|| {
-            let isolated = self.lanes.isolated().keys();
-            let blocked = isolated.chain(self.dead_letters.queue.documents()).cloned().collect();
+            let blocked = self
+                .lanes
+                .documents()
+                .chain(self.dead_letters.queue.documents().cloned())
+                .collect();
             let cursor = self.journal.cursor(&self.sink.org_id, &self.sink.sink_id);
             let through = cursor.ok().and_then(|cursor| cursor.by_content_through);
             let catch_up = through.filter(|through| next.sequence <= *through);
@@ -102,11 +148,13 @@ impl<J: Journal> Worker<J> {
         }));
     }
 
-    /// Handles the result of [`Worker::probe_ahead`].
+    /// Handles the result of a probe with an event outside the window.
     pub(super) fn finish_probe_ahead(&mut self, probe: ProbeAhead) {
         self.probes.lookahead = probe.lookahead;
         if probe.is_accepted {
             self.evidence.record_success(probe.start);
+            self.breaker.record_response(Instant::now());
+            self.failed_attempts = 0;
             self.release_held();
         }
     }

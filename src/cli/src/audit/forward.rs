@@ -4,6 +4,7 @@ use clap::Subcommand;
 use peat_gateway_api_types::{ForwardingAnswer, ForwardingBody};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
+use serde_json::json;
 
 use crate::fields::columns;
 use crate::input::invalid;
@@ -79,6 +80,12 @@ impl Verb {
                     return Err(invalid(
                         "--payload, --drop-field, --hash-field and --clear-redaction apply only to sinks",
                     ));
+                }
+                if let Some(options) = sink.options {
+                    return Err(invalid(format!(
+                        "these options apply only to sinks: {}",
+                        json!(options)
+                    )));
                 }
                 let body = ForwardingBody {
                     sink_type: sink.sink_type.expect("a new sink has a destination"),

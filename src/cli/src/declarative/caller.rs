@@ -45,7 +45,7 @@ fn permissions(change: &Change<'_>) -> Vec<String> {
         ),
         Spec::Sink(sink) => (
             format!("sink:{verb}"),
-            (change.touches("sink_type") && !matches!(sink.sink_type, Some(SinkType::Webhook(_))))
+            (change.touches_destination() && !matches!(sink.sink_type, Some(SinkType::Webhook(_))))
                 .then_some("sink:reach-inside"),
         ),
         Spec::CollectionPolicies(_) => ("formation:update".to_owned(), None),

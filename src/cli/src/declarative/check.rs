@@ -15,7 +15,7 @@ use super::normalize::{complete_quotas, delivers_before_pause};
 use super::plan::{Action, Change, Plan, differences, holds_root_of_trust};
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
 use super::write::{Secrets, provider_body, sink_body};
-use super::{Confirmations, rejected};
+use super::{Confirmations, rejected, warnings};
 use crate::{Exit, Failure, exit_of};
 
 /// Returns the problems that make the files invalid for this cluster: references to nothing, and IDs that are taken.
@@ -94,7 +94,7 @@ pub(super) async fn prepare(
     }
     let mut problems = quotas(desired, live, plan);
     let mut all_secrets = Vec::new();
-    for change in &plan.changes {
+    for change in &mut plan.changes {
         let mut own = guards(&session, change, confirmed);
         match Secrets::read(change) {
             Ok(secrets) => {
@@ -182,17 +182,21 @@ fn quotas(desired: &Desired, live: &Live, plan: &Plan<'_>) -> Vec<String> {
     problems.into_values().collect()
 }
 
-/// Returns the problems that only the gateway can find. These requests store nothing.
+/// Returns the problems that only the gateway can find, and adds the warnings. These requests store nothing.
 async fn ask_gateway(
     client: &Client,
-    change: &Change<'_>,
+    change: &mut Change<'_>,
     secrets: &Secrets,
     confirmed: Confirmations,
 ) -> Result<Vec<String>, Failure> {
-    if change.declared().is_none() || change.conflict.is_some() {
-        return Ok(Vec::new());
-    }
-    match validate(client, change, secrets, confirmed).await {
+    let checks = async {
+        let problems = match change.declared().is_some() && change.conflict.is_none() {
+            true => validate(client, change, secrets, confirmed).await?,
+            false => Vec::new(),
+        };
+        warnings::add(client, change).await.map(|()| problems)
+    };
+    match Box::pin(checks).await {
         Ok(problems) => Ok(problems),
         Err(error) if exit_of(&error) == Exit::Refused => Ok(vec![error.to_string()]),
         Err(error) => {
@@ -219,7 +223,7 @@ async fn validate(
     let org_id = org.as_deref().unwrap_or_default();
     match spec {
         Spec::Sink(sink) => {
-            let keep_destination = !change.touches("sink_type") && !change.sends_secrets;
+            let keep_destination = !change.touches_destination() && !change.sends_secrets;
             let body = SinkValidation::new(sink_body(sink, secrets), keep_destination);
             let stored =
                 client.call(requests::specs::validate_sink(org_id, &body)).await?.sink_type;

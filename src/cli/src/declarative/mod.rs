@@ -19,9 +19,11 @@ mod live;
 mod normalize;
 mod permissions;
 mod plan;
+mod renames;
 mod report;
 mod resource;
 mod secret;
+mod warnings;
 mod write;
 
 use std::path::PathBuf;
@@ -38,6 +40,7 @@ use self::plan::{Options, Plan};
 use self::report::{Outcome, Report};
 use self::resource::{Resource, Spec};
 use self::write::{Secrets, Written};
+use crate::confirm::Warnings;
 use crate::output::{self, Format};
 use crate::{Connection, Exit, Failure, exit_of};
 
@@ -83,6 +86,8 @@ pub struct ApplyArguments {
     update_secrets: bool,
     #[command(flatten)]
     confirmed: Confirmations,
+    #[command(flatten)]
+    warnings: Warnings,
     #[command(flatten)]
     input: DiffArguments,
 }
@@ -140,12 +145,15 @@ pub(crate) async fn diff(arguments: DiffArguments) -> Result<(), Failure> {
 
 /// Changes the cluster to match the files.
 pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), Failure> {
-    let ApplyArguments { prune, dry_run, update_secrets, confirmed, input } = arguments;
+    let ApplyArguments { prune, dry_run, update_secrets, confirmed, warnings, input } = arguments;
     let (client, desired, live, mut report) = input.read().await?;
     let mut plan = checked_plan(&desired, &live, Options { prune, update_secrets })?;
     let prepared = check::prepare(&client, (&desired, &live), &mut plan, confirmed).await;
     report.plan(&plan)?;
-    let result = match prepared {
+    let count = plan.changes.iter().map(|change| change.warnings.len()).sum();
+    let result = match prepared
+        .and_then(|secrets| warnings.confirm(count, !dry_run).map(|()| secrets))
+    {
         Err(failure) => Err(failure),
         Ok(_) if dry_run => report.line("Dry run: nothing was changed."),
         Ok(secrets) => Box::pin(execute(&client, &plan, &secrets, confirmed, &mut report)).await,

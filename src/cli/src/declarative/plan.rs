@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::files::{Declared, Desired};
 use super::live::{Live, Stored};
+use super::renames;
 use super::resource::{Fields, Kind, Resource, Spec, has_credential};
 
 /// What happens to one resource.
@@ -35,6 +36,10 @@ pub(super) struct Change<'s> {
     pub(super) sends_secrets: bool,
     /// Why the change can't be made in place, and what to do instead.
     pub(super) conflict: Option<String>,
+    /// The ways in which the change exposes data, drops events or undoes an operator's decision.
+    pub(super) warnings: Vec<String>,
+    /// Why a sink will need a backfill.
+    pub(super) backfill_reason: Option<String>,
 }
 
 /// The differences between the files and the cluster.
@@ -58,9 +63,10 @@ pub(super) struct Options {
 impl<'s> Plan<'s> {
     pub(super) fn new(desired: &'s Desired, live: &'s Live, options: Options) -> Self {
         let (mut changes, mut uncompared) = (Vec::new(), Vec::new());
+        let renames = renames::find(desired, live, options.prune);
         for declared in &desired.resources {
-            let resource = &declared.resource;
-            let mut change = match live.resources.get(&resource.key()) {
+            let (resource, key) = (&declared.resource, declared.resource.key());
+            let mut change = match live.resources.get(&key).or_else(|| renames.get(&key).copied()) {
                 Some(stored) => update(declared, stored, options.update_secrets),
                 None if is_initial(&resource.spec) => continue,
                 None => create(declared),
@@ -77,14 +83,12 @@ impl<'s> Plan<'s> {
         let mut undeclared: Vec<_> = (live.resources.iter())
             .filter(|(key, _)| desired.covered.contains(&key.scope) && desired.get(key).is_none())
             .map(|(_, stored)| stored)
+            .filter(|stored| !renames.values().any(|renamed| std::ptr::eq(*renamed, *stored)))
             .collect();
         if options.prune {
-            changes.extend(undeclared.drain(..).map(|stored| Change {
-                action: Action::Delete(stored),
-                fields: Vec::new(),
-                sends_secrets: false,
-                conflict: None,
-            }));
+            changes.extend(
+                undeclared.drain(..).map(|stored| Change::new(Action::Delete(stored), Vec::new())),
+            );
         }
         changes.sort_by_key(Change::phase);
         Self { changes, undeclared, uncompared }
@@ -92,6 +96,17 @@ impl<'s> Plan<'s> {
 }
 
 impl<'s> Change<'s> {
+    fn new(action: Action<'s>, fields: Vec<FieldChange>) -> Self {
+        Self {
+            action,
+            fields,
+            sends_secrets: false,
+            conflict: None,
+            warnings: Vec::new(),
+            backfill_reason: None,
+        }
+    }
+
     /// Returns the resource as it will be, or as it was if it is deleted.
     pub(super) fn resource(&self) -> &'s Resource {
         match self.action {
@@ -130,6 +145,13 @@ impl<'s> Change<'s> {
                 .strip_prefix(name)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         })
+    }
+
+    /// Returns whether a sink's type or the options of its destination change.
+    pub(super) fn touches_destination(&self) -> bool {
+        let options = ["kafka", "nats", "file", "s3", "aws_node_identity"];
+        self.touches("sink_type")
+            || options.iter().any(|name| self.touches(&format!("options.{name}")))
     }
 
     /// Returns whether the change makes the gateway delete document history that it has kept so far.
@@ -186,11 +208,10 @@ fn is_initial(spec: &Spec) -> bool {
 
 fn create(declared: &Declared) -> Change<'_> {
     let resource = &declared.resource;
+    let fields = differences(&Fields::new(), &resource.fields());
     Change {
-        action: Action::Create(declared),
-        fields: differences(&Fields::new(), &resource.fields()),
         sends_secrets: !resource.secrets().is_empty(),
-        conflict: None,
+        ..Change::new(Action::Create(declared), fields)
     }
 }
 
@@ -204,12 +225,12 @@ fn update<'s>(declared: &'s Declared, stored: &'s Stored, update_secrets: bool) 
             && change.from.is_null()
             && change.to == false)
     });
-    let action = Action::Update(declared, stored);
-    let mut change = Change { action, fields, sends_secrets: false, conflict: None };
+    let mut change = Change::new(Action::Update(declared, stored), fields);
     // The gateway never sends a stored secret to a new server, so a new destination needs the secrets again.
-    let moves = ["sink_type", "oidc.issuer_url", "oidc.ca_pem", "oidc.client_auth"]
-        .iter()
-        .any(|one| change.touches(one));
+    let moves = change.touches_destination()
+        || ["oidc.issuer_url", "oidc.ca_pem", "oidc.client_auth"]
+            .iter()
+            .any(|one| change.touches(one));
     change.sends_secrets = change.touches("credentials")
         || ((update_secrets || moves || change.touches("client_secret"))
             && !resource.secrets().is_empty());

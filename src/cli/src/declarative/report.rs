@@ -95,7 +95,11 @@ impl Report {
                 show(&one.to)
             ))?;
         }
-        remarks(change).iter().try_for_each(|remark| self.line(&format!("    # {remark}")))
+        remarks(change).iter().try_for_each(|remark| self.line(&format!("    # {remark}")))?;
+        change
+            .warnings
+            .iter()
+            .try_for_each(|warning| self.line(&format!("    ! warning: {warning}")))
     }
 
     /// Records and prints the outcome of the next change.
@@ -135,6 +139,7 @@ impl Report {
                 "fields": change.fields,
                 "conflict": change.conflict,
                 "remarks": remarks(change),
+                "warnings": change.warnings,
                 "result": outcome,
                 "detail": detail,
             })
@@ -183,6 +188,9 @@ fn remarks(change: &Change<'_>) -> Vec<String> {
         }
         _ if change.deletes_history() => Some("deletes the document history beyond the new limits"),
         (Action::Delete(_), Kind::Sink, _) => Some("also deletes its cursor and dead letters"),
+        (Action::Update(..), Kind::Sink, _) if change.touches("name") => {
+            Some("keeps its cursor under the new name")
+        }
         (Action::Create(_), Kind::Formation, _) => Some("generates a new root of trust"),
         (Action::Create(_), _, Spec::Sink(sink))
             if matches!(sink.sink_type, Some(SinkType::Webhook(_)))
@@ -194,5 +202,12 @@ fn remarks(change: &Change<'_>) -> Vec<String> {
         }
         _ => None,
     };
-    sent.chain(consequence.map(str::to_owned)).chain(change.conflict.clone()).collect()
+    let backfill = change
+        .backfill_reason
+        .iter()
+        .map(|reason| format!("{reason}; run `sink backfill` afterward"));
+    sent.chain(consequence.map(str::to_owned))
+        .chain(backfill)
+        .chain(change.conflict.clone())
+        .collect()
 }

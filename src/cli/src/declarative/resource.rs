@@ -165,7 +165,9 @@ impl Resource {
             Spec::TwoPersonRule(enabled) => (json!({ "enabled": enabled }), ""),
         };
         if let Some(fields) = value.as_object_mut() {
-            fields.retain(|name, _| ![omitted, "credentials", "client_secret"].contains(&&**name));
+            fields.retain(|name, _| {
+                ![omitted, "renamed_from", "credentials", "client_secret"].contains(&&**name)
+            });
         }
         let mut fields = flatten(value);
         fields.extend(self.secrets().into_iter().map(|(path, _)| (path, SECRET.into())));

@@ -197,14 +197,6 @@ impl Writer<'_> {
         self.change.touches(field).then(|| value.clone())
     }
 
-    /// Returns an update with the fields of a spec that change.
-    fn changes<S: api::Spec + DeserializeOwned>(&self, spec: &S) -> S {
-        let mut fields = S::resets().fields_for(SpecUsage::Update);
-        fields.extend(spec.fields_for(SpecUsage::Update));
-        fields.retain(|name, _| self.change.touches(name));
-        spec_of(fields)
-    }
-
     async fn organization(&self, organization: &Organization) -> Result<(), Error> {
         let Organization { org_id, display_name, quotas, .. } = organization;
         if self.change.stored().is_none() {
@@ -232,7 +224,7 @@ impl Writer<'_> {
             let body = spec_of(formation.fields_for(SpecUsage::Create));
             self.send(specs::create_formation(self.org, &body)).await?;
         } else if self.change.fields.iter().any(|one| one.field != "status") {
-            let mut patch = self.changes(formation);
+            let mut patch = changes(self.change, formation);
             patch.disconnect_devices = confirmed.disconnect_devices.then_some(true);
             // A PATCH would keep the omitted time.
             if self.change.touches("enrollment.unsigned_until") {
@@ -270,12 +262,26 @@ impl Writer<'_> {
                 self.send(requests::pause_sink(self.org, id)).await
             };
         };
-        let mut patch: SinkSpec = self.changes(&sink.clone().with_credentials(None));
-        // This also stores a derived name.
-        patch.name = sink.name.clone();
+        let mut patch = sink_patch(self.change, sink);
         patch.credentials = secrets.credentials.clone();
         self.send(specs::update_sink(self.org, &stored.id, &patch)).await
     }
+}
+
+/// Returns an update with the fields of a spec that change.
+fn changes<S: api::Spec + DeserializeOwned>(change: &Change<'_>, spec: &S) -> S {
+    let mut fields = S::resets().fields_for(SpecUsage::Update);
+    fields.extend(spec.fields_for(SpecUsage::Update));
+    fields.retain(|name, _| change.touches(name));
+    spec_of(fields)
+}
+
+/// Returns the request that updates a sink, without its credentials.
+pub(super) fn sink_patch(change: &Change<'_>, sink: &Sink) -> SinkSpec {
+    let mut patch: SinkSpec = changes(change, &sink.clone().with_credentials(None));
+    // This also stores a derived name.
+    patch.name = sink.name.clone();
+    patch
 }
 
 fn spec_of<S: DeserializeOwned>(fields: Map<String, Value>) -> S {

@@ -13,6 +13,14 @@ pub(super) fn fill_in(sink: &mut Value) {
     let effective = SinkType::deserialize(given).map_or_else(|_| given.clone(), with_defaults);
     sink["settings"] =
         effective.as_object().and_then(|kinds| kinds.values().next()).cloned().into();
+    let has = |pointer: &str| sink.pointer(pointer).is_some();
+    let replaced = [
+        ("compression", has("/options/kafka/zstd")),
+        ("rotate_bytes", has("/options/s3") || has("/options/file/partitioned")),
+    ];
+    if let Some(settings) = sink["settings"].as_object_mut() {
+        settings.retain(|name, _| !replaced.contains(&(name, true)));
+    }
     let attempts_max = field!(SinkView: attempts_max);
     if attempts_max.decode(sink).flatten().unwrap_or(0) == 0 {
         sink[attempts_max.name()] = "16, if other events are delivered".into();

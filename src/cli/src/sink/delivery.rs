@@ -74,7 +74,8 @@ pub(super) async fn status(context: &Context, org: &str, sink: &str) -> Result<(
     context.print_record(&columns, &status)?;
     // The empty pointer selects the whole item.
     context.print_details(&[("WARNINGS", "")], field!(SinkStatus: warnings).items(&status))?;
-    context.print_details(REPAIR_COLUMNS, field!(SinkStatus: repairs).items(&status))
+    context.print_details(REPAIR_COLUMNS, field!(SinkStatus: repairs).items(&status))?;
+    super::coverage::print_details(context, org, sink).await
 }
 
 /// Shows the state of each of these sinks.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use peat_gateway_api_types::{
-    Credentials, Filter, OrderView, PayloadView, RedactedFields, SinkSpec, SinkType, SinkView,
+    Credentials, Filter, OrderView, PayloadView, SinkOptions, SinkSpec, SinkType, SinkView,
 };
 use peat_gateway_config::{Environment, path_argument};
 use peat_gateway_host::saved_text::trim;
@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
+use super::redaction::FieldLists;
 use super::settings::SinkSettings;
 use crate::credential_files::unusable;
 use crate::fields::field;
@@ -53,17 +54,14 @@ pub(crate) struct Destination {
     /// the default)
     #[arg(long, value_parser = one_of([("patches", PayloadView::Patches), ("state", PayloadView::State)]))]
     payload: Option<PayloadView>,
-    /// Remove these comma-separated fields, such as owner.email, from events; can be repeated. Replaces the
-    /// sink's list of dropped fields
-    #[arg(long = "drop-field", value_name = "PATH", value_delimiter = ',')]
-    drop_fields: Vec<String>,
-    /// Replace the values of these comma-separated fields with a keyed hash; can be repeated. Replaces the
-    /// sink's list of hashed fields
-    #[arg(long = "hash-field", value_name = "PATH", value_delimiter = ',')]
-    hash_fields: Vec<String>,
-    /// Stop dropping and hashing fields, except those that this command names
-    #[arg(long)]
-    clear_redaction: bool,
+    #[command(flatten)]
+    fields: FieldLists,
+    /// Leave `before` out of events; requires --payload state
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    omit_before: Option<bool>,
+    /// Wait for `sink repair` before repairing a destination that has lost data
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    confirm_repairs: Option<bool>,
     /// Display name of the sink; '' removes it
     #[arg(long)]
     name: Option<String>,
@@ -93,15 +91,18 @@ impl Destination {
         let mut spec = SinkSpec::default();
         spec.credentials = self.credentials(environment)?;
         spec.filter = self.filter()?;
-        spec.redact = self.redact(field!(SinkView: redact).json(stored.unwrap_or(&Value::Null)))?;
-        spec.sink_type = match stored {
-            None => Some(self.settings.sink_type(None)?),
-            Some(_) if self.settings.is_empty() => None,
-            Some(stored) => {
-                let stored = stored_setting::<SinkType>(field!(SinkView: sink_type).json(stored))?;
-                Some(self.settings.sink_type(stored)?)
-            }
-        };
+        let json = stored.unwrap_or(&Value::Null);
+        let old_options: SinkOptions = stored_setting(&json["options"])?.unwrap_or_default();
+        let mut options = old_options.clone();
+        let redacted = stored_setting(field!(SinkView: redact).json(json))?.unwrap_or_default();
+        spec.redact = self.fields.apply(redacted, &mut options.keep_fields)?;
+        if stored.is_none() || !self.settings.is_empty() {
+            let stored = stored_setting::<SinkType>(field!(SinkView: sink_type).json(json))?;
+            spec.sink_type = Some(self.settings.sink_type(stored, &mut options)?);
+        }
+        options.omit_before = self.omit_before.unwrap_or(options.omit_before);
+        options.confirm_repairs = self.confirm_repairs.unwrap_or(options.confirm_repairs);
+        spec.options = Some(options).filter(|options| *options != old_options);
         spec.name = self.name;
         spec.order = self.order;
         spec.attempts_max = self.attempts_max;
@@ -134,22 +135,6 @@ impl Destination {
         }))
     }
 
-    /// Returns the redacted fields, if an option changes them. A list without an option keeps its `stored` value, so
-    /// that hashing one field doesn't stop another from being dropped.
-    fn redact(&self, stored: &Value) -> Result<Option<RedactedFields>, Failure> {
-        if !self.clear_redaction && self.drop_fields.is_empty() && self.hash_fields.is_empty() {
-            return Ok(None);
-        }
-        let kept = if self.clear_redaction { None } else { stored_setting(stored)? };
-        let RedactedFields { drop, hash } = kept.unwrap_or_default();
-        let replaced =
-            |given: &[String], kept| if given.is_empty() { kept } else { trimmed(given) };
-        Ok(Some(RedactedFields {
-            drop: replaced(&self.drop_fields, drop),
-            hash: replaced(&self.hash_fields, hash),
-        }))
-    }
-
     fn credentials(&self, environment: &dyn Environment) -> Result<Option<Credentials>, Failure> {
         let files =
             [&self.credentials_file, &self.server_ca, &self.client_certificate, &self.client_key];
@@ -174,7 +159,7 @@ impl Destination {
     }
 }
 
-fn trimmed(list: &[String]) -> Vec<String> {
+pub(super) fn trimmed(list: &[String]) -> Vec<String> {
     list.iter().map(|entry| trim(entry).to_owned()).collect()
 }
 

@@ -1,10 +1,14 @@
 //! `sink`: manages the sinks that an organization's changes are delivered to.
 
+pub(super) mod coverage;
 mod dead_letters;
 mod defaults;
 mod delivery;
 pub(super) mod destination;
+mod options;
+mod redaction;
 mod settings;
+pub(super) mod update;
 mod verify;
 
 use clap::builder::TypedValueParser;
@@ -100,12 +104,7 @@ enum Verb {
         sink: String,
     },
     /// Update a sink; omitted settings are left unchanged
-    Update {
-        #[command(flatten)]
-        target: Target,
-        #[command(flatten)]
-        destination: Box<Destination>,
-    },
+    Update(Box<update::Update>),
     /// Pause delivery; the cursor is preserved
     Pause(Target),
     /// Resume delivery from the cursor
@@ -155,6 +154,26 @@ enum Verb {
         #[arg(long)]
         repair: bool,
     },
+    /// Show whether a sink has a document's latest change and, if not, why
+    Explain {
+        /// Sink ID or name
+        sink: String,
+        /// Document key, such as units:7
+        document: String,
+        /// Only the document in this formation
+        #[arg(long)]
+        formation: Option<String>,
+    },
+    /// Send a sink the current content of the documents that it lacks
+    Backfill(coverage::Backfill),
+    /// Start the repair that a sink with --confirm-repairs waits for
+    Repair {
+        /// Sink ID or name
+        sink: String,
+        /// Continue without the repair, and leave the destination as it is
+        #[arg(long)]
+        decline: bool,
+    },
     /// Move a sink's cursor to replay or skip events
     Seek {
         #[command(flatten)]
@@ -178,9 +197,12 @@ impl Verb {
             | Self::Cursor { sink }
             | Self::Attempts { sink }
             | Self::Test { sink }
+            | Self::Explain { sink, .. }
+            | Self::Repair { sink, .. }
             | Self::Verify { sink, .. } => Some(sink),
-            Self::Update { target, .. }
-            | Self::Pause(target)
+            Self::Backfill(backfill) => Some(&mut backfill.sink),
+            Self::Update(update) => Some(&mut update.target.sink),
+            Self::Pause(target)
             | Self::Resume(target)
             | Self::Delete { target, .. }
             | Self::Seek { target, .. } => Some(&mut target.sink),
@@ -247,6 +269,13 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Attempts { sink } => return delivery::attempts(&context, org, &sink).await,
         Verb::Test { sink } => return delivery::test(&context, org, &sink).await,
         Verb::Verify { sink, repair } => return verify::run(&context, org, &sink, repair).await,
+        Verb::Explain { sink, document, formation } => {
+            return coverage::explain(&context, (org, &sink), formation, &document).await;
+        }
+        Verb::Backfill(backfill) => return coverage::backfill(&context, org, backfill).await,
+        Verb::Repair { sink, decline } => {
+            return coverage::repair(&context, org, &sink, decline).await;
+        }
         Verb::Seek { target, position } => {
             let to = (position.to)
                 .or_else(|| position.sequence.map(SeekPosition::Sequence))
@@ -272,19 +301,20 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             specs::create_sink(org, &spec)
         }
         Verb::Get { sink } => specs::get_sink(org, sink),
-        Verb::Update { target, destination } => {
-            let stored = context.client.send(requests::get_sink(org, &target.sink)).await?;
-            let patch = destination.spec(Some(stored.json()), &Process)?;
-            specs::update_sink(org, target.sink, &patch).if_match(target.if_match)
-        }
+        Verb::Update(update) => return update::run(&context, org, *update).await,
         Verb::Pause(target) => specs::pause_sink(org, target.sink).if_match(target.if_match),
         Verb::Resume(target) => specs::resume_sink(org, target.sink).if_match(target.if_match),
     };
-    let mut sink = context.client.send(request).await?.into_json();
+    print(&context, context.client.send(request).await?.into_json())
+}
+
+/// Prints one sink with all of its settings.
+fn print(context: &Context, mut sink: Value) -> Result<(), Failure> {
     let mut columns = [COLUMNS, DETAIL_COLUMNS].concat();
     if context.format == Format::Table {
         defaults::fill_in(&mut sink);
         columns.push(("SETTINGS", "/settings"));
+        columns.extend(sink.get("options").map(|_| ("OPTIONS", "/options")));
     }
     let secret = field!(SinkView: signing_secret);
     if !secret.json(&sink).is_null() {

@@ -4,11 +4,22 @@ use clap::builder::TypedValueParser;
 use clap::{ArgGroup, Args};
 use peat_gateway_api_types::{
     FileSink, KafkaCompression, KafkaEnvelope, KafkaSink, NatsSink, PostgresSink, RedisSink,
-    SaslMechanism, SinkType, WebhookFormat, WebhookSink,
+    SaslMechanism, SinkOptions, SinkType, WebhookFormat, WebhookSink,
 };
 
+use super::options::DestinationOptions;
 use crate::input::{invalid, one_of};
 use crate::{Exit, Failure, amount};
+
+/// The folder in a bucket, if `--file` names none.
+const BUCKET_FOLDER: &str = "events";
+
+/// A Kafka compression codec. zstd is an option of its own, because the released list can't grow.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Codec {
+    Released(KafkaCompression),
+    Zstd,
+}
 
 #[derive(Args, Debug, Default, PartialEq)]
 #[command(group(ArgGroup::new("kind").args(["file", "webhook", "nats", "kafka", "redis", "postgres"])))]
@@ -22,7 +33,7 @@ pub(super) struct SinkSettings {
     /// Publish to NATS JetStream under this subject prefix
     #[arg(long, value_name = "PREFIX")]
     nats: Option<String>,
-    /// Produce to this Kafka topic; include {app_id} for one topic per formation
+    /// Produce to this Kafka topic; include {app_id} or {collection} for one topic per formation or collection
     #[arg(long, value_name = "TOPIC")]
     kafka: Option<String>,
     /// Append to a stream on this Redis server: redis://host:6379, rediss:// for TLS, or
@@ -64,7 +75,7 @@ pub(super) struct SinkSettings {
     sasl: Option<SaslMechanism>,
     /// Kafka: compression codec; defaults to lz4
     #[arg(long, value_parser = compression())]
-    compression: Option<KafkaCompression>,
+    compression: Option<Codec>,
     /// Kafka: record format; debezium requires --payload state
     #[arg(long, value_parser = one_of([("plain", KafkaEnvelope::Plain), ("debezium", KafkaEnvelope::Debezium)]))]
     envelope: Option<KafkaEnvelope>,
@@ -80,6 +91,8 @@ pub(super) struct SinkSettings {
     /// Postgres: schema of the tables; defaults to peat
     #[arg(long, value_name = "NAME")]
     schema: Option<String>,
+    #[command(flatten)]
+    options: DestinationOptions,
 }
 
 fn webhook_format() -> impl TypedValueParser<Value = WebhookFormat> {
@@ -98,12 +111,13 @@ fn sasl_mechanism() -> impl TypedValueParser<Value = SaslMechanism> {
     ])
 }
 
-fn compression() -> impl TypedValueParser<Value = KafkaCompression> {
+fn compression() -> impl TypedValueParser<Value = Codec> {
     one_of([
-        ("none", KafkaCompression::None),
-        ("gzip", KafkaCompression::Gzip),
-        ("snappy", KafkaCompression::Snappy),
-        ("lz4", KafkaCompression::Lz4),
+        ("none", Codec::Released(KafkaCompression::None)),
+        ("gzip", Codec::Released(KafkaCompression::Gzip)),
+        ("snappy", Codec::Released(KafkaCompression::Snappy)),
+        ("lz4", Codec::Released(KafkaCompression::Lz4)),
+        ("zstd", Codec::Zstd),
     ])
 }
 
@@ -112,8 +126,20 @@ impl SinkSettings {
         *self == Self::default()
     }
 
-    /// Returns the sink's type. If `stored` is of the same kind, it supplies the omitted settings.
-    pub(super) fn sink_type(mut self, stored: Option<SinkType>) -> Result<SinkType, Failure> {
+    /// Returns the sink's type, and updates its options. If `stored` is of the same kind, it supplies the omitted
+    /// settings.
+    pub(super) fn sink_type(
+        mut self,
+        stored: Option<SinkType>,
+        options: &mut SinkOptions,
+    ) -> Result<SinkType, Failure> {
+        if self.options.s3.is_some() && stored.is_none() {
+            let others = [&self.webhook, &self.nats, &self.kafka, &self.redis, &self.postgres];
+            if others.into_iter().any(Option::is_some) {
+                return Err(invalid("--s3 applies to another kind of sink"));
+            }
+            self.file.get_or_insert_with(|| BUCKET_FOLDER.to_owned());
+        }
         let mut sink_type = self.take_destination(stored)?;
         match &mut sink_type {
             SinkType::File(file) => {
@@ -129,8 +155,18 @@ impl SinkSettings {
             SinkType::Kafka(kafka) => {
                 apply(&mut self.brokers, &mut kafka.brokers);
                 apply(&mut self.tls, &mut kafka.tls);
-                kafka.sasl = self.sasl.take().or(kafka.sasl);
-                kafka.compression = self.compression.take().or(kafka.compression);
+                let own = options.kafka.get_or_insert_default();
+                if let Some(mechanism) = self.sasl.take() {
+                    kafka.sasl = Some(mechanism);
+                    (own.oauth_token_url, own.oauth_scope, own.msk_iam_region) = (None, None, None);
+                }
+                match self.compression.take() {
+                    Some(Codec::Released(codec)) => {
+                        (kafka.compression, own.zstd) = (Some(codec), false)
+                    }
+                    Some(Codec::Zstd) => (kafka.compression, own.zstd) = (None, true),
+                    None => {}
+                }
                 kafka.envelope = self.envelope.take().or(kafka.envelope);
             }
             SinkType::Redis(redis) => {
@@ -142,7 +178,7 @@ impl SinkSettings {
         }
         match self.first_unused() {
             Some(option) => Err(invalid(format!("{option} applies to another kind of sink"))),
-            None => Ok(sink_type),
+            None => self.options.apply(&mut sink_type, options).map(|()| sink_type),
         }
     }
 
@@ -198,7 +234,7 @@ impl SinkSettings {
         stored.ok_or_else(|| {
             Failure::new(
                 Exit::Usage,
-                "specify --file, --webhook, --nats, --kafka, --redis or --postgres",
+                "specify --file, --s3, --webhook, --nats, --kafka, --redis or --postgres",
             )
         })
     }
@@ -250,7 +286,36 @@ mod tests {
     fn sink_type(options: &str, stored: &Value) -> Result<Value, Failure> {
         let line = Line::try_parse_from(["sink"].into_iter().chain(options.split(' ')));
         let stored = serde_json::from_value(stored.clone()).expect("the stored settings are valid");
-        line.expect("the options are valid").settings.sink_type(stored).map(|sink| json!(sink))
+        let settings = line.expect("the options are valid").settings;
+        settings.sink_type(stored, &mut SinkOptions::default()).map(|sink| json!(sink))
+    }
+
+    #[test]
+    fn a_codec_or_a_way_to_authenticate_replaces_the_stored_one() {
+        let mut sink = json!({"Kafka": {"topic": "a", "sasl": "PLAIN", "compression": "gzip"}});
+        let mut options = SinkOptions::default();
+        for (flags, expected) in [
+            (
+                "--compression zstd --oauth-token-url https://i/t --oauth-scope s --property linger.ms=5",
+                json!([{"topic": "a"}, {"zstd": true, "oauth_token_url": "https://i/t", "oauth_scope": "s", "properties": {"linger.ms": "5"}}]),
+            ),
+            (
+                "--msk-iam-region eu-west-1 --property linger.ms=",
+                json!([{"topic": "a"}, {"zstd": true, "msk_iam_region": "eu-west-1"}]),
+            ),
+            (
+                "--sasl plain --compression lz4",
+                json!([{"topic": "a", "sasl": "PLAIN", "compression": "lz4"}, null]),
+            ),
+        ] {
+            let line = Line::try_parse_from(["sink"].into_iter().chain(flags.split(' '))).unwrap();
+            sink = json!(
+                line.settings
+                    .sink_type(serde_json::from_value(sink).unwrap(), &mut options)
+                    .unwrap()
+            );
+            assert_eq!(json!([sink["Kafka"], options.kafka]), expected, "{flags}");
+        }
     }
 
     #[test]

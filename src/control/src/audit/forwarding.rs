@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use peat_gateway_api_types::SinkOptions;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
@@ -17,7 +18,7 @@ use peat_gateway_state::{Command, keys, query};
 
 use super::readable_chain;
 use crate::access::{Operation, Resource, authorize};
-use crate::sinks::encryption::{check_basic_auth, checked_type, complete};
+use crate::sinks::encryption::{check_basic_auth, checked_settings, complete};
 use crate::sinks::ownership::require_own;
 use crate::sinks::payload::needs_state;
 use crate::store::Store;
@@ -72,19 +73,20 @@ impl AuditForwarding {
             let detail = "only the cluster's audit forwarding can include all chains";
             return Err(Error::field(code::INVALID_SETTINGS, "/all_chains", detail));
         }
-        let sink_type = checked_type(
+        let destination = checked_settings(
             &self.sink_settings,
             call,
             chain_name(owner.as_ref()),
-            &settings.sink_type,
+            (&settings.sink_type, SinkOptions::default()),
             &mut credentials,
         )?;
-        require_own((&self.store, &self.sink_settings), call, owner.as_ref(), &sink_type).await?;
+        let sink_type = &destination.sink_type;
+        require_own((&self.store, &self.sink_settings), call, owner.as_ref(), sink_type).await?;
         if matches!(sink_type, SinkType::Postgres(_)) {
             let detail = "a Postgres sink can only store documents; forward to a file, webhook, NATS, Kafka or Redis";
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type", detail));
         }
-        if needs_state(&sink_type) {
+        if needs_state(sink_type) {
             let detail = "the envelope 'debezium' can only carry documents; omit it";
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type/Kafka/envelope", detail));
         }
@@ -92,10 +94,11 @@ impl AuditForwarding {
             let detail = "hash_key applies only to sinks; audit entries are forwarded unredacted";
             return Err(Error::field("invalid_credentials", "/credentials/hash_key", detail));
         }
-        check_basic_auth(self.store.cluster_version(), &sink_type, credentials.as_ref())?;
+        check_basic_auth(self.store.cluster_version(), sink_type, credentials.as_ref())?;
         settings.sink_type = sink_type.stored();
         let (previous, mut binding) = self.decrypt_credentials(owner.as_ref(), None).await?;
-        let (credentials, generated) = complete(credentials, previous.signing_secrets, &sink_type)?;
+        let (credentials, generated) =
+            complete(credentials, previous.signing_secrets, &destination)?;
         binding.version += 1;
         let credentials = match credentials {
             Some(credentials) => {

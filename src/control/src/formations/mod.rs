@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 use peat_gateway_api_types::{EnrollmentBody, FormationSpec, SpecUsage};
 use peat_gateway_keys::Keyring;
 use peat_gateway_net::guard;
-use peat_gateway_state::command::{DeleteFormation, UpdateFormation};
+use peat_gateway_state::command::{DeleteFormation, Extension, SendDeletions, UpdateFormation};
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{EnrollmentSettings, Formation, FormationStatus, MeshAccess};
@@ -226,6 +226,21 @@ impl Formations {
             DeleteFormation { org_id: org_id(org)?, app_id: app_id(app)?, expected_revision };
         let reply = self.store.propose(call, Command::DeleteFormation(command)).await?;
         Ok(reply.map(|_| ()))
+    }
+
+    /// Sends the sinks a deletion for each document that a deleted formation had. Has no effect the second time.
+    ///
+    /// # Errors
+    /// `organization_not_found`, `version_not_enabled`.
+    pub async fn send_deletions(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+    ) -> Result<Reply<()>, Error> {
+        authorize(&call.caller, Operation::DeleteFormation, Resource::Formation(org, app))?;
+        let command = Extension::SendDeletions(SendDeletions::new(org_id(org)?, app_id(app)?));
+        Ok(self.store.propose(call, command.into()).await?.map(drop))
     }
 
     /// Returns the addresses at which devices reach the gateway in their meshes.

@@ -40,7 +40,7 @@ fn obstacle(sink: &Sink) -> Option<&'static str> {
     if matches!(sink.sink_type.name(), "Webhook" | "File") {
         return Some(
             "the gateway can't read back what a webhook or file sink has delivered; to deliver every document \
-             again, seek the sink to 'snapshot'",
+             again, run `sink backfill --all`",
         );
     }
     sink.filter.kinds.as_ref().map(|_| {

@@ -1,9 +1,11 @@
 //! Validates a sink's settings and encrypts its credentials before a proposal.
 
+use peat_gateway_api_types::SinkOptions;
 use peat_gateway_cdc::redaction::generate_hash_key;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{
-    Invalid, NodeSettings, SinkType, generate_signing_secret, validate_credentials,
+    Invalid, Kind as _, NodeSettings, Settings, SinkType, generate_signing_secret,
+    validate_credentials,
 };
 use peat_gateway_keys::SecretKind;
 use peat_gateway_state::command::{DELIVERY_FROM, IMAGES_FROM};
@@ -63,12 +65,12 @@ impl Sinks {
         &self,
         call: &Call,
         stored: &StoredSink,
-        kind: Option<&SinkType>,
+        kind: Option<&Settings>,
         given: Option<SinkCredentials>,
         hashes: bool,
     ) -> Result<(Option<SealedSecret>, Option<SecretText>), Error> {
         let old = self.decrypt(stored).await?;
-        let before = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
+        let before = Settings::read(&stored.sink.sink_type).map_err(Error::internal)?;
         let kind = kind.unwrap_or(&before);
         let Some(given) = given else {
             if !kind.uses_only_servers_of(&before)
@@ -94,7 +96,7 @@ impl Sinks {
             kept.hash_key = Some(generate_hash_key());
             return Ok((Some(self.encrypt_next(call, stored, &kept).await?), None));
         };
-        check_basic_auth(self.store.cluster_version(), kind, Some(&given))?;
+        check_basic_auth(self.store.cluster_version(), &kind.sink_type, Some(&given))?;
         let had_some = old.is_some();
         let (credentials, generated) = complete_with_hash_key(Some(given), old, kind, hashes)?;
         let Some(credentials) = credentials else {
@@ -190,23 +192,52 @@ impl Sinks {
     }
 }
 
-/// Normalizes and validates a sink's settings. Any password in them is moved to the credentials.
-pub(crate) fn checked_type(
+/// Authorizes, normalizes and validates a sink's settings. Any password in them is moved to the credentials.
+pub(crate) fn checked_settings(
     node: &NodeSettings,
     call: &Call,
     org: &str,
-    given: &SinkKind,
+    (given, options): (&SinkKind, SinkOptions),
     credentials: &mut Option<SinkCredentials>,
-) -> Result<SinkType, Error> {
+) -> Result<Settings, Error> {
     authorize_destination(call, org, given)?;
-    let reject = |invalid| {
-        invalid_field(code::INVALID_SINK_TYPE, &format!("/sink_type/{}", given.name()), invalid)
-    };
-    let mut settings = SinkType::read(given).map_err(reject)?;
-    settings.kind_mut().normalize(credentials);
-    settings.check(node).map_err(reject)?;
-    settings.check_outbound(node, org).map_err(reject)?;
+    if options.aws_node_identity {
+        // The nodes' identity may reach what belongs to other organizations, or the cluster's backups.
+        authorize(&call.caller, Operation::ReachInside, Resource::Platform)?;
+    }
+    let settings = normalized(given, options, credentials)?;
+    check_destination(node, org, &settings)?;
     Ok(settings)
+}
+
+/// Parses a sink's settings. Any password in them is moved to the credentials.
+pub(super) fn normalized(
+    given: &SinkKind,
+    options: SinkOptions,
+    credentials: &mut Option<SinkCredentials>,
+) -> Result<Settings, Error> {
+    let sink_type = SinkType::read(given).map_err(|invalid| invalid_type(given.name(), invalid))?;
+    let mut settings = Settings::new(sink_type, options);
+    settings.normalize(credentials);
+    Ok(settings)
+}
+
+/// Validates a sink's settings against the node's configuration and the outbound policy.
+pub(super) fn check_destination(
+    node: &NodeSettings,
+    org: &str,
+    settings: &Settings,
+) -> Result<(), Error> {
+    let sink_type = &settings.sink_type;
+    let reject = |invalid| invalid_type(sink_type.stored().name(), invalid);
+    sink_type.check(node).map_err(reject)?;
+    sink_type.check_outbound(node, org).map_err(reject)?;
+    let checked = settings.check_options(node, org);
+    checked.map_err(|invalid| invalid_field(code::INVALID_SINK_TYPE, "/options", invalid))
+}
+
+fn invalid_type(kind: &str, invalid: Invalid) -> Error {
+    invalid_field(code::INVALID_SINK_TYPE, &format!("/sink_type/{kind}"), invalid)
 }
 
 /// Authorizes sending data to this kind of destination, beyond the permission to create or update a sink.
@@ -230,13 +261,13 @@ pub(super) struct StoredSink {
 pub(crate) fn complete(
     given: Option<SinkCredentials>,
     old_secrets: Vec<SecretText>,
-    settings: &SinkType,
+    settings: &Settings,
 ) -> Result<(Option<SinkCredentials>, Option<SecretText>), Error> {
-    let checked = validate_credentials(given.unwrap_or_default(), settings.kind());
+    let checked = validate_credentials(given.unwrap_or_default(), settings);
     let mut credentials =
         checked.map_err(|invalid| invalid_field("invalid_credentials", "/credentials", invalid))?;
     let mut generated = None;
-    if settings.kind().credential_fields().contains(&"signing_secret")
+    if settings.credential_fields().contains(&"signing_secret")
         && credentials.signing_secrets.is_empty()
     {
         if old_secrets.is_empty() {
@@ -257,7 +288,7 @@ pub(crate) fn complete(
 pub(super) fn complete_with_hash_key(
     given: Option<SinkCredentials>,
     old: Option<SinkCredentials>,
-    settings: &SinkType,
+    settings: &Settings,
     hashes: bool,
 ) -> Result<(Option<SinkCredentials>, Option<SecretText>), Error> {
     let old = old.unwrap_or_default();

@@ -1,5 +1,6 @@
 //! Sink management. A sink's credentials are encrypted before they are proposed, and are never shown again.
 
+mod coverage;
 pub mod dead_letters;
 pub(crate) mod decoding;
 pub(super) mod encryption;
@@ -7,6 +8,7 @@ mod filter;
 mod imported;
 pub(super) mod ownership;
 pub(super) mod payload;
+mod preview;
 pub(crate) mod request;
 pub mod status;
 mod test_delivery;
@@ -18,7 +20,7 @@ use std::sync::Arc;
 use peat_gateway_api_types::invisible_chars::has_invisible;
 use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::SecretText;
-use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
+use peat_gateway_cdc::sinks::{NodeSettings, Settings};
 use peat_gateway_keys::Keyring;
 use peat_gateway_state::command::{CreateSink, DeleteSink, PEAT_NODE_FROM, SeekSink, SeekTarget};
 use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
@@ -29,7 +31,7 @@ use crate::access::{Operation, Resource, authorize};
 use crate::audit::accesses::AccessLog;
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, Snapshot, org_id, unexpected};
-use encryption::{check_basic_auth, checked_type, complete_with_hash_key};
+use encryption::{check_basic_auth, checked_settings, complete_with_hash_key};
 use payload::PayloadSettings;
 use request::SinkRequest;
 pub use request::sink_credentials;
@@ -149,12 +151,17 @@ impl Sinks {
         call: &Call,
         org: &OrgId,
         new: &mut SinkRequest,
-    ) -> Result<(SinkType, Option<SecretText>), Error> {
+    ) -> Result<(Settings, Option<SecretText>), Error> {
         let (node, given) = (&self.sink_settings, new.take_destination());
-        let settings = checked_type(node, call, org.as_str(), &given, &mut new.credentials)?;
-        ownership::require_own((&self.store, node), call, Some(org), &settings).await?;
+        let given = (&given, new.spec.options.take().unwrap_or_default());
+        let settings = checked_settings(node, call, org.as_str(), given, &mut new.credentials)?;
+        ownership::require_own((&self.store, node), call, Some(org), &settings.sink_type).await?;
         self.check_filter(call, org, None, new.filter.get_or_insert_default()).await?;
-        check_basic_auth(self.store.cluster_version(), &settings, new.credentials.as_ref())?;
+        check_basic_auth(
+            self.store.cluster_version(),
+            &settings.sink_type,
+            new.credentials.as_ref(),
+        )?;
         let payload = PayloadSettings::of_new(&new.spec);
         payload.check(&settings)?;
         let hashes = payload.hashes();

@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::SinkSpec;
 use peat_gateway_cdc::redaction;
-use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_cdc::sinks::{Settings, SinkType};
 use peat_gateway_state::command::UpdateSink;
 use peat_gateway_state::record::{DeliveryOrder, Payload, Redaction, Sink};
 
@@ -42,21 +42,28 @@ impl PayloadSettings {
     }
 
     /// Rejects settings that contradict one another or the destination's.
-    pub(super) fn check(&self, destination: &SinkType) -> Result<(), Error> {
+    pub(super) fn check(&self, destination: &Settings) -> Result<(), Error> {
+        let Settings { sink_type, options, .. } = destination;
         if self.payload == Payload::State && self.order == DeliveryOrder::Relaxed {
             let detail = "the payload 'state' requires strict order, because a redriven event would overwrite a \
                           newer state; set the order to 'strict', or the payload to 'patches'";
             return Err(Error::field(INVALID_PAYLOAD, "/payload", detail));
         }
-        if self.payload != Payload::State && needs_state(destination) {
+        if self.payload != Payload::State && needs_state(sink_type) {
             let detail = "the envelope 'debezium' requires the payload 'state'; set that payload, or the \
                           envelope 'plain'";
             return Err(Error::field(INVALID_PAYLOAD, "/payload", detail));
         }
-        let Some(fields) = self.redaction.as_ref().filter(|fields| !fields.is_empty()) else {
+        if self.payload != Payload::State && options.omit_before {
+            let detail =
+                "omit_before requires the payload 'state', because only those events have 'before'";
+            return Err(Error::field(INVALID_PAYLOAD, "/options/omit_before", detail));
+        }
+        let fields = self.redaction.clone().unwrap_or_default();
+        if fields.is_empty() && options.keep_fields.is_empty() {
             return Ok(());
-        };
-        redaction::validate(fields)
+        }
+        redaction::validate_keeping(&options.keep_fields, &fields)
             .map_err(|invalid| invalid_field(INVALID_REDACTION, "", invalid))?;
         if !self.unwrap_value {
             let detail = "redaction requires unwrap_value, because fields inside peat-node's wrapper would \
@@ -69,13 +76,6 @@ impl PayloadSettings {
     /// Whether the sink needs a hash key.
     pub(super) fn hashes(&self) -> bool {
         self.redaction.as_ref().is_some_and(|fields| !fields.hash.is_empty())
-    }
-
-    /// Whether the destination may learn more about a field than under the `old` redaction.
-    pub(super) fn reveals_more_than(&self, old: &Redaction) -> bool {
-        let Some(new) = &self.redaction else { return !old.is_empty() };
-        old.drop.iter().any(|field| !new.drop.contains(field))
-            || old.hash.iter().any(|field| !new.drop.contains(field) && !new.hash.contains(field))
     }
 }
 

@@ -126,7 +126,7 @@ impl Sinks {
         .await
     }
 
-    async fn read_sink<T>(
+    pub(super) async fn read_sink<T>(
         &self,
         call: &Call,
         (org, sink): (&str, &str),

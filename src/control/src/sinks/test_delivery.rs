@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
-use peat_gateway_cdc::sinks::{Failure, OpenContext, SinkType};
+use peat_gateway_cdc::sinks::{Failure, Kind as _, OpenContext, Settings};
 use peat_gateway_cdc::{attempt_log, test_event_with};
 use peat_gateway_state::audit::destination;
 use peat_gateway_state::ids::{AppId, OrgId};
@@ -30,7 +30,7 @@ impl Sinks {
         let org = org_id(org)?;
         let stored = self.read_stored(call, &org, &sink_id(sink)?).await?;
         let stored = stored.ok_or_else(|| Error::not_found("sink", sink))?;
-        let settings = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
+        let settings = Settings::read(&stored.sink.sink_type).map_err(Error::internal)?;
         let credentials = self.decrypt(&stored).await?;
         let events = (&stored.sink.filter, stored.sink.payload.unwrap_or_default());
         self.send_test(call, (&org, sink), &settings, credentials, events).await
@@ -67,7 +67,7 @@ impl Sinks {
         &self,
         call: &Call,
         (org, sink): (&OrgId, &str),
-        settings: &SinkType,
+        settings: &Settings,
         credentials: Option<SinkCredentials>,
         (filter, payload): (&SinkFilter, Payload),
     ) -> Result<Reply<Attempt>, Error> {
@@ -104,6 +104,6 @@ impl Sinks {
             Err(invalid) => Err(Failure::down(invalid.why)),
         };
         let attempt = attempt_log::attempt(&events, &result, began.elapsed());
-        Ok(Reply { value: Attempt { request: settings.kind().request(), ..attempt }, index })
+        Ok(Reply { value: Attempt { request: settings.request(), ..attempt }, index })
     }
 }

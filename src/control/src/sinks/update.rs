@@ -1,15 +1,18 @@
 //! Updates a sink, after validating the settings that result from the update.
 
-use peat_gateway_api_types::{SinkSpec, SpecUsage};
-use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_api_types::{SinkOptions, SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
+use peat_gateway_cdc::sinks::{Settings, SinkType};
 use peat_gateway_state::Command;
 use peat_gateway_state::command::UpdateSink;
+use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::SinkKind;
 
-use super::encryption::{StoredSink, authorize_destination, checked_type};
+use super::encryption::{StoredSink, authorize_destination, checked_settings};
 use super::ownership::require_own;
-use super::payload::{PayloadSettings, needs_state};
+use super::payload::PayloadSettings;
+use super::preview::exposures;
 use super::request::SinkRequest;
 use super::{Sinks, WrittenSink, checked_name, sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
@@ -47,38 +50,33 @@ impl Sinks {
             || changes.filter.is_some()
             || changes.credentials.is_some()
             || spec.redact.is_some()
+            || spec.options.is_some()
         {
             self.authorize_redirection(call, &org_id, &sink_id).await?;
         }
-        let mut is_constrained = spec.payload.is_some()
+        let is_constrained = spec.payload.is_some()
             || spec.redact.is_some()
             || spec.order.is_some()
-            || spec.unwrap_value.is_some();
+            || spec.unwrap_value.is_some()
+            || spec.options.is_some()
+            || changes.sink_type.is_some();
         // If the sink no longer exists, `apply` rejects the request or, for a retry, returns the earlier result.
-        let stored =
-            match is_constrained || changes.sink_type.is_some() || changes.credentials.is_some() {
-                true => self.read_stored(call, &org_id, &sink_id).await?,
-                false => None,
-            };
-        let settings = changes
-            .sink_type
-            .map(|mut given| {
-                if let Some(stored) = &stored {
-                    given = SinkType::keep_stored_user(given, &stored.sink.sink_type);
-                }
-                checked_type(&self.sink_settings, call, org, &given, &mut changes.credentials)
-            })
-            .transpose()?;
-        if let Some(settings) = &settings {
-            require_own((&self.store, &self.sink_settings), call, Some(&org_id), settings).await?;
-        }
-        is_constrained |= settings.as_ref().is_some_and(needs_state);
+        let stored = match is_constrained || changes.credentials.is_some() {
+            true => self.read_stored(call, &org_id, &sink_id).await?,
+            false => None,
+        };
+        let (old, given) = (
+            stored.as_ref().map(|stored| &stored.sink.sink_type),
+            (changes.sink_type, spec.options),
+        );
+        let settings =
+            self.updated_settings(call, &org_id, old, given, &mut changes.credentials).await?;
         let mut command = UpdateSink {
             org_id: org_id.clone(),
             sink_id: sink_id.clone(),
             expected_revision,
             enabled: spec.enabled,
-            sink_type: settings.as_ref().map(SinkType::stored),
+            sink_type: settings.as_ref().map(Settings::stored),
             filter: changes.filter,
             credentials: None,
             order: spec.order.map(Into::into),
@@ -111,13 +109,43 @@ impl Sinks {
         Ok(Reply { value: WrittenSink { sink, signing_secret: generated }, index })
     }
 
+    /// Combines the type and the options of an update with the `stored` ones. Returns `None` if it has neither.
+    async fn updated_settings(
+        &self,
+        call: &Call,
+        org: &OrgId,
+        stored: Option<&SinkKind>,
+        (sink_type, options): (Option<SinkKind>, Option<SinkOptions>),
+        credentials: &mut Option<SinkCredentials>,
+    ) -> Result<Option<Settings>, Error> {
+        let old = stored.map(Settings::read).transpose().map_err(Error::internal)?;
+        let (given, options) = match (sink_type, options, stored.zip(old)) {
+            (None, None, _) | (None, _, None) => return Ok(None),
+            (Some(given), options, None) => (given, options.unwrap_or_default()),
+            (Some(given), options, Some((stored, old))) => {
+                (SinkType::keep_stored_user(given, stored), options.unwrap_or(old.options))
+            }
+            (None, Some(options), Some((stored, old))) => {
+                let new = Settings::new(old.sink_type, options);
+                if new.options.has_destination_of(&old.options) {
+                    return Ok(Some(new));
+                }
+                (SinkType::keep_stored_user(new.sink_type.stored(), stored), new.options)
+            }
+        };
+        let node = &*self.sink_settings;
+        let settings = checked_settings(node, call, org.as_str(), (&given, options), credentials)?;
+        require_own((&self.store, node), call, Some(org), &settings.sink_type).await?;
+        Ok(Some(settings))
+    }
+
     /// Validates an update against the stored sink, and adds the resulting credentials to it. Returns the signing
     /// secret, if one was generated.
     async fn resolve(
         &self,
         call: &Call,
         stored: &StoredSink,
-        settings: Option<SinkType>,
+        settings: Option<Settings>,
         credentials: Option<SinkCredentials>,
         command: &mut UpdateSink,
     ) -> Result<Option<SecretText>, Error> {
@@ -130,11 +158,15 @@ impl Sinks {
         // Whoever knows the key can test guesses against the hashes.
         let sets_key = !old_fields.hash.is_empty()
             && credentials.as_ref().is_some_and(|given| given.hash_key.is_some());
-        if sets_key || result.reveals_more_than(&old_fields) {
+        let before = Settings::read(&old.sink_type).map_err(Error::internal)?;
+        let after = settings.as_ref().unwrap_or(&before);
+        let new_fields = command.redaction.as_ref().unwrap_or(&old_fields);
+        if sets_key
+            || !exposures((&old_fields, &before.options), (new_fields, &after.options)).is_empty()
+        {
             authorize_destination(call, old.org_id.as_str(), &old.sink_type)?;
         }
-        let before = SinkType::read(&old.sink_type).map_err(Error::internal)?;
-        result.check(settings.as_ref().unwrap_or(&before))?;
+        result.check(after)?;
         let hashes = result.hashes();
         let starts_hashing = hashes && old_fields.hash.is_empty();
         if settings.is_none() && credentials.is_none() && !starts_hashing {

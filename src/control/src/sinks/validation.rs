@@ -2,9 +2,8 @@
 
 use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::SinkType;
-use peat_gateway_state::outcome::code;
 
-use super::encryption::{check_basic_auth, complete_with_hash_key, invalid_field};
+use super::encryption::{check_basic_auth, check_destination, complete_with_hash_key, normalized};
 use super::filter::check_collections;
 use super::payload::PayloadSettings;
 use super::request::SinkRequest;
@@ -41,20 +40,20 @@ impl Sinks {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         checked_name(new.spec.name.take())?;
         check_collections(new.filter.get_or_insert_default())?;
-        let given = new.take_destination();
-        let pointer = format!("/sink_type/{}", given.name());
-        let reject = |invalid| invalid_field(code::INVALID_SINK_TYPE, &pointer, invalid);
-        let mut settings = SinkType::read(&given).map_err(reject)?;
-        let mut credentials = new.credentials.take();
-        settings.kind_mut().normalize(&mut credentials);
+        let (given, mut credentials) = (new.take_destination(), new.credentials.take());
+        let settings =
+            normalized(&given, new.spec.options.take().unwrap_or_default(), &mut credentials)?;
         let payload = PayloadSettings::of_new(&new.spec);
         payload.check(&settings)?;
         if !keep_destination {
-            settings.check(&self.sink_settings).map_err(reject)?;
-            settings.check_outbound(&self.sink_settings, org).map_err(reject)?;
-            check_basic_auth(self.store.cluster_version(), &settings, credentials.as_ref())?;
+            check_destination(&self.sink_settings, org, &settings)?;
+            check_basic_auth(
+                self.store.cluster_version(),
+                &settings.sink_type,
+                credentials.as_ref(),
+            )?;
             complete_with_hash_key(credentials, None, &settings, payload.hashes())?;
         }
-        Ok(Reply { value: settings, index: self.store.applied_index() })
+        Ok(Reply { value: settings.sink_type, index: self.store.applied_index() })
     }
 }

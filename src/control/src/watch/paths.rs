@@ -53,6 +53,8 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
     const DEVICES: PathPattern = ("/certificates", ReadCertificate);
     const INBOX: PathPattern = ("/enrollments*", ReadEnrollment);
     const KEYS: PathPattern = ("/cluster/keys*", ReadKeys);
+    const DELIVERIES: PathPattern = ("~/deliveries*", ReadSink);
+    const COVERAGE: PathPattern = ("~/coverage", ReadSink);
     const STATUS: PathPattern = ("~/status", ReadSink);
     Some(match space {
         Space::Organization => (
@@ -103,12 +105,21 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
         }
         Space::Sink => (
             Owner::Sink,
-            &[("~", ReadSink), ("^/sinks", ReadSink), ("~/decoding", ReadSink), STATUS],
+            &[
+                ("~", ReadSink),
+                ("^/sinks", ReadSink),
+                ("~/decoding", ReadSink),
+                COVERAGE,
+                DELIVERIES,
+                STATUS,
+            ],
         ),
         Space::SinkCredentials => (Owner::Sink, &[("~/credentials", ReadSink), KEYS]),
-        Space::Cursor => (Owner::Sink, &[("~/cursor", ReadSink), STATUS]),
-        Space::Letter => (Owner::Sink, &[("~/dead-letters*", ReadSink), STATUS]),
-        Space::SinkHistory => (Owner::Sink, &[("~/attempts", ReadSink), STATUS]),
+        Space::Cursor => (Owner::Sink, &[("~/cursor", ReadSink), DELIVERIES, STATUS]),
+        Space::Letter => (Owner::Sink, &[("~/dead-letters*", ReadSink), DELIVERIES, STATUS]),
+        Space::SinkHistory => {
+            (Owner::Sink, &[("~/attempts", ReadSink), COVERAGE, DELIVERIES, STATUS])
+        }
         Space::AdmissionRule => (Owner::Organization, &[("~/policy-rules*", ReadRule)]),
         Space::Provider => (Owner::Organization, &[("~/idps*", ReadProvider)]),
         Space::RoleBinding => (Owner::Organization, &[("/access/bindings*", ReadAccess)]),

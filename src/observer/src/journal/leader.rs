@@ -1,5 +1,6 @@
 //! Connects the leader's observer to the cluster.
 
+use peat_gateway_api_types::SinkOptions;
 use peat_gateway_cluster::ProposeError;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::{Binding, SecretKind};
@@ -110,8 +111,9 @@ impl Journal for LeaderJournal {
         // A paused sink counts too, because it resumes from the journal.
         let (view, mut is_needed) = (self.work.handle.local_view(), false);
         for sink in query::sinks(&view, org, None, usize::MAX)? {
-            is_needed |=
-                sink.needs_images() || query::sink_decoding(&view, org, &sink.sink_id)?.is_on();
+            is_needed |= sink.needs_images()
+                || !SinkOptions::of(&sink.sink_type).keep_fields.is_empty()
+                || query::sink_decoding(&view, org, &sink.sink_id)?.is_on();
         }
         Ok(Some((newest, is_needed)))
     }

@@ -1600,6 +1600,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/orgs/{org_id}/formations/{app_id}/deletions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Sends the sinks a deletion for each document that a deleted formation had. Has no effect on a formation that exists,
+         *     or the second time. Creating a formation with the same ID also sends them.
+         */
+        post: operations["send_deletions"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/orgs/{org_id}/formations/{app_id}/device-code": {
         parameters: {
             query?: never;
@@ -2443,6 +2463,41 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/orgs/{org_id}/sinks/{sink_id}/backfill": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Starts to send a sink a snapshot of each document that it lacks, between its other events. */
+        post: operations["start_backfill"];
+        /** Cancels a sink's backfills, and ends its warning about the documents that it lacks. */
+        delete: operations["dismiss_backfill"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/sinks/{sink_id}/coverage": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns the parts of the journal that a sink has skipped, its unfinished backfills, and a pending repair. */
+        get: operations["get_sink_coverage"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/orgs/{org_id}/sinks/{sink_id}/credentials": {
         parameters: {
             query?: never;
@@ -2575,6 +2630,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/orgs/{org_id}/sinks/{sink_id}/deliveries/{document_id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Returns whether a sink has a document's latest change and, if not, why. There is one item for each formation that has
+         *     a document with this key.
+         */
+        get: operations["explain_delivery"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/orgs/{org_id}/sinks/{sink_id}/pause": {
         parameters: {
             query?: never;
@@ -2586,6 +2661,40 @@ export interface paths {
         put?: never;
         /** Pauses delivery to a sink. The journal doesn't retain events for a paused sink. */
         post: operations["pause_sink"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/sinks/{sink_id}/preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Returns what an update would expose, drop or resume, and whether it would need a backfill. Changes nothing. */
+        post: operations["preview_sink_update"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/sinks/{sink_id}/repair": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Starts or declines the repair that a sink with `confirm_repairs` waits for. */
+        post: operations["decide_repair"];
         delete?: never;
         options?: never;
         head?: never;
@@ -3568,6 +3677,36 @@ export interface components {
              */
             removed_through: number;
         };
+        /** @description A request to send a sink the documents that it lacks. Each field that is set narrows the selection. */
+        BackfillBody: {
+            /** @description Whether to include the documents that the sink already has. */
+            all?: boolean;
+            /** @description Only this formation. */
+            app_id?: string | null;
+            /** @description Only this collection. */
+            collection?: string | null;
+            /** @description Only the document with this key. */
+            document_id?: string | null;
+        };
+        /** @description An unfinished backfill. */
+        BackfillView: {
+            /** @description Only this formation. */
+            app_id?: string | null;
+            /**
+             * Format: int64
+             * @description Identifies the backfill among those of its sink.
+             */
+            backfill_id: number;
+            /** @description Only this collection. */
+            collection?: string | null;
+            /** @description Only the document with this key. */
+            document_id?: string | null;
+            /**
+             * Format: int64
+             * @description The number of documents sent so far.
+             */
+            sent: number;
+        };
         /** @description A failed attempt to save a snapshot. */
         BackupFailure: {
             /**
@@ -4182,6 +4321,26 @@ export interface components {
              */
             waiting_devices: number;
         };
+        /** @description Whether a sink has a document's latest change and, if not, why. */
+        DeliveryExplanation: {
+            /** @description The document's formation. */
+            app_id: string;
+            /** @description The document's key. */
+            document_id: string;
+            /** @description The answer, as a phrase. */
+            explanation: string;
+            /** @description Whether a backfill would send the document. */
+            needs_backfill: boolean;
+            /** @description Why the event was skipped: a skip's `reason`, or `discarded`. */
+            reason?: string | null;
+            /**
+             * Format: int64
+             * @description The sequence number of the document's latest event.
+             */
+            sequence: number;
+            /** @description `delivered`, `pending`, `dead_lettered`, `excluded`, `missing`, `outdated` or `unknown`. */
+            state: string;
+        };
         /** @description An operator's denial of a pending device. */
         DenialBody: {
             /** @description The reason for the denial, which is returned to the device. */
@@ -4751,6 +4910,16 @@ export interface components {
             type: string;
             /** @description The value as JSON, in the same form as in the document's `content`. */
             value: unknown;
+        };
+        /** @description Further settings of a file sink. */
+        FileOptions: {
+            /** @description Whether the sink writes compressed files in `collection=…/date=…/` folders, as it does in a bucket. */
+            partitioned?: boolean;
+            /**
+             * Format: int64
+             * @description Every node deletes the sink's files this many ms after their last write (at least 1 second).
+             */
+            retention_ms?: number | null;
         };
         /** @description Writes events to NDJSON files on the leader. */
         FileSink: {
@@ -5578,6 +5747,35 @@ export interface components {
          * @enum {string}
          */
         KafkaEnvelope: "plain" | "debezium";
+        /** @description Further settings of a Kafka sink. */
+        KafkaOptions: {
+            /**
+             * @description Enables IAM authentication to Amazon MSK in this region, which implies TLS. The credentials' `user`, `password`
+             *     and `token` are the access key ID, the secret access key and an optional session token.
+             */
+            msk_iam_region?: string | null;
+            /** @description The scope to request from `oauth_token_url`. */
+            oauth_scope?: string | null;
+            /**
+             * @description Enables SASL/OAUTHBEARER with tokens from this OAuth 2.0 endpoint. The credentials' `user` and `password` are
+             *     the client ID and secret.
+             */
+            oauth_token_url?: string | null;
+            /** @description Whether Debezium's keys and values lack their inline schema, as `schemas.enable=false` expects. */
+            omit_schema?: boolean;
+            /** @description librdkafka properties. Only those that can't affect order, durability or security are accepted. */
+            properties?: {
+                [key: string]: string;
+            };
+            /**
+             * Format: int64
+             * @description Maximum size in bytes of a produce request before compression (4 KiB to 64 MiB). A larger event becomes a dead
+             *     letter. By default, only the topic's limit applies.
+             */
+            request_bytes_max?: number | null;
+            /** @description Whether record batches are compressed with zstd. Excludes `compression`. */
+            zstd?: boolean;
+        };
         /**
          * @description Produces events to a Kafka topic. With the payload `state`, the record key is `<org>/<formation>/<document>` and a
          *     tombstone follows each deletion. With `patches`, the record key is the document key.
@@ -5590,7 +5788,10 @@ export interface components {
             sasl?: components["schemas"]["SaslMechanism"] | null;
             /** @description Whether to connect to the brokers over TLS. Implied if the credentials include certificates. */
             tls?: boolean;
-            /** @description Topic name: letters, digits, `.`, `_` and `-`. Include `{app_id}` to use a separate topic per formation. */
+            /**
+             * @description Topic name: letters, digits, `.`, `_` and `-`. Include `{app_id}` for a topic per formation, and
+             *     `{collection}` for a topic per collection.
+             */
             topic: string;
         };
         /**
@@ -5778,6 +5979,17 @@ export interface components {
             gateway_id: string;
             /** @description The addresses at which devices reach the gateway, as `host:port`; empty if unknown. */
             mesh_addresses: string[];
+        };
+        /** @description Further settings of a NATS sink. */
+        NatsOptions: {
+            /** @description The JetStream domain that has the stream, if the sink connects through a leaf node. */
+            domain?: string | null;
+            /**
+             * Format: int64
+             * @description The maximum size in bytes of the stream, if the sink creates it (at least 1 MiB). A full stream drops its oldest
+             *     messages.
+             */
+            max_bytes?: number | null;
         };
         /** @description Publishes events to a NATS JetStream stream, on the subject `{org}.{prefix}.{app}.{document}`. */
         NatsSink: {
@@ -6486,6 +6698,11 @@ export interface components {
              */
             timestamp_ms: number;
         };
+        /** @description The decision about a pending repair. */
+        RepairDecision: {
+            /** @description Whether to continue without the repair, and leave the destination as it is. */
+            decline?: boolean;
+        };
         /** @description A redelivery that the gateway started because a destination lost data or held another gateway's. */
         RepairView: {
             /**
@@ -6800,6 +7017,19 @@ export interface components {
             when: components["schemas"]["RuleCondition"];
         };
         /**
+         * @description The bucket of a file sink. Objects are named `<prefix>/<org>/<name>/collection=…/date=…/….ndjson.gz`. The
+         *     credentials' `user`, `password` and `token` are the access key ID, the secret access key and an optional session
+         *     token.
+         */
+        S3Options: {
+            /** @description The `http` or `https` URL of a server other than Amazon S3. */
+            endpoint?: string | null;
+            /** @description The bucket's region. Defaults to `us-east-1`. */
+            region?: string | null;
+            /** @description `s3://bucket` or `s3://bucket/prefix`. */
+            url: string;
+        };
+        /**
          * @description How a browser carries a request to the provider.
          * @enum {string}
          */
@@ -7069,6 +7299,7 @@ export interface components {
             filter?: components["schemas"]["Filter"];
             /** @description A human-readable name: at most 128 bytes, unique in the organization. Requires cluster version 7. */
             name?: string | null;
+            options?: components["schemas"]["SinkOptions"] | null;
             order?: components["schemas"]["OrderView"] | null;
             payload?: components["schemas"]["PayloadView"] | null;
             redact?: components["schemas"]["RedactedFields"] | null;
@@ -7081,6 +7312,15 @@ export interface components {
              *     since cluster version 8.
              */
             unwrap_value?: boolean | null;
+        };
+        /** @description What a sink's destination lacks, and what is being done about it. */
+        SinkCoverage: {
+            /** @description The unfinished backfills, in the order in which they run. */
+            backfills: components["schemas"]["BackfillView"][];
+            /** @description What the destination has lost, if its repair waits for a decision. */
+            pending_repair?: string | null;
+            /** @description The parts of the journal that the sink has passed without delivering them, oldest first. */
+            skips: components["schemas"]["SkipView"][];
         };
         /** @description Which encoded content a sink receives as JSON. */
         SinkDecoding: {
@@ -7124,6 +7364,24 @@ export interface components {
              */
             warnings: number;
         };
+        /** @description Further settings of a sink. An update replaces all of them. Requires cluster version 9. */
+        SinkOptions: {
+            /**
+             * @description Whether a sink with `s3` or `kafka.msk_iam_region` signs its requests with the AWS identity of the nodes instead
+             *     of its own credentials. Only a platform administrator can save such a sink.
+             */
+            aws_node_identity?: boolean;
+            /** @description Whether the sink waits for an operator's decision before it repairs a destination that has lost data. */
+            confirm_repairs?: boolean;
+            file?: components["schemas"]["FileOptions"] | null;
+            kafka?: components["schemas"]["KafkaOptions"] | null;
+            /** @description If not empty, the only fields that events contain, as dotted paths. `redact` applies within them. */
+            keep_fields?: string[];
+            nats?: components["schemas"]["NatsOptions"] | null;
+            /** @description Whether `before` is always null. Requires the payload `state`. */
+            omit_before?: boolean;
+            s3?: components["schemas"]["S3Options"] | null;
+        };
         /** @description Changes to a sink. Omitted fields keep their values. */
         SinkPatch: {
             /**
@@ -7137,6 +7395,7 @@ export interface components {
             filter?: components["schemas"]["Filter"] | null;
             /** @description A new name; an empty string removes the name. */
             name?: string | null;
+            options?: components["schemas"]["SinkOptions"] | null;
             order?: components["schemas"]["OrderView"] | null;
             payload?: components["schemas"]["PayloadView"] | null;
             redact?: components["schemas"]["RedactedFields"] | null;
@@ -7230,6 +7489,13 @@ export interface components {
         } | {
             Postgres: components["schemas"]["PostgresSink"];
         };
+        /** @description The consequences of an update to a sink. */
+        SinkUpdatePreview: {
+            /** @description Why the destination will lack documents until a backfill; null if it won't. */
+            backfill_reason?: string | null;
+            /** @description One phrase for each way in which the update exposes data, drops events or resumes delivery. */
+            warnings: string[];
+        };
         /** @description A sink to validate. */
         SinkValidationBody: {
             /** @description Skips the destination's settings and the credentials, as an update does if it changes neither. */
@@ -7268,6 +7534,7 @@ export interface components {
             filter: components["schemas"]["Filter"];
             /** @description The sink's human-readable name; null if it has none. */
             name?: string | null;
+            options?: components["schemas"]["SinkOptions"] | null;
             /** @description Whether an event that the sink rejected blocks later events of the same document. */
             order: components["schemas"]["OrderView"];
             /** @description The organization whose events the sink receives. */
@@ -7288,6 +7555,30 @@ export interface components {
             sink_type: components["schemas"]["SinkType"];
             /** @description Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. */
             unwrap_value: boolean;
+        };
+        /** @description A part of the journal that a destination lacks. */
+        SkipView: {
+            /** @description Whether an operator chose or dismissed it, so that it causes no warning. */
+            accepted: boolean;
+            /** @description The reason, as a phrase. */
+            description: string;
+            /**
+             * Format: int64
+             * @description The first sequence number.
+             */
+            first: number;
+            /**
+             * Format: int64
+             * @description The last sequence number.
+             */
+            last: number;
+            /** @description `started_later`, `filtered`, `seek`, `moved`, `reformatted`, `lost` or `unrecorded`. */
+            reason: string;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which it was recorded.
+             */
+            recorded_at: number;
         };
         /** @description The last change to a record. */
         StampView: {
@@ -14833,6 +15124,60 @@ export interface operations {
             };
         };
     };
+    send_deletions: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success; no content */
+            204: {
+                headers: {
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     begin_device_enrollment: {
         parameters: {
             query?: never;
@@ -18616,6 +18961,191 @@ export interface operations {
             };
         };
     };
+    start_backfill: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The sink ID */
+                sink_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["BackfillBody"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkCoverage"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    dismiss_backfill: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The sink ID */
+                sink_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkCoverage"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_sink_coverage: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The sink ID */
+                sink_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkCoverage"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     get_credential_names: {
         parameters: {
             query?: {
@@ -19145,6 +19675,75 @@ export interface operations {
             };
         };
     };
+    explain_delivery: {
+        parameters: {
+            query?: {
+                /** @description Only this formation. Default: each one that has a document with the key. */
+                app_id?: string;
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The sink ID */
+                sink_id: string;
+                /** @description The document's key, percent-encoded */
+                document_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DeliveryExplanation"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     pause_sink: {
         parameters: {
             query?: {
@@ -19184,6 +19783,130 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["SinkView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    preview_sink_update: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The sink ID */
+                sink_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SinkPatch"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkUpdatePreview"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    decide_repair: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The sink ID */
+                sink_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["RepairDecision"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkCoverage"];
                 };
             };
             /** @description Error */

@@ -3,7 +3,7 @@ import type { AnswerOf } from '$lib/api/routes';
 import type { Act } from '$lib/forms/acts.svelte';
 import { type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
 import {
-  KIND_FIELD,
+  FORWARDING_KIND_FIELD,
   credentialFields,
   credentialsOf,
   destinationOf,
@@ -58,7 +58,10 @@ export function forwardChain(org_id: string | undefined, stored: Forwarding): Ac
         : { kind: 'Webhook' },
       fields: (form) => [
         // The tables of a Postgres sink hold documents, so an audit log can't go there.
-        { ...KIND_FIELD, choices: KIND_FIELD.choices?.filter(([kind]) => kind !== 'Postgres') },
+        {
+          ...FORWARDING_KIND_FIELD,
+          choices: FORWARDING_KIND_FIELD.choices?.filter(([kind]) => kind !== 'Postgres'),
+        },
         ...settingFields(form.text('kind')).filter(({ name }) => name !== 'Kafka/envelope'),
         ...options,
         ...credentialFields(form.text('kind')),

@@ -1,50 +1,57 @@
-<!-- @component Whether each sink has delivered a document's latest change, based on dead letters and lag. -->
+<!-- @component Whether each sink has a document's latest change and, if not, why. -->
 <script lang="ts">
   import { to } from '$lib/address';
-  import { read } from '$lib/api/cache';
-  import { connection } from '$lib/api/connection.svelte';
+  import { invalidateWhere, read } from '$lib/api/cache';
   import type { InFormation } from '$lib/api/routes';
   import Name from '$lib/components/Name.svelte';
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import type { Tone } from '$lib/components/tone';
-  import { type Sink, passesFilter, sinkName, sinkState } from '$lib/sinks/states';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import { backfillDocument } from '$lib/sinks/coverage';
+  import { sinkName } from '$lib/sinks/states';
+
+  const TONES: Partial<Record<string, Tone>> = {
+    delivered: 'well',
+    pending: 'off',
+    excluded: 'off',
+    unknown: 'off',
+  };
 
   let { org_id, app_id, document_id, changedAt }: InFormation & { document_id: string; changedAt: number } =
     $props();
 
-  function delivery(sink: Sink): { tone: Tone; text: string } {
-    if (!passesFilter(sink, { app_id, document_id })) return { tone: 'off', text: 'excluded by filter' };
-    const letters = read('/orgs/{org_id}/sinks/{sink_id}/dead-letters', sink, {
-      app_id,
-      document_id,
-      limit: 1,
-    }).data;
-    const status = read('/orgs/{org_id}/sinks/{sink_id}/status', sink).data;
-    if (!letters || !status) return { tone: 'off', text: 'not known yet' };
-    if (letters.length) return { tone: 'warn', text: `dead-lettered: ${letters[0].answer}` };
-    if (
-      status.catching_up ||
-      (status.behind_events && connection.now - (status.behind_seconds + 1) * 1000 <= changedAt)
-    )
-      return { tone: 'off', text: `may be pending; the sink ${sinkState(status.state).phrase}` };
-    return { tone: 'well', text: 'up to date' };
-  }
+  // A sink that is stopped reports nothing when the document changes.
+  $effect(() => {
+    if (changedAt) invalidateWhere((path) => path.includes('/deliveries/'));
+  });
 </script>
 
 <Table
   label="Deliveries"
   source={read('/orgs/{org_id}/sinks', { org_id })}
   key={({ sink_id }) => sink_id}
-  columns={['Sink', 'This document']}
+  columns={['Sink', 'This document', '']}
   empty="This organization has no sinks."
 >
   {#snippet cells(sink)}
+    {const delivery = $derived(
+      read('/orgs/{org_id}/sinks/{sink_id}/deliveries/{document_id}', { ...sink, document_id }, { app_id })
+        .data?.[0],
+    )}
     <td>
       <a href={to`/orgs/${org_id}/sinks/${sink.sink_id}?document_id=${document_id}`}>
         <Name text={sinkName(sink)} />
       </a>
     </td>
-    <td><State {...delivery(sink)} /></td>
+    <td>
+      <State
+        tone={TONES[delivery?.state ?? 'unknown'] ?? 'warn'}
+        text={delivery?.explanation ?? 'not known yet'}
+      />
+    </td>
+    <td>
+      {#if delivery?.needs_backfill}<ActButton act={backfillDocument(sink, delivery)} inRow />{/if}
+    </td>
   {/snippet}
 </Table>

@@ -244,13 +244,28 @@ export function deleteFormation(formation: Formation): Act {
       title: `Delete ${app_id}`,
       submit: 'Delete',
       typed: app_id,
-      fields: [REASON],
+      fields: [
+        {
+          name: 'send_deletions',
+          label: 'Delete its documents from the sinks',
+          kind: 'check',
+          hint: 'Sends each sink a deletion for every document. Otherwise, the destinations keep them.',
+        },
+        REASON,
+      ],
       preview: () => send('delete', ROUTE, formation, { query: { dry_run: true } }).then(whatGoes),
-      command: (form) => commandLine('formation delete', [app_id], { org: org_id, ...reasonOption(form) }),
+      command: (form) =>
+        commandLine('formation delete', [app_id], {
+          org: org_id,
+          'send-deletions': form.flag('send_deletions'),
+          ...reasonOption(form),
+        }),
     },
     run: (form) =>
       withApproval(org_id, { kind: 'delete_formation', app_id }, async () => {
         await send('delete', ROUTE, formation, { revision, reason: form.text('reason') });
+        if (form.flag('send_deletions'))
+          await send('post', '/orgs/{org_id}/formations/{app_id}/deletions', formation);
         return { message: `Deleted ${app_id}.`, address: to`/orgs/${org_id}` };
       }),
   };

@@ -37,6 +37,7 @@
   let busy = $state(false);
   let problem = $state.raw<Problem>();
   let finding = $state.raw<Finding>();
+  let warnings = $state.raw<string[]>([]);
 
   const form = $derived(new Entered(values));
   const own = $derived(typeof dialog.fields === 'function' ? dialog.fields(form) : (dialog.fields ?? []));
@@ -63,6 +64,7 @@
 
   function keepDraft() {
     finding = undefined;
+    warnings = [];
     const kept = own
       .filter(({ name, secret }) => !secret && !PASSWORD_IN_URL.test(form.text(name)))
       .map(({ name }) => [name, values[name]]);
@@ -104,6 +106,10 @@
   }
 
   async function submit() {
+    if (dialog.warnings && !warnings.length) {
+      warnings = await dialog.warnings(form, new Entered(base));
+      if (warnings.length) return;
+    }
     const outcome = await withApprovalOfChange(() => act.run(form, new Entered(base)));
     close();
     await acts.finish(outcome);
@@ -153,6 +159,7 @@
     <footer class="stack">
       <SessionEnd />
       {#if finding}<Notice tone={finding.ok ? 'well' : 'warn'} role="status">{finding.text}</Notice>{/if}
+      {#if warnings.length}<Notice tone="warn" role="alert">{warnings.join(' ')}</Notice>{/if}
       {#if problem}<Failure {problem} />{/if}
       <div class="row">
         {#if dialog.trial}
@@ -166,7 +173,9 @@
         {/if}
         <span class="grow quiet" role="status">{busy ? 'Working…' : ''}</span>
         <button type="button" disabled={busy} onclick={close}>Cancel</button>
-        <button class={['primary', { danger: act.danger }]} aria-disabled={busy}>{dialog.submit}</button>
+        <button class={['primary', { danger: act.danger }]} aria-disabled={busy}>
+          {dialog.submit}{warnings.length ? ' anyway' : ''}
+        </button>
       </div>
     </footer>
   </form>

@@ -35,6 +35,8 @@ export interface ActDialog {
   changedBy?: string | null;
   /** Text that the user must type to confirm a high-impact, irreversible action. */
   typed?: string;
+  /** Returns the consequences of the entered values. If there are any, the user has to submit a second time. */
+  warnings?: (form: Entered, base: Entered) => Promise<string[]>;
   command?: (form: Entered) => string;
   trial?: { label: string; run(form: Entered): Promise<Finding> };
 }

@@ -17,7 +17,7 @@
     dialog: {
       title: 'Deliver encoded content as JSON',
       submit: 'Save',
-      text: 'Redaction applies to the decoded content. Seek afterward to deliver the existing documents in the new form.',
+      text: 'Redaction applies to the decoded content. Start a backfill afterward to deliver the existing documents in the new form.',
       values: toValues(stored ?? {}),
       fields: [
         { name: 'records', label: 'Decode attachment records and bridged NATS messages', kind: 'check' },

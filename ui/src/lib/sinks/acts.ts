@@ -14,6 +14,7 @@ import {
 import { changedFields } from '$lib/forms/merge';
 import { whatGoes } from '$lib/organizations/acts';
 import { withApproval } from '$lib/organizations/approvals';
+import { backfillSink } from '$lib/sinks/coverage';
 import {
   HASH_KEY_FIELD,
   KIND_FIELD,
@@ -24,6 +25,7 @@ import {
   settingFields,
   signingSecret,
 } from '$lib/sinks/destination';
+import { COMMON_OPTIONS, optionFields, optionValues, optionsOf } from '$lib/sinks/options';
 import { type Sink, sinkName } from '$lib/sinks/states';
 import { commandLine } from '$lib/text/shell';
 import { fromTimeInput, isoTime, zoneName } from '$lib/text/time';
@@ -87,10 +89,19 @@ export const DELIVERY_FIELDS: FieldSpec[] = [
   },
   { name: 'hash', label: 'Hashed fields', placeholder: 'none', half: true, advanced: true },
   { name: 'unwrap_value', label: "Unwrap the JSON in peat-node's documents", kind: 'check', advanced: true },
+  ...COMMON_OPTIONS,
 ];
+
+/** Returns the fields of a kind's settings and options. */
+export function destinationFields(kind: string): FieldSpec[] {
+  return kind === 'S3'
+    ? [...optionFields(kind), ...settingFields(kind)]
+    : [...settingFields(kind), ...optionFields(kind)];
+}
 
 export function sinkValues(sink: Sink): Values {
   const { name, order, attempts_max, unwrap_value, payload = 'patches', redact, filter, sink_type } = sink;
+  const destination = destinationValues(sink_type, sink.options);
   return {
     ...toValues({
       name,
@@ -102,7 +113,8 @@ export function sinkValues(sink: Sink): Values {
       hash: redact?.hash,
       ...filter,
     }),
-    ...destinationValues(sink_type),
+    ...destination,
+    ...optionValues(destination.kind, sink.options),
   };
 }
 
@@ -117,6 +129,7 @@ function bodyOf(form: Entered, stored?: Sink) {
     unwrap_value: form.flag('unwrap_value') ? undefined : false,
     payload: form.optional<Sink['payload']>('payload'),
     redact: { drop: form.list('drop'), hash: form.list('hash') },
+    options: optionsOf(form, stored?.options),
     filter: {
       ...stored?.filter,
       app_ids: form.list('app_ids'),
@@ -142,11 +155,11 @@ export function createSink({ org_id }: InOrganization, values: Values = {}): Act
     dialog: {
       title: `New sink in ${org_id}`,
       submit: 'Create',
-      values: { kind: 'Webhook', payload: 'state', unwrap_value: 'true', ...values },
+      values: { kind: 'Webhook', 'S3/name': 'events', payload: 'state', unwrap_value: 'true', ...values },
       fields: (form) => [
         NAME,
         KIND_FIELD,
-        ...settingFields(form.text('kind')),
+        ...destinationFields(form.text('kind')),
         ...credentialFields(form.text('kind')),
         ...DELIVERY_FIELDS,
         HASH_KEY_FIELD,
@@ -190,6 +203,10 @@ export function changeSink(sink: Sink): Act {
     attempts_max: form.integer('attempts_max') ?? 0,
     unwrap_value: form.flag('unwrap_value'),
   });
+  const preview = (form: Entered, base: Entered) =>
+    send('post', '/orgs/{org_id}/sinks/{sink_id}/preview', sink, {
+      body: { ...changedFields(patchOf, form, base), credentials: undefined },
+    });
   const credentials = credentialFields(values.kind);
   return {
     label: 'Edit…',
@@ -203,11 +220,13 @@ export function changeSink(sink: Sink): Act {
       text: credentials.length
         ? 'Leave all credentials empty to keep them. To change one, enter all of them again.'
         : undefined,
-      fields: [NAME, ...settingFields(values.kind), ...credentials, ...DELIVERY_FIELDS, HASH_KEY_FIELD],
+      fields: [NAME, ...destinationFields(values.kind), ...credentials, ...DELIVERY_FIELDS, HASH_KEY_FIELD],
+      warnings: async (form, base) => (await preview(form, base)).warnings.map((one) => `This ${one}.`),
     },
     async run(form, base) {
+      const { backfill_reason } = await preview(form, base);
       await send('patch', ROUTE, sink, { body: changedFields(patchOf, form, base), revision: sink.revision });
-      return { message: 'Saved.' };
+      return { message: 'Saved.', next: backfill_reason ? backfillSink(sink, backfill_reason) : undefined };
     },
   };
 }

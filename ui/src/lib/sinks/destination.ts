@@ -6,7 +6,7 @@ import { Entered, type FieldSpec, type Values, toValues } from '$lib/forms/field
 import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '$lib/text/units';
 
 type SinkType = Schemas['SinkType'];
-type Setting = FieldSpec & { unit?: 'integer' | 'bytes' | 'milliseconds' };
+export type Setting = FieldSpec & { unit?: 'integer' | 'bytes' | 'milliseconds' };
 
 /** What the gateway uses for a setting that is omitted. */
 const DEFAULTS: Record<string, string | undefined> = {
@@ -21,6 +21,7 @@ const DEFAULTS: Record<string, string | undefined> = {
   'Postgres/schema': 'peat',
   'File/rotate_bytes': '256 MiB',
   'File/rotate_ms': 'no limit',
+  'S3/rotate_ms': '5 s',
   attempts_max: '16, if other events are delivered',
 };
 
@@ -105,7 +106,7 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
         {
           name: 'topic',
           label: 'Topic',
-          hint: 'Include {app_id} for one topic per formation.',
+          hint: 'Include {app_id} or {collection} for several topics.',
           half: true,
           required: true,
         },
@@ -170,6 +171,19 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
       ],
       credentials: [],
     },
+    // In the API, this is a file sink with a bucket in its options.
+    S3: {
+      settings: [
+        {
+          name: 'name',
+          label: 'Folder',
+          hint: "Below the prefix and the organization's folder.",
+          required: true,
+        },
+        limit('rotate_ms', 'Upload interval', 'milliseconds'),
+      ],
+      credentials: ['user', 'password', 'token', 'ca'],
+    },
   };
 
 export const KIND_FIELD: FieldSpec = {
@@ -179,12 +193,25 @@ export const KIND_FIELD: FieldSpec = {
   choices: Object.keys(KINDS).map((kind) => [kind, kind.replace('Nats', 'NATS')]),
 };
 
+/** Audit log forwarding has no options, and therefore no bucket. */
+export const FORWARDING_KIND_FIELD: FieldSpec = {
+  ...KIND_FIELD,
+  choices: KIND_FIELD.choices?.filter(([kind]) => kind !== 'S3'),
+};
+
+const S3_LABELS: Record<string, Partial<FieldSpec> | undefined> = {
+  user: { label: 'Access key ID' },
+  password: { label: 'Secret access key' },
+  token: { label: 'Session token', hint: undefined },
+};
+
 function unpack(type: SinkType): [string, Record<string, unknown>] {
   return Object.entries(type)[0];
 }
 
-export function destinationSummary(type: SinkType): string {
+export function destinationSummary(type: SinkType, options?: Schemas['SinkOptions'] | null): string {
   const [kind, { url, brokers, topic, subject_prefix, stream, name }] = unpack(type);
+  if (options?.s3) return `S3 · ${options.s3.url} · ${name}`;
   return [kind.replace('Nats', 'NATS'), url, brokers, topic, subject_prefix, stream, name]
     .filter(Boolean)
     .join(' · ');
@@ -197,6 +224,7 @@ export function settingFields(kind: string): Setting[] {
 
 export function credentialFields(kind: string): FieldSpec[] {
   const fields = KINDS[kind]?.credentials.map(credentialField) ?? [];
+  if (kind === 'S3') return fields.map((field) => ({ ...field, ...S3_LABELS[field.name] }));
   if (kind !== 'Webhook') return fields;
   // Few webhooks need a login, unlike the other kinds.
   return fields.map((field) => ({
@@ -213,13 +241,19 @@ function credentialField(name: keyof typeof CREDENTIALS): FieldSpec {
 /** The credential that every kind of sink accepts, but audit log forwarding doesn't. */
 export const HASH_KEY_FIELD = credentialField('hash_key');
 
-export function destinationValues(type: SinkType): Values {
-  const [kind, stored] = unpack(type);
-  const settings = KINDS[kind]?.settings.map(({ name, unit }) => [
-    `${kind}/${name}`,
-    unit && unit !== 'integer'
-      ? exactQuantity(stored[name] as number, unit === 'bytes' ? BYTE_UNITS : TIME_UNITS)
-      : stored[name],
+/** Returns a stored value as its field shows it. */
+export function formatSetting({ unit }: Setting, value: unknown): unknown {
+  return unit && unit !== 'integer'
+    ? exactQuantity(value as number, unit === 'bytes' ? BYTE_UNITS : TIME_UNITS)
+    : value;
+}
+
+export function destinationValues(type: SinkType, options?: Schemas['SinkOptions'] | null): Values {
+  const [storedKind, stored] = unpack(type);
+  const kind = options?.s3 ? 'S3' : storedKind;
+  const settings = KINDS[kind]?.settings.map((setting) => [
+    `${kind}/${setting.name}`,
+    formatSetting(setting, stored[setting.name]),
   ]);
   return toValues({ kind, ...Object.fromEntries(settings ?? []) });
 }
@@ -231,7 +265,9 @@ export function destinationOf(form: Entered, stored?: SinkType): SinkType {
     field.name.slice(kind.length + 1),
     form[field.unit ?? (field.kind === 'check' ? 'flag' : 'optional')](field.name),
   ]);
-  return { [kind]: { ...(stored && unpack(stored)[1]), ...Object.fromEntries(settings) } } as SinkType;
+  return {
+    [kind === 'S3' ? 'File' : kind]: { ...(stored && unpack(stored)[1]), ...Object.fromEntries(settings) },
+  } as SinkType;
 }
 
 export function credentialsOf(form: Entered): Schemas['Credentials'] | undefined {

@@ -200,7 +200,12 @@ fn of_content(extension: &Extension) -> Vec<AuditDetail> {
                 c.max_age_ms.map_or_else(|| "none".to_owned(), |ms| ms.to_string()),
             )]
         }
+        Extension::ChangeCoverage(c) => {
+            c.change.details().into_iter().map(|(name, value)| detail(name, value)).collect()
+        }
+        Extension::SendDeletions(_) => vec![detail("deletions", "sent".to_owned())],
         Extension::ChangeLinks(_)
+        | Extension::ReportCoverage(_)
         | Extension::ReportLinks(_)
         | Extension::ContinueErasure(_)
         | Extension::TrimAudit(_) => Vec::new(),

@@ -20,7 +20,15 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     samples.add("full", &decoding);
 
     use DeletionReason::*;
-    samples.add_variants(&[Tombstone, Expired, Unheld, SoftDeleted, Ignored, Erased]);
+    samples.add_variants(&[
+        Tombstone,
+        Expired,
+        Unheld,
+        SoftDeleted,
+        Ignored,
+        Erased,
+        FormationDeleted,
+    ]);
     let mut deletion = Deletion::by_tombstone(hash("t"), 1);
     deletion.last_version = Some(("meta.at".into(), "2".into()));
     samples.add("full", &deletion);

@@ -23,6 +23,7 @@ mod rejections;
 mod repairs;
 mod samples;
 mod sealing;
+mod skips;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -290,6 +291,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
     ingress::add(samples, fence);
     links::add(samples, fence);
     content::add(samples, fence);
+    skips::add(samples, fence);
     samples.add("full", &change());
     let bodies = [
         change(),

@@ -237,5 +237,7 @@ fn messages() -> Vec<Message> {
         DocumentVersionNotFound { document: doc("a") },
         TooManyDocumentRequests,
         AuditAgeTooShort { age_ms: 1 },
+        TooManyBackfills,
+        NoPendingRepair,
     ]
 }

@@ -28,9 +28,15 @@ pub(super) fn command(
         Extension::ChangeDocument(ChangeDocument::new(formation.clone(), doc(document), action))
     };
     Command::Extension(match number {
-        0..3 => return delete(DeletionReason::Expired),
+        0..2 => return delete(DeletionReason::Expired),
+        2 => Extension::SendDeletions(SendDeletions::new(org(org_id), app(app_id))),
         3..7 => return delete(DeletionReason::Erased),
-        7..10 => request(DocumentAction::Erase),
+        7 => {
+            let change =
+                CoverageChange::Backfill { scope: BackfillScope::default(), resends: false };
+            Extension::ChangeCoverage(ChangeCoverage::new(org(org_id), sink_id(sink), change))
+        }
+        8..10 => request(DocumentAction::Erase),
         10 => request(DocumentAction::Resolve(None)),
         11 => Extension::ContinueErasure(ContinueErasure::new(fence, org(org_id))),
         12 => Extension::SetPolicies(SetPolicies::new(formation, None, vec![make::policy("*")])),

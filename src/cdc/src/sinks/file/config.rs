@@ -3,13 +3,19 @@
 use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::FileSink;
+use peat_gateway_api_types::{S3Options, SinkOptions};
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
 use peat_gateway_state::ids::AppId;
 
 use crate::sinks::credentials::SinkCredentials;
-use crate::sinks::kind::check_range;
-use crate::sinks::{Invalid, Kind, NodeSettings, Server};
+use crate::sinks::kind::{check_range, check_region};
+use crate::sinks::{Invalid, Kind, NodeSettings, Server, server_url};
+
+/// The region of a bucket whose options name none.
+pub(super) const DEFAULT_REGION: &str = "us-east-1";
+/// Maximum time in ms for which the events of an object accumulate. They count as lag meanwhile.
+const INTERVAL_MS_MAX: u64 = 15 * 60_000;
 
 impl Kind for FileSink {
     fn version(&self) -> u16 {
@@ -49,5 +55,68 @@ impl Kind for FileSink {
 
     fn request(&self) -> String {
         format!("append to files in {}", self.name)
+    }
+}
+
+/// Validates a sink's options against its settings.
+pub(in crate::sinks) fn check_options(
+    sink: &FileSink,
+    options: &SinkOptions,
+) -> Result<(), Invalid> {
+    let file = options.file.clone().unwrap_or_default();
+    check_range("file/retention_ms", file.retention_ms, 1_000..=100 * 366 * 86_400_000)?;
+    if (file.partitioned || options.s3.is_some())
+        && (sink.rotate_bytes.is_some() || sink.rotate_ms > Some(INTERVAL_MS_MAX))
+    {
+        let why = "in a bucket or with partitions, rotate_bytes doesn't apply, and rotate_ms can be at most 15 minutes";
+        return Err(Invalid::new("", why));
+    }
+    let Some(s3) = &options.s3 else { return Ok(()) };
+    if !cfg!(feature = "s3") {
+        return Err(crate::sinks::missing_feature("s3"));
+    }
+    if options.file.is_some() {
+        return Err(Invalid::of(
+            "file",
+            "doesn't apply to a bucket; for a retention, give the bucket a lifecycle rule",
+        ));
+    }
+    bucket(s3)?;
+    check_region("s3/region", s3.region.as_deref())?;
+    let url = server_url::parse(&endpoint(s3), &["http", "https"]);
+    url.map(drop).map_err(|invalid| Invalid::new("s3/endpoint", format!("s3.endpoint: {invalid}")))
+}
+
+/// Returns the bucket's name and the prefix, without surrounding slashes.
+pub(super) fn bucket(s3: &S3Options) -> Result<(&str, &str), Invalid> {
+    let path = s3.url.strip_prefix("s3://").unwrap_or_default().trim_end_matches('/');
+    let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
+    let is_segment = |text: &str| {
+        !matches!(text, "" | "." | "..")
+            && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-=".contains(&b))
+    };
+    let is_name = (3..=63).contains(&name.len())
+        && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b".-".contains(&b));
+    if is_name && path.len() <= 256 && path.split('/').all(is_segment) {
+        return Ok((name, prefix));
+    }
+    let why = "must be s3://bucket or s3://bucket/prefix, with a prefix of letters, digits, '.', '_', '-', '=' and '/'";
+    Err(Invalid::of("s3/url", why))
+}
+
+/// Whether the bucket is part of the host name. A name with a dot wouldn't match Amazon's certificate.
+pub(super) fn is_virtual_hosted(s3: &S3Options) -> bool {
+    s3.endpoint.is_none() && bucket(s3).is_ok_and(|(name, _)| !name.contains('.'))
+}
+
+/// Returns the URL of the server that receives the requests.
+pub(in crate::sinks) fn endpoint(s3: &S3Options) -> String {
+    let region = s3.region.as_deref().unwrap_or(DEFAULT_REGION);
+    match (&s3.endpoint, bucket(s3)) {
+        (Some(endpoint), _) => endpoint.clone(),
+        (None, Ok((name, _))) if is_virtual_hosted(s3) => {
+            format!("https://{name}.s3.{region}.amazonaws.com")
+        }
+        (None, _) => format!("https://s3.{region}.amazonaws.com"),
     }
 }

@@ -1,4 +1,5 @@
-//! The file sink: NDJSON files on the leader, one per epoch.
+//! The file sink: NDJSON files on the leader, one per epoch. With options, it writes `partitions` instead, to a
+//! `directory` or a `bucket`.
 //!
 //! ```text
 //!  <root>/<org>/<name>/00000000000000000042-00000000.ndjson    the epoch's first file
@@ -11,7 +12,12 @@
 //! writing to the same file, even if several nodes share a directory. Readers should consume only complete
 //! lines and deduplicate by `event_id`.
 
+#[cfg(feature = "s3")]
+mod bucket;
 mod config;
+mod directory;
+mod partitions;
+pub(crate) mod retention;
 mod writer;
 
 #[cfg(test)]
@@ -21,17 +27,23 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use peat_gateway_api_types::SinkOptions;
 use peat_gateway_state::audit::CLUSTER_CHAIN;
 use peat_gateway_state::ids::OrgId;
 
 use super::{Delivery, DeliveryLimits, Destination, Failure, Invalid, Open, OpenContext, Receipt};
 pub(crate) use config::FileSink;
+pub(super) use config::{check_options, endpoint};
+use partitions::Partitions;
 use writer::Writer;
 
 /// Maximum number of events written per `fdatasync`.
 const BATCH_EVENTS_MAX: usize = 4096;
 /// Maximum bytes written per `fdatasync`.
 const BATCH_BYTES_MAX: usize = 4 << 20;
+
+/// Minimum number of files that a sink with a retention starts during that time.
+const FILES_PER_RETENTION: u64 = 10;
 
 /// A directory of NDJSON files.
 pub(crate) struct FileDestination {
@@ -40,20 +52,53 @@ pub(crate) struct FileDestination {
 
 impl Open for FileSink {
     fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        let mut directory = context.node.file_sink_root.clone();
-        for component in [context.org.as_str(), &self.name] {
-            // Valid IDs contain no path separators or dots. The name of the cluster's audit chain is
-            // reserved, so it would fail validation.
-            if component != CLUSTER_CHAIN {
-                OrgId::parse(component)
-                    .map_err(|error| Invalid::new("name", format!("file sink name: {error}")))?;
-            }
-            directory.push(component);
-        }
-        let writer = Writer::new(directory, context.epoch)
-            .with_rotation(self.rotate_bytes, self.rotate_ms.map(Duration::from_millis));
-        Ok(Arc::new(FileDestination::new(writer)))
+        open(self, &SinkOptions::default(), context)
     }
+}
+
+/// Builds the destination for the layout and the place that the options select.
+pub(super) fn open(
+    sink: &FileSink,
+    options: &SinkOptions,
+    context: &OpenContext<'_>,
+) -> Result<Arc<dyn Destination>, Invalid> {
+    let folder = folder(sink, context.org)?;
+    match &options.s3 {
+        #[cfg(feature = "s3")]
+        Some(s3) => {
+            let bucket = bucket::Bucket::new((s3, options), &folder, context)?;
+            return Ok(Arc::new(Partitions::new(bucket, sink.rotate_ms)));
+        }
+        #[cfg(not(feature = "s3"))]
+        Some(_) => return Err(super::missing_feature("s3")),
+        None => {}
+    }
+    let (directory, file) =
+        (context.node.file_sink_root.join(folder), options.file.clone().unwrap_or_default());
+    if file.partitioned {
+        return Ok(Arc::new(Partitions::new(directory::Directory(directory), sink.rotate_ms)));
+    }
+    // A file expires as a whole, so one that is written indefinitely would never expire.
+    let age_ms = [sink.rotate_ms, file.retention_ms.map(|ms| ms / FILES_PER_RETENTION)]
+        .into_iter()
+        .flatten()
+        .min();
+    let writer = Writer::new(directory, context.epoch)
+        .with_rotation(sink.rotate_bytes, age_ms.map(Duration::from_millis));
+    Ok(Arc::new(FileDestination::new(writer)))
+}
+
+/// Returns `<org>/<name>`.
+fn folder(sink: &FileSink, org: &OrgId) -> Result<String, Invalid> {
+    for component in [org.as_str(), &sink.name] {
+        // Valid IDs contain no path separators or dots. The name of the cluster's audit chain is
+        // reserved, so it would fail validation.
+        if component != CLUSTER_CHAIN {
+            OrgId::parse(component)
+                .map_err(|error| Invalid::new("name", format!("file sink name: {error}")))?;
+        }
+    }
+    Ok(format!("{org}/{}", sink.name))
 }
 
 impl FileDestination {
@@ -70,6 +115,13 @@ impl Destination for FileDestination {
             batch_events: BATCH_EVENTS_MAX,
             batch_bytes: BATCH_BYTES_MAX,
         }
+    }
+
+    fn check(&self) -> BoxFuture<'_, Result<Vec<String>, Failure>> {
+        if let Ok(mut writer) = self.writer.try_lock() {
+            writer.close_if_old();
+        }
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {

@@ -155,6 +155,14 @@ impl Writer {
         Ok(())
     }
 
+    /// Closes the open file if it is due for rotation, so that the retention can delete it while the sink is idle.
+    pub(crate) fn close_if_old(&mut self) {
+        let ages = self.open.as_ref().map(|open| open.opened.elapsed()).zip(self.file_age_max);
+        if ages.is_some_and(|(age, age_max)| age >= age_max) {
+            self.rotate();
+        }
+    }
+
     /// Rotates to the next file.
     fn rotate(&mut self) {
         self.open = None;
@@ -250,7 +258,7 @@ fn lock(file: &File, path: &Path) -> Result<(), WriteError> {
 }
 
 /// Creates a directory and any missing parents, syncing the parent of each.
-fn create_directory(directory: &Path) -> Result<(), WriteError> {
+pub(super) fn create_directory(directory: &Path) -> Result<(), WriteError> {
     if directory.is_dir() {
         return Ok(());
     }
@@ -266,7 +274,7 @@ fn create_directory(directory: &Path) -> Result<(), WriteError> {
     }
 }
 
-fn sync_directory(directory: &Path) -> Result<(), WriteError> {
+pub(super) fn sync_directory(directory: &Path) -> Result<(), WriteError> {
     let synced = File::open(directory).and_then(|open| open.sync_all());
     synced.map_err(|error| failed("sync", directory, error))
 }
@@ -285,6 +293,6 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(Epoch, u64)> {
     Some((Epoch(epoch.parse().ok()?), number.parse().ok()?))
 }
 
-fn failed(action: &'static str, path: &Path, reason: io::Error) -> WriteError {
+pub(super) fn failed(action: &'static str, path: &Path, reason: io::Error) -> WriteError {
     WriteError::Io { action, path: path.display().to_string(), reason }
 }

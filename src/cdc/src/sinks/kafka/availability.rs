@@ -79,6 +79,13 @@ impl Availability {
         let mut deadline = None;
         while !stale.is_empty() {
             let found = monitor.survey(std::mem::take(&mut stale)).await?;
+            let missing = found
+                .iter()
+                .filter(|(_, one)| one.as_ref().is_err_and(|code| errors::is_missing(*code)));
+            let missing: Vec<Topic> = missing.map(|(topic, _)| topic.clone()).collect();
+            if deadline.is_none() && !missing.is_empty() {
+                monitor.inspector.create(missing).await?;
+            }
             let now = Instant::now();
             let may_wait = now < *deadline.get_or_insert(now + timeout);
             for (topic, partitions) in found {

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use peat_gateway_api_types::SinkOptions;
 use peat_gateway_state::ids::{AppId, OrgId};
-use rdkafka::ClientConfig;
 use tokio::sync::{Mutex, mpsc};
 
 use super::availability::Availability;
@@ -16,7 +16,9 @@ use super::config::KafkaSink;
 use super::inspector::{self, Inspector};
 use super::monitor::Monitor;
 use super::producer::{ProduceError, Producer};
-use super::record::Format;
+use super::reader::StaleRecords;
+use super::record::{Format, Record};
+use super::settings::Connection;
 use super::topic::{Template, Topic};
 use super::{errors, reader, settings};
 use crate::sinks::outbound::PeriodicCheck;
@@ -34,7 +36,9 @@ struct Brokers {
     org: OrgId,
     template: Template,
     format: Format,
-    connection: ClientConfig,
+    connection: Connection,
+    /// What the latest read found of documents in partitions that their keys no longer map to.
+    stale: Mutex<StaleRecords>,
     writer: Mutex<(Availability, Producer)>,
     monitor: Monitor,
     compaction: Mutex<Compaction>,
@@ -43,21 +47,32 @@ struct Brokers {
 
 impl Open for KafkaSink {
     fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        let (connection, template) =
-            (settings::connection(self, context)?, Template(self.topic.clone()));
-        let producer = Producer::new(&connection, self.compression.unwrap_or_default());
-        Ok(Arc::new(Brokers {
-            org: context.org.clone(),
-            format: Format::of(self, context.payload),
-            writer: Mutex::new((Availability::default(), producer)),
-            monitor: Monitor::new(&connection, &template, context),
-            compaction: Mutex::new(Compaction::new(&connection)),
-            outbound: PeriodicCheck::new(context, self.hosts())
-                .map(|check| (check, Inspector::new(&connection))),
-            template,
-            connection,
-        }))
+        open(self, &SinkOptions::default(), context)
     }
+}
+
+/// Builds the destination without connecting.
+pub(in crate::sinks) fn open(
+    sink: &KafkaSink,
+    options: &SinkOptions,
+    context: &OpenContext<'_>,
+) -> Result<Arc<dyn Destination>, Invalid> {
+    let (connection, template) =
+        (settings::connection(sink, options, context)?, Template(sink.topic.clone()));
+    let kafka = options.kafka.clone().unwrap_or_default();
+    let producer = Producer::new(&connection, sink.compression.unwrap_or_default(), &kafka);
+    Ok(Arc::new(Brokers {
+        org: context.org.clone(),
+        format: Format::of(sink, kafka.omit_schema, context.payload),
+        writer: Mutex::new((Availability::default(), producer)),
+        monitor: Monitor::new(&connection, &template, context),
+        compaction: Mutex::new(Compaction::new(&connection)),
+        outbound: PeriodicCheck::new(context, sink.hosts())
+            .map(|check| (check, Inspector::new(&connection))),
+        stale: Mutex::default(),
+        template,
+        connection,
+    }))
 }
 
 impl Destination for Brokers {
@@ -84,25 +99,32 @@ impl Destination for Brokers {
     ) -> Option<BoxFuture<'a, Result<(), Failure>>> {
         let Self { connection, org, template, .. } = self;
         Some(Box::pin(async move {
-            self.check_outbound().await?;
-            reader::read_back(connection, org, template, formations, found).await
+            self.prepare().await?;
+            let is_table = self.format != Format::Patches;
+            let stale =
+                reader::read_back(connection, (org, formations), template, is_table, found).await?;
+            *self.stale.lock().await = stale;
+            Ok(())
         }))
     }
 }
 
 impl Brokers {
-    /// Brokers refer clients to each other, so the outbound policy must also allow those that they advertise.
-    async fn check_outbound(&self) -> Result<(), Failure> {
+    /// Gets a token, and checks the outbound policy. Brokers refer clients to each other, so it must also allow those
+    /// that they advertise.
+    async fn prepare(&self) -> Result<(), Failure> {
+        self.connection.authenticate().await?;
         let Some((check, inspector)) = &self.outbound else { return Ok(()) };
         check.run(inspector.run("list the brokers", inspector::brokers)).await
     }
 
     async fn write(&self, batch: &[Delivery]) -> Result<Receipt, Failure> {
-        self.check_outbound().await?;
+        self.prepare().await?;
         let mut writer = self.writer.lock().await;
         let (availability, producer) = &mut *writer;
         self.monitor.check()?;
         let records = self.format.encode(&self.org, &self.template, batch)?;
+        let records = self.with_stale_removed(records).await;
         availability.admit(&self.monitor, &records).await?;
         let stored = producer.produce(&records).await.map_err(|error| match error {
             ProduceError::Rejected { record, is_alone, code } => {
@@ -131,12 +153,34 @@ impl Brokers {
         Ok(Receipt::new(0, detail))
     }
 
+    /// Precedes each record with tombstones for its key in the partitions where that key is stale.
+    async fn with_stale_removed<'d>(&self, records: Vec<Record<'d>>) -> Vec<Record<'d>> {
+        let stale = self.stale.lock().await;
+        if stale.is_empty() {
+            return records;
+        }
+        let mut all = Vec::new();
+        for record in records {
+            let Record { delivery, topic, key, .. } = &record;
+            let partitions = stale.get(&(topic.name.clone(), key.clone().into_bytes()));
+            all.extend(partitions.into_iter().flatten().map(|partition| Record {
+                delivery,
+                topic: topic.clone(),
+                key: key.clone(),
+                value: None,
+                partition: Some(*partition),
+            }));
+            all.push(record);
+        }
+        all
+    }
+
     async fn check_topics(&self) -> Result<Vec<String>, Failure> {
-        self.check_outbound().await?;
+        self.prepare().await?;
         let topics = self.monitor.marked_topics().await?;
         let (mut warnings, mut existing) = (Vec::new(), Vec::new());
         if topics.is_empty() {
-            // Nothing was written yet. Requesting a topic's metadata would create it before the operator can.
+            // Nothing was written yet, so the topic need not exist.
             existing.extend(self.template.shared());
         }
         for (topic, partitions) in self.monitor.survey(topics).await? {
@@ -156,7 +200,7 @@ impl Brokers {
     async fn compaction_warning(&self, topics: &[Topic]) -> Option<String> {
         match self.format {
             Format::Patches => self.compaction.lock().await.warning(topics).await,
-            Format::State | Format::Debezium => None,
+            Format::State | Format::Debezium { .. } => None,
         }
     }
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rdkafka::ClientConfig;
 use rdkafka::admin::{AdminClient, AdminOptions, OwnedResourceSpecifier, ResourceSpecifier};
 use tokio::time::Instant;
 
 use super::errors::Listener;
 use super::handle::Handle;
+use super::settings::Connection;
 use super::topic::Topic;
 use crate::sinks::destination::CONNECT_TIMEOUT;
 
@@ -17,14 +17,14 @@ const EXPIRY: Duration = Duration::from_secs(30);
 
 /// The cleanup policies of a sink's topics.
 pub(super) struct Compaction {
-    settings: ClientConfig,
+    settings: Connection,
     is_compacted: BTreeMap<String, bool>,
     described_at: Instant,
 }
 
 impl Compaction {
     /// Builds the cache without connecting.
-    pub(super) fn new(connection: &ClientConfig) -> Self {
+    pub(super) fn new(connection: &Connection) -> Self {
         let (settings, described_at) = (connection.clone(), Instant::now());
         Self { settings, is_compacted: BTreeMap::new(), described_at }
     }
@@ -55,7 +55,14 @@ impl Compaction {
 }
 
 /// Returns whether each topic is compacted. A topic that the user may not describe has no settings.
-async fn describe(settings: &ClientConfig, topics: &[Topic]) -> Option<Vec<(String, bool)>> {
+pub(super) async fn describe(
+    settings: &Connection,
+    topics: &[Topic],
+) -> Option<Vec<(String, bool)>> {
+    // The library's admin client never requests a token.
+    if settings.tokens.is_some() {
+        return None;
+    }
     // An admin client never empties its queue of log lines, so it isn't kept.
     let admin = Handle::<AdminClient<Listener>>::start(settings).ok()?;
     let resources: Vec<_> =

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 pub(crate) use peat_gateway_api_types::{KafkaSink, SaslMechanism};
 use peat_gateway_config::addresses::{check_brokers, listed};
 use peat_gateway_host::saved_text::trim;
-use peat_gateway_state::command::{DELIVERY_FROM, IMAGES_FROM};
+use peat_gateway_state::command::{COVERAGE_FROM, DELIVERY_FROM, IMAGES_FROM};
 use peat_gateway_state::ids::NAME_BYTES_MAX;
 
 use crate::sinks::channel::{Channel, Name};
@@ -14,6 +14,10 @@ use crate::sinks::{Invalid, Kind, NodeSettings, Server};
 
 /// Placeholder for the event's formation in a topic name.
 pub(in crate::sinks) const FORMATION: &str = "{app_id}";
+/// Placeholder for the collection of the event's document.
+pub(super) const COLLECTION: &str = "{collection}";
+/// Maximum length of a collection in a topic name, in bytes. A longer one is cut.
+pub(super) const COLLECTION_BYTES_MAX: usize = 64;
 /// Maximum length of a topic name that brokers allow, in bytes.
 const TOPIC_BYTES_MAX: usize = 249;
 
@@ -36,12 +40,15 @@ pub(in crate::sinks) fn servers(brokers: &str) -> Vec<Server> {
 
 pub(in crate::sinks) fn channel(sink: &KafkaSink, node: &NodeSettings) -> Option<Channel> {
     let servers = servers(&brokers(sink, node).ok()?);
-    Some(Channel { servers, name: Name::Topic(sink.topic.clone()) })
+    // Either placeholder can stand for any text without a dot.
+    Some(Channel { servers, name: Name::Topic(sink.topic.replace(COLLECTION, FORMATION)) })
 }
 
 impl Kind for KafkaSink {
     fn version(&self) -> u16 {
-        if self.compression.is_some() || self.envelope.is_some() {
+        if self.topic.contains(COLLECTION) {
+            COVERAGE_FROM
+        } else if self.compression.is_some() || self.envelope.is_some() {
             IMAGES_FROM
         } else {
             DELIVERY_FROM
@@ -56,14 +63,17 @@ impl Kind for KafkaSink {
     }
 
     fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
-        let longest = self.topic.replace(FORMATION, &"a".repeat(NAME_BYTES_MAX));
+        let longest = self
+            .topic
+            .replace(FORMATION, &"a".repeat(NAME_BYTES_MAX))
+            .replace(COLLECTION, &"a".repeat(COLLECTION_BYTES_MAX));
         let is_legal = longest.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b));
         if !is_legal
             || longest.len() > TOPIC_BYTES_MAX
             || matches!(longest.as_str(), "" | "." | "..")
         {
             let why = format!(
-                "must be 1 to {TOPIC_BYTES_MAX} letters, digits, '.', '_' and '-'; {FORMATION} counts as {NAME_BYTES_MAX}"
+                "must be 1 to {TOPIC_BYTES_MAX} letters, digits, '.', '_' and '-'; {FORMATION} counts as {NAME_BYTES_MAX}, and {COLLECTION} as {COLLECTION_BYTES_MAX}"
             );
             return Err(Invalid::of("topic", &why));
         }

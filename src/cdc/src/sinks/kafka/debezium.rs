@@ -1,4 +1,5 @@
-//! Debezium's change events, in the form that Kafka Connect's `JsonConverter` reads with `schemas.enable=true`.
+//! Debezium's change events, in the form that Kafka Connect's `JsonConverter` reads with `schemas.enable=true` or,
+//! without the schemas, `false`.
 //!
 //! Every record has the same schema, because documents have none: a row holds its document as JSON text. The bytes
 //! depend only on the event, so a redelivery is identical. `schemas/debezium-event.json` describes them.
@@ -144,7 +145,7 @@ struct Source<'a> {
 }
 
 /// Returns the key and value for an event with the payload `state`, and whether the event is a deletion.
-pub(super) fn encode(body: &[u8]) -> serde_json::Result<(String, Bytes, bool)> {
+pub(super) fn encode(body: &[u8], has_schema: bool) -> serde_json::Result<(String, Bytes, bool)> {
     let event: Event<'_> = serde_json::from_slice(body)?;
     let ids = Ids { org_id: event.org_id, app_id: event.app_id, document_id: event.document_id };
     let (collection, is_deletion) = (event.collection.as_deref(), event.op == Operation::Delete);
@@ -177,14 +178,27 @@ pub(super) fn encode(body: &[u8]) -> serde_json::Result<(String, Bytes, bool)> {
         op: event.op,
         ts_ms: event.observed_at,
     };
+    if !has_schema {
+        return Ok((
+            serde_json::to_string(&ids)?,
+            serde_json::to_vec(&envelope)?.into(),
+            is_deletion,
+        ));
+    }
     let key = serde_json::to_string(&WithSchema { schema: &KEY_SCHEMA, payload: &ids })?;
     let value = serde_json::to_vec(&WithSchema { schema: &VALUE_SCHEMA, payload: envelope })?;
     Ok((key, value.into(), is_deletion))
 }
 
-#[derive(Deserialize)]
-struct Read<T> {
-    payload: T,
+/// Returns the payload of a key or a value, whether or not it comes with a schema.
+fn payload<T: serde::de::DeserializeOwned>(json: &[u8]) -> Option<T> {
+    #[derive(Deserialize)]
+    struct Wrapped<'a> {
+        #[serde(borrow)]
+        payload: Option<&'a RawValue>,
+    }
+    let inner = serde_json::from_slice::<Wrapped<'_>>(json).ok()?.payload;
+    serde_json::from_slice(inner.map_or(json, |inner| inner.get().as_bytes())).ok()
 }
 
 #[derive(Deserialize)]
@@ -199,13 +213,12 @@ struct ReadRow {
 
 /// Returns the IDs in a key that [`encode`] wrote.
 pub(super) fn decode_key(key: &[u8]) -> Option<Ids> {
-    serde_json::from_slice::<Read<Ids>>(key).ok().map(|key| key.payload)
+    payload(key)
 }
 
 /// Returns the document in a value that [`encode`] wrote.
 pub(super) fn decode_value(value: &[u8]) -> Option<StoredContent> {
-    let value: Read<ReadEnvelope> = serde_json::from_slice(value).ok()?;
-    Some(value.payload.after.map_or(StoredContent::Deleted, |row| {
+    Some(payload::<ReadEnvelope>(value)?.after.map_or(StoredContent::Deleted, |row| {
         StoredContent::Document(row.document.unwrap_or_else(|| "null".to_owned()))
     }))
 }
@@ -222,7 +235,7 @@ mod tests {
             "after":{document},"change_hash":"00","actor_id":"","observed_at":1,"event_id":"01","kind":"change",
             "sequence":1,"document_sequence":1,"received_from":null,"diverged":false}}"#
         );
-        let (key, value, is_deletion) = encode(body.as_bytes()).unwrap();
+        let (key, value, is_deletion) = encode(body.as_bytes(), true).unwrap();
         assert_eq!(decode_key(key.as_bytes()).unwrap().document_id, "a:1");
         assert!(
             matches!(decode_value(&value), Some(StoredContent::Document(text)) if text == document)

@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
+use rdkafka::ClientContext;
+use rdkafka::client::OAuthToken;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::ConsumerContext;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
-use rdkafka::{ClientConfig, ClientContext};
 use tokio::sync::watch;
 
+use super::settings::Connection;
+use super::tokens::Tokens;
 use super::topic::Topic;
 use crate::sinks::{Failure, FailureClass};
 
@@ -28,6 +31,8 @@ const CONNECTION_REMEDIES: &[(&str, &str)] = &[
     ("alert unknown ca", "set a client_certificate and client_key that the broker trusts"),
     ("Unsupported SASL mechanism", "set the sink's sasl to a mechanism that the broker supports"),
     ("not valid in current SASL state", "remove the sink's sasl setting, or use a SASL listener"),
+    ("invalid_token", "check that the broker trusts the token's issuer and audience"),
+    ("Access denied", "allow the sink's IAM identity kafka-cluster:Connect"),
     ("SASL authentication error", "check the sink's user, password and sasl setting"),
     ("SSL handshake", "check that this port is a TLS listener, or turn off the sink's tls"),
     ("SSL_HANDSHAKE", "check that this port is a TLS listener, or turn off the sink's tls"),
@@ -37,12 +42,13 @@ const CONNECTION_REMEDIES: &[(&str, &str)] = &[
 
 /// Returns the failure for a topic or a record that the broker rejected.
 pub(super) fn rejection(topic: &Topic, code: Code) -> Failure {
-    // Other formations' events can still be delivered if they have topics of their own.
+    // Other events can still be delivered if they have topics of their own.
     let topic_class = if topic.is_shared() { FailureClass::Down } else { FailureClass::Rejected };
     let (class, remedy) = match code {
-        code if is_too_large(code) => {
-            (FailureClass::Rejected, "; raise the topic's max.message.bytes")
-        }
+        code if is_too_large(code) => (
+            FailureClass::Rejected,
+            "; raise the topic's max.message.bytes, and any request_bytes_max of the sink",
+        ),
         Code::InvalidRecord => (FailureClass::Rejected, ""),
         code if is_missing(code) => (topic_class, "; create the topic"),
         Code::TopicAuthorizationFailed => {
@@ -87,6 +93,7 @@ pub(super) struct Listener {
     latest: watch::Sender<Latest>,
     /// The configured brokers, separated by commas.
     bootstrap: Arc<str>,
+    tokens: Option<Arc<Tokens>>,
 }
 
 #[derive(Default)]
@@ -101,9 +108,9 @@ struct Latest {
 
 impl Listener {
     /// Builds the listener for a client with these settings.
-    pub(super) fn new(settings: &ClientConfig) -> Self {
-        let bootstrap = settings.get("bootstrap.servers").unwrap_or_default().into();
-        Self { latest: watch::Sender::default(), bootstrap }
+    pub(super) fn new(settings: &Connection) -> Self {
+        let bootstrap = settings.config.get("bootstrap.servers").unwrap_or_default().into();
+        Self { latest: watch::Sender::default(), bootstrap, tokens: settings.tokens.clone() }
     }
 
     /// Starts an attempt, and returns a future that completes when waiting any longer is pointless.
@@ -183,6 +190,19 @@ impl Listener {
 }
 
 impl ClientContext for Listener {
+    const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
+
+    fn generate_oauth_token(
+        &self,
+        _: Option<&str>,
+    ) -> Result<OAuthToken, Box<dyn std::error::Error>> {
+        Ok(self
+            .tokens
+            .as_ref()
+            .and_then(|tokens| tokens.current())
+            .ok_or("the sink has no token")?)
+    }
+
     fn log(&self, level: RDKafkaLogLevel, facility: &str, line: &str) {
         if facility == "MSGSET"
             && let Some(response) = produce_error(line)

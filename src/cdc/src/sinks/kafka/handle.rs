@@ -2,12 +2,12 @@
 
 use std::ops::Deref;
 
-use rdkafka::ClientConfig;
 use rdkafka::config::FromClientConfigAndContext;
 use rdkafka::error::KafkaError;
 use tokio::sync::oneshot;
 
 use super::errors::Listener;
+use super::settings::Connection;
 use crate::sinks::Failure;
 
 /// A running client, which connects in the background.
@@ -19,9 +19,9 @@ pub(super) struct Handle<C: Send + 'static> {
 
 impl<C: FromClientConfigAndContext<Listener> + Send + 'static> Handle<C> {
     /// Starts a client.
-    pub(super) fn start(settings: &ClientConfig) -> Result<Self, Failure> {
+    pub(super) fn start(settings: &Connection) -> Result<Self, Failure> {
         let listener = Listener::new(settings);
-        let client = settings.create_with_context(listener.clone());
+        let client = settings.config.create_with_context(listener.clone());
         let client = client.map_err(|error| match error {
             // The library's message includes the value, which may be a key.
             KafkaError::ClientConfig(_, _, name, _) => {

@@ -7,11 +7,11 @@ use std::time::Duration;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::{KafkaResult, RDKafkaErrorCode as Code};
 use rdkafka::metadata::MetadataTopic;
-use rdkafka::{ClientConfig, Offset, TopicPartitionList};
+use rdkafka::{Offset, TopicPartitionList};
 
 use super::errors::{self, Listener};
 use super::handle::{Handle, on_thread};
-use super::settings;
+use super::settings::Connection;
 use super::topic::Topic;
 use crate::sinks::destination::RESPONSE_TIMEOUT;
 use crate::sinks::{Failure, Server};
@@ -26,8 +26,6 @@ const SINGLE_REQUESTS_MAX: usize = 4;
 const SETTINGS: &[(&str, &str)] = &[
     // Otherwise, another producer's open transaction would make a partition appear truncated.
     ("isolation.level", "read_uncommitted"),
-    // The broker's own setting decides, as it does for a producer.
-    ("allow.auto.create.topics", "true"),
 ];
 
 /// A client that isn't in a consumer group.
@@ -38,14 +36,21 @@ pub(super) type Partitions = Result<BTreeMap<i32, bool>, Code>;
 
 /// Sends requests through one client, which is replaced after each failure.
 pub(super) struct Inspector {
-    settings: ClientConfig,
+    settings: Connection,
     client: Mutex<Option<Arc<Handle<Client>>>>,
 }
 
 impl Inspector {
     /// Builds the inspector without connecting.
-    pub(super) fn new(connection: &ClientConfig) -> Self {
-        Self { settings: settings::with(connection, SETTINGS), client: Mutex::default() }
+    pub(super) fn new(connection: &Connection) -> Self {
+        Self { settings: connection.with(SETTINGS), client: Mutex::default() }
+    }
+
+    /// Requests that the brokers create missing topics, which their own setting decides. A client of its own does
+    /// that, because any client keeps refreshing the topics that it knows.
+    pub(super) async fn create(&self, topics: Vec<Topic>) -> Result<(), Failure> {
+        let creator = Self::new(&self.settings.with(&[("allow.auto.create.topics", "true")]));
+        creator.run("create topics", move |client| partitions(client, &topics).map(drop)).await
     }
 
     /// Runs blocking requests. Fails as soon as no broker is reachable.
@@ -106,13 +111,12 @@ async fn keep_collecting_errors(client: &Client) {
 
 /// Returns the addresses that the brokers advertise. Blocks.
 pub(super) fn brokers(client: &Client) -> KafkaResult<Vec<Server>> {
-    // Naming a topic could create it.
     let metadata = client.fetch_metadata(None, RESPONSE_TIMEOUT)?;
     let brokers = metadata.brokers().iter();
     Ok(brokers.map(|one| (one.host().to_owned(), one.port().try_into().unwrap_or(0))).collect())
 }
 
-/// Returns the topics' partitions. A broker may create a missing topic in the background. Blocks.
+/// Returns the topics' partitions. Blocks.
 pub(super) fn partitions(
     client: &Client,
     topics: &[Topic],

@@ -45,7 +45,7 @@ struct Checkpoint {
     topic: String,
     lineage: String,
     cluster: Option<String>,
-    /// By formation: the partition, `end`, `end - older_before` and `time_ms`.
+    /// By variant: the partition, `end`, `end - older_before` and `time_ms`.
     marks: BTreeMap<String, Vec<(i32, i64, i64, i64)>>,
 }
 
@@ -63,10 +63,10 @@ impl Ledger {
             ledger.record_loss(reason, RepairFrom::Snapshot);
         }
         ledger.cluster = stored.cluster;
-        for (formation, marks) in stored.marks {
+        for (variant, marks) in stored.marks {
             for (partition, end, gap, time_ms) in marks {
                 let mark = Mark { end, older_before: end.saturating_sub(gap), time_ms };
-                ledger.marks.insert((ledger.template.topic(&formation), partition), mark);
+                ledger.marks.insert((ledger.template.topic(&variant), partition), mark);
             }
         }
         ledger
@@ -114,12 +114,12 @@ impl Ledger {
             let entry = (*partition, mark.end, mark.end - mark.older_before, mark.time_ms);
             bytes += json(&entry).len() + ",".len();
             if rank == 0 {
-                bytes += topic.formation.len() + r#""":[]"#.len();
+                bytes += topic.variant.len() + r#""":[]"#.len();
             }
             if bytes > CHECKPOINT_BYTES_MAX {
                 break;
             }
-            checkpoint.marks.entry(topic.formation.clone()).or_default().push(entry);
+            checkpoint.marks.entry(topic.variant.clone()).or_default().push(entry);
         }
         Some(json(&checkpoint))
     }

@@ -32,6 +32,7 @@ mod inspector;
 mod ledger;
 #[cfg(feature = "kafka")]
 mod monitor;
+mod options;
 #[cfg(feature = "kafka")]
 mod producer;
 #[cfg(feature = "kafka")]
@@ -41,7 +42,12 @@ mod record;
 #[cfg(feature = "kafka")]
 mod settings;
 #[cfg(feature = "kafka")]
+mod tokens;
+#[cfg(feature = "kafka")]
 mod topic;
 
+#[cfg(feature = "kafka")]
+pub(super) use client::open;
 pub(crate) use config::KafkaSink;
 pub(super) use config::{FORMATION, channel, servers};
+pub(super) use options::check_options;

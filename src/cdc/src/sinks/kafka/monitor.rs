@@ -9,16 +9,17 @@ use std::time::Duration;
 
 use peat_gateway_state::command::RepairFrom;
 use peat_gateway_state::ids::AppId;
+use rdkafka::Offset;
 use rdkafka::consumer::Consumer;
 use rdkafka::error::KafkaResult;
 use rdkafka::producer::future_producer::Delivery as Acknowledgment;
-use rdkafka::{ClientConfig, Offset};
 use tokio::time::Instant;
 
 use super::handle::on_thread;
 use super::inspector::{self, Client, Inspector, Partitions};
 use super::ledger::{Ledger, Mark, Partition};
 use super::record::Record;
+use super::settings::Connection;
 use super::topic::{Template, Topic};
 use crate::sinks::{Failure, OpenContext};
 
@@ -27,7 +28,7 @@ const CLUSTER_ID_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Compares a sink's ledger with the brokers.
 pub(super) struct Monitor {
-    inspector: Inspector,
+    pub(super) inspector: Inspector,
     /// `None` if the destination can't be repaired.
     ledger: Option<Mutex<Ledger>>,
     cluster_read_at: Mutex<Option<Instant>>,
@@ -45,7 +46,7 @@ struct Written {
 impl Monitor {
     /// Builds the monitor without connecting.
     pub(super) fn new(
-        connection: &ClientConfig,
+        connection: &Connection,
         template: &Template,
         context: &OpenContext<'_>,
     ) -> Self {
@@ -75,7 +76,7 @@ impl Monitor {
         topics.dedup();
         let has_formation = Arc::clone(&self.has_formation);
         let is_in_use = move |topic: &Topic| {
-            topic.is_shared() || has_formation(&AppId::from_trusted(&topic.formation))
+            topic.formation().is_none_or(|app| has_formation(&AppId::from_trusted(app)))
         };
         let (in_use, unused): (Vec<_>, Vec<_>) =
             on_thread(move || topics.into_iter().partition(is_in_use)).await?;

@@ -1,7 +1,6 @@
 //! Produces records and waits for the brokers' acknowledgments.
 
-use peat_gateway_api_types::KafkaCompression;
-use rdkafka::ClientConfig;
+use peat_gateway_api_types::{KafkaCompression, KafkaOptions};
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::message::{Header, OwnedHeaders};
@@ -11,7 +10,7 @@ use rdkafka::producer::{DeliveryFuture, FutureProducer, FutureRecord};
 use super::errors::{self, Listener};
 use super::handle::Handle;
 use super::record::Record;
-use super::settings;
+use super::settings::Connection;
 use crate::sinks::Failure;
 use crate::sinks::destination::RESPONSE_TIMEOUT;
 
@@ -47,7 +46,7 @@ const SETTINGS: &[(&str, &str)] = &[
 
 /// A sink's producer, which is replaced after each failure.
 pub(super) struct Producer {
-    settings: ClientConfig,
+    settings: Connection,
     /// The limit for a record batch. A topic's `max.message.bytes` applies to whole batches, and the library doesn't
     /// split one that is too large. The limit is learned from rejections, which requires no privilege.
     batch_bytes: usize,
@@ -70,15 +69,24 @@ pub(super) enum ProduceError {
 
 impl Producer {
     /// Builds the producer without connecting.
-    pub(super) fn new(connection: &ClientConfig, compression: KafkaCompression) -> Self {
+    pub(super) fn new(
+        connection: &Connection,
+        compression: KafkaCompression,
+        options: &KafkaOptions,
+    ) -> Self {
         let codec = match compression {
+            _ if options.zstd => "zstd",
             KafkaCompression::None => "none",
             KafkaCompression::Gzip => "gzip",
             KafkaCompression::Snappy => "snappy",
             KafkaCompression::Lz4 => "lz4",
         };
-        let mut settings = settings::with(connection, SETTINGS);
-        settings.set("compression.type", codec).set_log_level(RDKafkaLogLevel::Debug);
+        let mut settings = connection.with(SETTINGS);
+        settings.config.set("compression.type", codec).set_log_level(RDKafkaLogLevel::Debug);
+        settings.config.extend(options.properties.clone());
+        if let Some(bytes) = options.request_bytes_max {
+            settings.config.set("message.max.bytes", bytes.to_string());
+        }
         Self { settings, batch_bytes: BATCH_BYTES_MAX, client: None }
     }
 
@@ -91,8 +99,10 @@ impl Producer {
     ) -> Result<Vec<Acknowledgment>, ProduceError> {
         let client = match self.client.take() {
             Some(client) => client,
-            None => Handle::start(self.settings.set("batch.size", self.batch_bytes.to_string()))
-                .map_err(ProduceError::Unavailable)?,
+            None => {
+                Handle::start(&self.settings.with(&[("batch.size", &self.batch_bytes.to_string())]))
+                    .map_err(ProduceError::Unavailable)?
+            }
         };
         let stuck = client.listener.until_stuck();
         let stored = tokio::select! {
@@ -155,7 +165,8 @@ impl Producer {
 }
 
 fn unavailable(client: &Handle<FutureProducer<Listener>>) -> ProduceError {
-    ProduceError::Unavailable(client.listener.failure("produce"))
+    // Some brokers close the connection if a request is too large, and one partition may lack its leader.
+    ProduceError::Unavailable(client.listener.failure("produce").ambiguous(true))
 }
 
 fn size(record: &Record<'_>) -> usize {
@@ -171,6 +182,7 @@ fn enqueue(
         .insert(Header { key: "event_id", value: Some(&delivery.event_id.to_string()) })
         .insert(Header { key: "sequence", value: Some(&delivery.sequence.to_string()) });
     let message = FutureRecord::<str, [u8]>::to(&record.topic.name).key(record.key.as_str());
+    let message = FutureRecord { partition: record.partition, ..message };
     let message = match &record.value {
         Some(value) => message.payload(&value[..]).headers(
             headers.insert(Header { key: "content-type", value: Some("application/json") }),

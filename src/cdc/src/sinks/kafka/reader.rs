@@ -7,18 +7,22 @@ use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use rdkafka::consumer::Consumer;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::message::BorrowedMessage;
-use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
+use rdkafka::{Message, Offset, TopicPartitionList};
 use tokio::sync::mpsc;
 
 use super::handle::{Handle, on_thread};
 use super::inspector::{self, Client};
+use super::settings::Connection;
 use super::topic::{Template, Topic};
-use super::{errors, record, settings};
+use super::{compaction, errors, record};
 use crate::sinks::destination::RESPONSE_TIMEOUT;
-use crate::sinks::{Failure, Stored};
+use crate::sinks::{Failure, Stored, StoredContent};
 
 /// Maximum time that a canceled verification keeps reading.
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Interval at which a long read makes sure that its token is valid.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
 
 const SETTINGS: &[(&str, &str)] = &[
     // The library requires a group even for assigned partitions. The consumer never joins it or commits to it, so
@@ -36,39 +40,105 @@ const SETTINGS: &[(&str, &str)] = &[
     ("fetch.wait.max.ms", "50"),
 ];
 
-/// See [`Destination::read_back`](crate::sinks::Destination::read_back).
+/// The partitions in which a key of a topic has a live record, although its newest record is in another one. Adding
+/// partitions leaves these behind, because compaction works per partition.
+pub(super) type StaleRecords = HashMap<(String, Vec<u8>), Vec<i32>>;
+
+/// See [`Destination::read_back`](crate::sinks::Destination::read_back). If the records form a table, a document with
+/// stale records in a compacted topic is reported as different.
 pub(super) async fn read_back(
-    connection: &ClientConfig,
-    org: &OrgId,
+    connection: &Connection,
+    (org, formations): (&OrgId, &[AppId]),
     template: &Template,
-    formations: &[AppId],
+    is_table: bool,
     found: mpsc::Sender<Stored>,
-) -> Result<(), Failure> {
-    let topics: BTreeSet<_> = formations.iter().map(|app| template.topic(app.as_str())).collect();
-    let reader = Reader {
-        client: Handle::start(&settings::with(connection, SETTINGS))?,
-        org: org.clone(),
-        formations: formations.iter().cloned().collect(),
-        found,
+) -> Result<StaleRecords, Failure> {
+    let client = Handle::start(&connection.with(SETTINGS))?;
+    let (reader, formations, template) = (
+        Reader { client, org: org.clone(), found: found.clone() },
+        formations.to_vec(),
+        template.clone(),
+    );
+    let reading = on_thread(move || {
+        // This hands the client its token.
+        inspector::collect_errors(&reader.client);
+        let topics = reader.topics(&template, &formations)?.into_iter();
+        topics.map(|topic| Ok((reader.read(&topic)?, topic))).collect::<Result<Vec<_>, Failure>>()
+    });
+    let renewing = async {
+        while connection.authenticate().await.is_ok() {
+            tokio::time::sleep(RENEWAL_INTERVAL).await;
+        }
+        // The brokers report the expired token.
+        std::future::pending().await
     };
-    on_thread(move || topics.iter().try_for_each(|topic| reader.read(topic))).await?
+    let topics = tokio::select! { read = reading => read??, never = renewing => never };
+    let mut stale = StaleRecords::new();
+    for (documents, topic) in
+        topics.into_iter().filter(|(documents, _)| is_table && !documents.is_empty())
+    {
+        let policies = compaction::describe(connection, std::slice::from_ref(&topic)).await;
+        if policies.is_some_and(|policies| policies.iter().any(|(_, is_compacted)| !is_compacted)) {
+            continue;
+        }
+        for ((app, document), Positions { key, live, .. }) in documents {
+            stale.insert((topic.name.clone(), key), live);
+            // No document equals this text.
+            let content = StoredContent::Document("stale records".to_owned());
+            found.send(Stored { app, document, content }).await.ok();
+        }
+    }
+    Ok(stale)
 }
 
 struct Reader {
     client: Handle<Client>,
     org: OrgId,
-    formations: BTreeSet<AppId>,
     found: mpsc::Sender<Stored>,
 }
 
-/// The partition and timestamp of the record that was last sent for each document.
-type Latest = HashMap<(AppId, DocumentKey), (i32, Option<i64>)>;
+/// Where a document's records are.
+#[derive(Default)]
+struct Positions {
+    /// The partition of the record that was last sent.
+    partition: i32,
+    /// That record's timestamp, and whether it has a value.
+    age: (Option<i64>, bool),
+    /// That record's key.
+    key: Vec<u8>,
+    /// The partitions in which the last record with that key has a value.
+    live: Vec<i32>,
+}
+
+type Documents = HashMap<(AppId, DocumentKey), Positions>;
 
 impl Reader {
-    /// Reads a topic up to its current end. Blocks.
-    fn read(&self, topic: &Topic) -> Result<(), Failure> {
+    /// Returns the topics that can have records of these formations. Blocks.
+    fn topics(
+        &self,
+        template: &Template,
+        formations: &[AppId],
+    ) -> Result<BTreeSet<Topic>, Failure> {
+        // A topic without the formation in its name may have records even if no formation is left.
+        let names = || formations.iter().map(AppId::as_str);
+        if !template.has_collection() {
+            return Ok(names()
+                .map(|app| template.topic_for(app, ""))
+                .chain(template.shared())
+                .collect());
+        }
+        let listed = self.client.fetch_metadata(None, RESPONSE_TIMEOUT);
+        let listed = listed
+            .map_err(|error| self.client.listener.request_failure("list the topics", &error))?;
+        let recognize = |name: &str| names().find_map(|app| template.recognize(app, name));
+        Ok(listed.topics().iter().filter_map(|topic| recognize(topic.name())).collect())
+    }
+
+    /// Reads a topic up to its current end, and returns the documents that have stale records. Blocks.
+    fn read(&self, topic: &Topic) -> Result<Documents, Failure> {
         let mut ends = self.assign(topic).map_err(|error| self.failure(topic, &error))?;
-        let (mut latest, mut progressed_at, mut last_error) = (Latest::new(), Instant::now(), None);
+        let (mut documents, mut progressed_at, mut last_error) =
+            (Documents::new(), Instant::now(), None);
         while !ends.is_empty() && !self.found.is_closed() {
             match self.client.poll(POLL_TIMEOUT) {
                 Some(Ok(message)) if message.topic() == topic.name => {
@@ -76,7 +146,7 @@ impl Reader {
                     if message.offset() + 1 >= end {
                         ends.remove(&message.partition());
                     }
-                    self.send(topic, &message, &mut latest);
+                    self.send(topic, &message, &mut documents);
                     progressed_at = Instant::now();
                 }
                 Some(Err(KafkaError::PartitionEOF(partition))) => {
@@ -98,7 +168,11 @@ impl Reader {
                 return Err(self.failure(topic, &error));
             }
         }
-        Ok(())
+        documents.retain(|_, Positions { partition, live, .. }| {
+            live.retain(|other| other != partition);
+            !live.is_empty()
+        });
+        Ok(documents)
     }
 
     /// Starts reading a topic from its beginning, and returns the end offset of each partition that has records.
@@ -123,21 +197,29 @@ impl Reader {
         Ok(ends)
     }
 
-    fn send(&self, topic: &Topic, message: &BorrowedMessage<'_>, latest: &mut Latest) {
+    fn send(&self, topic: &Topic, message: &BorrowedMessage<'_>, documents: &mut Documents) {
         let Some(stored) = record::decode(&self.org, message.key(), message.payload()) else {
             return;
         };
-        if !self.formations.contains(&stored.app)
-            || !(topic.is_shared() || topic.formation == stored.app.as_str())
-        {
+        if topic.formation().is_some_and(|only| only != stored.app.as_str()) {
             return;
         }
+        let (partition, key) = (message.partition(), message.key().unwrap_or_default());
+        // A repair's tombstone in an old partition may have the same timestamp as the record that replaces it.
+        let age = (message.timestamp().to_millis(), message.payload().is_some());
+        let known = documents.entry((stored.app.clone(), stored.document.clone())).or_default();
         // A document moves to another partition if partitions are added or its key changes with the payload. Only
         // the timestamps order its records then.
-        let position = (message.partition(), message.timestamp().to_millis());
-        let last = latest.entry((stored.app.clone(), stored.document.clone())).or_insert(position);
-        if last.0 == position.0 || last.1 <= position.1 {
-            *last = position;
+        let is_newest = known.partition == partition || known.age <= age;
+        if is_newest && known.key != key {
+            (known.key, known.live) = (key.to_vec(), Vec::new());
+        }
+        if known.key == key {
+            known.live.retain(|other| *other != partition);
+            known.live.extend(age.1.then_some(partition));
+        }
+        if is_newest {
+            (known.partition, known.age) = (partition, age);
             // The caller stops reading once the receiver is gone.
             self.found.blocking_send(stored).ok();
         }

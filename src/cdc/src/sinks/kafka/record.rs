@@ -25,6 +25,8 @@ pub(super) struct Record<'d> {
     pub(super) key: String,
     /// `None` for a tombstone.
     pub(super) value: Option<Bytes>,
+    /// `None` for the partition that the key maps to.
+    pub(super) partition: Option<i32>,
 }
 
 /// The form of a sink's records.
@@ -32,7 +34,7 @@ pub(super) struct Record<'d> {
 pub(super) enum Format {
     Patches,
     State,
-    Debezium,
+    Debezium { has_schema: bool },
 }
 
 /// The field of a `state` event that decides whether a tombstone follows.
@@ -52,10 +54,12 @@ struct Plain {
 
 impl Format {
     /// Returns the format for a sink's settings.
-    pub(super) fn of(sink: &KafkaSink, payload: Payload) -> Self {
+    pub(super) fn of(sink: &KafkaSink, omits_schema: bool, payload: Payload) -> Self {
         match payload {
             Payload::Patches => Self::Patches,
-            Payload::State if sink.needs_state_payload() => Self::Debezium,
+            Payload::State if sink.needs_state_payload() => {
+                Self::Debezium { has_schema: !omits_schema }
+            }
             Payload::State => Self::State,
         }
     }
@@ -69,7 +73,7 @@ impl Format {
     ) -> Result<Vec<Record<'d>>, Failure> {
         let mut records = Vec::with_capacity(batch.len());
         for delivery in batch {
-            let topic = template.topic(delivery.app.as_str());
+            let topic = template.topic_for(delivery.app.as_str(), delivery.document.collection());
             let (key, value, is_deletion) = self.parts(org, delivery).map_err(|error| {
                 let reason = format!("could not convert the event to a Kafka record: {error}");
                 Failure::new(FailureClass::Rejected, reason)
@@ -79,8 +83,9 @@ impl Format {
                 topic: topic.clone(),
                 key: key.clone(),
                 value: None,
+                partition: None,
             });
-            records.push(Record { delivery, topic, key, value: Some(value) });
+            records.push(Record { delivery, topic, key, value: Some(value), partition: None });
             records.extend(tombstone);
         }
         Ok(records)
@@ -92,8 +97,8 @@ impl Format {
         if self == Self::Patches || *kind == AUDIT_KIND {
             return Ok((document.to_string(), body.clone(), false));
         }
-        if self == Self::Debezium {
-            return debezium::encode(body);
+        if let Self::Debezium { has_schema } = self {
+            return debezium::encode(body, has_schema);
         }
         let Operation { op } = serde_json::from_slice(body)?;
         Ok((format!("{org}/{app}/{document}"), body.clone(), op == "delete"))

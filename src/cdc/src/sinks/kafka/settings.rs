@@ -1,30 +1,67 @@
 //! The librdkafka settings with which all of a sink's clients connect.
 
+use std::sync::Arc;
+
+use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::environment::{Environment, Process};
 use peat_gateway_net::trust;
 use rdkafka::ClientConfig;
 
 use super::config::{KafkaSink, SaslMechanism, brokers};
+use super::tokens::Tokens;
 use crate::sinks::tls::{Tls, chain_pem};
-use crate::sinks::{Invalid, OpenContext};
+use crate::sinks::{Failure, Invalid, OpenContext};
 
 /// The settings that all sinks share.
 const SETTINGS: &[(&str, &str)] = &[
     ("socket.keepalive.enable", "true"),
     ("socket.nagle.disable", "true"),
     ("enable.metrics.push", "false"),
+    // Only a delivery may create a topic. An operator who deletes one must be able to create it with other settings.
+    ("allow.auto.create.topics", "false"),
 ];
+
+/// Everything that a client needs in order to start.
+#[derive(Clone)]
+pub(super) struct Connection {
+    pub(super) config: ClientConfig,
+    pub(super) tokens: Option<Arc<Tokens>>,
+}
+
+impl Connection {
+    /// Makes sure that clients find a valid token, if they need one.
+    pub(super) async fn authenticate(&self) -> Result<(), Failure> {
+        match &self.tokens {
+            Some(tokens) => tokens.renew().await,
+            None => Ok(()),
+        }
+    }
+
+    /// Returns a copy with additional properties.
+    pub(super) fn with(&self, properties: &[(&str, &str)]) -> Self {
+        let mut copy = self.clone();
+        for (name, value) in properties {
+            copy.config.set(*name, *value);
+        }
+        copy
+    }
+}
 
 /// Returns the brokers' addresses and the security settings.
 pub(super) fn connection(
     sink: &KafkaSink,
+    options: &SinkOptions,
     context: &OpenContext<'_>,
-) -> Result<ClientConfig, Invalid> {
-    let mut settings = with(&ClientConfig::new(), SETTINGS);
+) -> Result<Connection, Invalid> {
+    let (kafka, tokens) =
+        (options.kafka.clone().unwrap_or_default(), Tokens::new(options, context)?);
+    let mut connection =
+        Connection { config: ClientConfig::new(), tokens: tokens.map(Arc::new) }.with(SETTINGS);
+    let settings = &mut connection.config;
     settings.set("bootstrap.servers", brokers(sink, context.node)?);
     settings.set("client.id", format!("peat-gateway-{}", context.org));
     let tls = Tls::read(context.credentials)?;
-    let is_encrypted = sink.tls || tls.is_configured();
+    let is_encrypted = sink.tls || tls.is_configured() || kafka.msk_iam_region.is_some();
     if let Some(ca_bundle) = tls.ca_bundle_pem().or_else(|| is_encrypted.then(system_pem)?) {
         settings.set("ssl.ca.pem", ca_bundle);
     }
@@ -33,6 +70,9 @@ pub(super) fn connection(
     }
     let transport = if is_encrypted { "ssl" } else { "plaintext" };
     match sink.sasl.zip(context.credentials.login()?) {
+        None if connection.tokens.is_some() => settings
+            .set("security.protocol", format!("sasl_{transport}"))
+            .set("sasl.mechanisms", "OAUTHBEARER"),
         None => settings.set("security.protocol", transport),
         Some((mechanism, (user, password))) => {
             let mechanism = match mechanism {
@@ -47,7 +87,8 @@ pub(super) fn connection(
                 .set("sasl.password", password)
         }
     };
-    Ok(settings)
+    settings.extend(kafka.properties);
+    Ok(connection)
 }
 
 /// Returns the system trust store if `SSL_CERT_DIR` defines it. OpenSSL would find only the files with hashed names
@@ -55,13 +96,4 @@ pub(super) fn connection(
 fn system_pem() -> Option<String> {
     Process.variables().get("SSL_CERT_DIR")?;
     Some(chain_pem(&trust::system_certificates())).filter(|pem| !pem.is_empty())
-}
-
-/// Returns a copy of `settings` with additional properties.
-pub(super) fn with(settings: &ClientConfig, properties: &[(&str, &str)]) -> ClientConfig {
-    let mut settings = settings.clone();
-    for (name, value) in properties {
-        settings.set(*name, *value);
-    }
-    settings
 }

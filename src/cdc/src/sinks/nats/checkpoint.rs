@@ -154,6 +154,11 @@ impl Tracker {
         }
     }
 
+    /// Forgets what a stream has acknowledged.
+    pub(super) fn forget(&self, stream: &str) {
+        self.state().checkpoint.streams.remove(stream);
+    }
+
     /// Records that a stream has lost the message with this sequence, and returns the failure to report.
     pub(super) fn lose(&self, stream: &str, sequence: u64, cause: &str) -> Failure {
         let mut state = self.state();

@@ -7,6 +7,7 @@ use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
 use async_nats::jetstream::{self, ErrorCode};
 use futures_util::future::BoxFuture;
+use peat_gateway_api_types::NatsOptions;
 use peat_gateway_state::ids::AppId;
 use tokio::sync::{OnceCell, mpsc};
 
@@ -34,29 +35,39 @@ struct NatsDestination {
 
 impl Open for NatsSink {
     fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        let url = Some(&self.url).filter(|url| !url.is_empty()).or(context.node.nats_url.as_ref());
-        let why = "no NATS server is configured; set the sink's url or PEAT_CDC_NATS_URL";
-        let outbound = PeriodicCheck::new(context, self.hosts());
-        let target = Target {
-            url: url.ok_or_else(|| Invalid::new("url", why))?.clone(),
-            org: context.org.clone(),
-            prefix: self.subject_prefix.clone(),
-            replicas: context.node.nats_stream_replicas.max(1),
-            ignores_discovered: outbound.is_some(),
-        };
-        // The sink may have been saved before the ingress was enabled.
-        super::config::check_reserved(&self.subject_prefix, context.node)?;
-        connection::options(context.credentials)?;
-        let (credentials, cloudevents) = (context.credentials.clone(), self.cloudevents);
-        Ok(Arc::new(NatsDestination {
-            tracker: Tracker::new(context, &subject::wildcard(&target)),
-            target,
-            credentials,
-            cloudevents,
-            outbound,
-            connection: OnceCell::new(),
-        }))
+        open(self, NatsOptions::default(), context)
     }
+}
+
+/// Builds the destination without connecting.
+pub(in crate::sinks) fn open(
+    sink: &NatsSink,
+    options: NatsOptions,
+    context: &OpenContext<'_>,
+) -> Result<Arc<dyn Destination>, Invalid> {
+    let url = Some(&sink.url).filter(|url| !url.is_empty()).or(context.node.nats_url.as_ref());
+    let why = "no NATS server is configured; set the sink's url or PEAT_CDC_NATS_URL";
+    let outbound = PeriodicCheck::new(context, sink.hosts());
+    let target = Target {
+        url: url.ok_or_else(|| Invalid::new("url", why))?.clone(),
+        org: context.org.clone(),
+        prefix: sink.subject_prefix.clone(),
+        replicas: context.node.nats_stream_replicas.max(1),
+        ignores_discovered: outbound.is_some(),
+        options,
+    };
+    // The sink may have been saved before the ingress was enabled.
+    super::config::check_reserved(&sink.subject_prefix, context.node)?;
+    connection::options(context.credentials)?;
+    let (credentials, cloudevents) = (context.credentials.clone(), sink.cloudevents);
+    Ok(Arc::new(NatsDestination {
+        tracker: Tracker::new(context, &subject::wildcard(&target)),
+        target,
+        credentials,
+        cloudevents,
+        outbound,
+        connection: OnceCell::new(),
+    }))
 }
 
 impl NatsDestination {
@@ -80,10 +91,11 @@ impl NatsDestination {
     }
 
     async fn publish(&self, delivery: &Delivery, id: String) -> Result<Receipt, Failure> {
-        let floor = self.tracker.floor()?;
+        self.tracker.floor()?;
         let connection = self.connection().await?;
         let lost = connection.lost();
         connection.prepare(&self.target, &self.tracker).await?;
+        let floor = self.tracker.floor()?;
         let subject = subject::subject(&self.target, &delivery.app, &delivery.document);
         let mut message = PublishMessage::build().payload(delivery.body.clone()).message_id(&id);
         if self.cloudevents {
@@ -103,7 +115,7 @@ impl NatsDestination {
                 Err(error) => Err(publish_failure(connection, &error)),
             },
             // An ack can't arrive over a lost connection, so don't wait for the timeout.
-            () = lost => Err(Failure::down("the connection was lost before the ack arrived")),
+            () = lost => Err(Failure::down("the connection was lost before the ack arrived").ambiguous(true)),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use peat_gateway_api_types::NatsOptions;
 pub(crate) use peat_gateway_api_types::NatsSink;
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
@@ -9,6 +10,7 @@ use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
 
 use super::creds_file;
 use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};
+use crate::sinks::kind::check_range;
 use crate::sinks::{Invalid, Kind, NodeSettings, Server, server_url};
 
 /// The port of a URL that has none.
@@ -43,10 +45,6 @@ impl Kind for NatsSink {
                 return Err(server_url::invalid(why));
             }
         }
-        let is_token = |token: &str| {
-            !token.is_empty()
-                && token.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b))
-        };
         if self.subject_prefix.len() > SINK_TEXT_BYTES_MAX
             || !self.subject_prefix.split('.').all(is_token)
         {
@@ -97,6 +95,18 @@ impl Kind for NatsSink {
     fn request(&self) -> String {
         format!("publish with subject prefix {}", self.subject_prefix)
     }
+}
+
+fn is_token(token: &str) -> bool {
+    !token.is_empty() && token.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b))
+}
+
+/// Validates a sink's options.
+pub(in crate::sinks) fn check_options(options: &NatsOptions) -> Result<(), Invalid> {
+    if !options.domain.as_deref().is_none_or(is_token) {
+        return Err(Invalid::of("nats/domain", "must be letters, digits, '_' and '-'"));
+    }
+    check_range("nats/max_bytes", options.max_bytes, 1 << 20..=1 << 60)
 }
 
 /// Rejects a prefix with which events could pass as commands or results of the NATS ingress, whose subjects

@@ -30,8 +30,8 @@ const DUPLICATE_WINDOW: Duration = Duration::from_secs(10 * 60);
 const DENIAL: &str = "permissions violation";
 /// Maximum number of distinct permission violations recorded per connection.
 const DENIALS_MAX: usize = 16;
-/// The subject prefix of requests for a stream's configuration and state.
-pub(super) const STREAM_INFO: &str = "$JS.API.STREAM.INFO";
+/// Part of the subject of requests for a stream's configuration and state. `$JS.` and any domain precede it.
+pub(super) const STREAM_INFO: &str = "API.STREAM.INFO";
 /// The value of `prepared_for` that matches no connection.
 const UNPREPARED: u64 = u64::MAX;
 
@@ -61,11 +61,16 @@ impl Connection {
         let options = options(credentials).map_err(|error| error.to_string())?;
         let options =
             if target.ignores_discovered { options.ignore_discovered_servers() } else { options };
-        Self::connect(&target.url, options.name(format!("peat-gateway {}", target.org))).await
+        let options = options.name(format!("peat-gateway {}", target.org));
+        Self::connect(&target.url, target.options.domain.as_deref(), options).await
     }
 
     /// Connects to one of the comma-separated servers in `url`.
-    pub(super) async fn connect(url: &str, options: ConnectOptions) -> Result<Self, String> {
+    pub(super) async fn connect(
+        url: &str,
+        domain: Option<&str>,
+        options: ConnectOptions,
+    ) -> Result<Self, String> {
         let (disconnect_sender, disconnects) = watch::channel(0);
         let (deny, denied) = watch::channel(Vec::new());
         let servers: Vec<&str> = url.split_terminator(',').map(str::trim).collect();
@@ -94,7 +99,9 @@ impl Connection {
             })
             .connect(servers);
         let client = connecting.await.map_err(|error| format!("could not connect: {error}"))?;
+        let api = domain.map_or_else(|| "$JS.API".to_owned(), |domain| format!("$JS.{domain}.API"));
         let context = ContextBuilder::new()
+            .api_prefix(api)
             .timeout(ACK_TIMEOUT)
             .max_ack_inflight(4 * LANES)
             .backpressure_on_inflight(true)
@@ -127,7 +134,7 @@ impl Connection {
         }
     }
 
-    /// Runs a request whose subject begins with `subject`. Returns `None` if the user may not publish to it, and then
+    /// Runs a request whose subject contains `subject`. Returns `None` if the user may not publish to it, and then
     /// doesn't repeat the request on this connection.
     pub(super) async fn if_permitted<T>(
         &self,
@@ -215,7 +222,7 @@ impl Connection {
                     self.create_stream(target, name, wanted).await
                 }
                 _ => Err(format!(
-                    "could not look up the stream {name}: {error}{}",
+                    "could not look up the stream {name}: {error}{}; behind a leaf node, set the sink's nats.domain",
                     self.permission_errors()
                 )),
             },
@@ -234,6 +241,7 @@ impl Connection {
             storage: StorageType::File,
             num_replicas: target.replicas,
             duplicate_window: DUPLICATE_WINDOW,
+            max_bytes: target.options.max_bytes.map_or(-1, u64::cast_signed),
             description: Some(DESCRIPTION.into()),
             ..Config::default()
         };
@@ -253,7 +261,8 @@ impl Connection {
                 if response.error_code() == ErrorCode::STREAM_MAX_BYTES_REQUIRED =>
             {
                 Err(format!(
-                    "could not create the stream {name}: the account requires a maximum stream size; create it \
+                    "could not create the stream {name}: the account requires a maximum stream size; set the \
+                     sink's nats.max_bytes (--max-bytes), or create the stream \
                      yourself: nats stream add {name} --subjects '{wanted}' --storage file --max-bytes 10GB --defaults"
                 ))
             }

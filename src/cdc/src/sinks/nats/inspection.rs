@@ -5,7 +5,7 @@ use std::fmt::Display;
 use async_nats::header::NATS_MESSAGE_ID;
 use async_nats::jetstream::ErrorCode;
 use async_nats::jetstream::context::{GetStreamByNameErrorKind, GetStreamErrorKind};
-use async_nats::jetstream::stream::{RawMessageErrorKind, Stream};
+use async_nats::jetstream::stream::{RawMessageErrorKind, RetentionPolicy, Stream};
 use futures_util::TryStreamExt;
 use futures_util::future::join_all;
 use peat_gateway_state::ids::AppId;
@@ -17,10 +17,10 @@ use super::subject;
 use super::target::Target;
 use crate::sinks::{Failure, Stored, event_log};
 
-/// The subject prefix of requests for a stored message.
-const MESSAGE_GET: &str = "$JS.API.STREAM.MSG.GET";
-/// The subject of requests for the stream that captures a subject.
-const STREAM_NAMES: &str = "$JS.API.STREAM.NAMES";
+/// Part of the subject of requests for a stored message.
+const MESSAGE_GET: &str = "API.STREAM.MSG.GET";
+/// Part of the subject of requests for the stream that captures a subject.
+const STREAM_NAMES: &str = "API.STREAM.NAMES";
 /// Maximum number of concurrent requests when reading a stream back.
 const READS_MAX: usize = 32;
 
@@ -52,6 +52,11 @@ pub(super) async fn check(connection: &Connection, tracker: &Tracker) -> Result<
             continue;
         }
         let last = info.state.last_sequence;
+        // Such a stream keeps no message, so it has none to lose. NATS 2.9 lowers its sequence in a restart.
+        if info.config.retention == RetentionPolicy::Interest && info.state.consumer_count == 0 {
+            tracker.forget(&name);
+            continue;
+        }
         if last < mark.sequence {
             return lose(&format!("was recreated or restored, and is back at message {last}"));
         }
@@ -119,8 +124,8 @@ pub(super) async fn read_back(
 
 fn denied() -> Failure {
     Failure::down(format!(
-        "could not read the stream: permission denied; allow the user to publish to {STREAM_NAMES}, \
-         {STREAM_INFO}.* and {MESSAGE_GET}.*"
+        "could not read the stream: permission denied; allow the user to publish to $JS.{STREAM_NAMES}, \
+         $JS.{STREAM_INFO}.* and $JS.{MESSAGE_GET}.*"
     ))
 }
 

@@ -17,6 +17,19 @@ impl NatsConnection {
     /// # Errors
     /// Returns a human-readable reason that contains no credentials.
     pub async fn open(url: &str, name: &str, credentials: SinkCredentials) -> Result<Self, String> {
+        Self::open_in_domain(url, name, None, credentials).await
+    }
+
+    /// Like [`NatsConnection::open`], for the JetStream of a domain.
+    ///
+    /// # Errors
+    /// Returns a human-readable reason that contains no credentials.
+    pub async fn open_in_domain(
+        url: &str,
+        name: &str,
+        domain: Option<&str>,
+        credentials: SinkCredentials,
+    ) -> Result<Self, String> {
         rustls::crypto::ring::default_provider().install_default().ok();
         let mut sink =
             NatsSink { subject_prefix: String::new(), url: url.to_owned(), cloudevents: false };
@@ -25,7 +38,7 @@ impl NatsConnection {
         let credentials = validate_credentials(credentials.unwrap_or_default(), &sink)
             .map_err(|error| error.to_string())?;
         let options = connection::options(&credentials).map_err(|error| error.to_string())?;
-        let connection = Connection::connect(&sink.url, options.name(name)).await;
+        let connection = Connection::connect(&sink.url, domain, options.name(name)).await;
         connection.map(Self).map_err(|reason| credentials.redact(&reason))
     }
 

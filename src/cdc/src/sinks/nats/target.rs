@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use peat_gateway_api_types::NatsOptions;
 use peat_gateway_state::ids::OrgId;
 
 /// Timeout for an ack, after which the event is published again.
@@ -23,4 +24,6 @@ pub(crate) struct Target {
     pub(crate) replicas: usize,
     /// Whether to ignore the other servers that a server announces, which the outbound policy hasn't checked.
     pub(crate) ignores_discovered: bool,
+    /// The JetStream domain, and the size of a stream that has to be created.
+    pub(crate) options: NatsOptions,
 }

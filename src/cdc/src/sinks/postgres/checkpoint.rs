@@ -2,12 +2,18 @@
 //!
 //! A rollback of the whole database lowers the numbers in `positions`. The loss of one table doesn't, so the
 //! checkpoint also names a few rows that the sink has seen there, called witnesses.
+//!
+//! A witness also disappears if someone erases its document or prunes old events, which a repair must not undo. So a
+//! missing witness is a loss only if much else went with it.
 
 use peat_gateway_state::record::CHECKPOINT_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
 use super::sql::{Sql, column};
 use crate::sinks::Failure;
+
+/// Whether the gateway has a document, by the `app_id` and `document_id` of its row.
+pub(super) type IsLive<'f> = &'f (dyn Fn(&str, &str) -> bool + Sync);
 
 /// A repair of a document that the gateway doesn't have resets the row's sequences, which isn't a loss.
 const PROBE: &str = "
@@ -16,7 +22,10 @@ const PROBE: &str = "
            (SELECT CASE WHEN content_sequence = 0 AND deleted THEN 9223372036854775807 ELSE sequence END
             FROM {schema}.documents WHERE (org_id, app_id, document_id) = ($1, $4, $5) LIMIT 1),
            EXISTS (SELECT FROM {schema}.events WHERE sequence = $6::bigint AND event_id = $7),
-           $8::regclass::oid::bigint";
+           $8::regclass::oid::bigint,
+           coalesce(pg_relation_filenode($9::regclass)::bigint, 0),
+           (SELECT count(*) FROM (SELECT FROM {schema}.documents WHERE org_id = $1 LIMIT 200) counted),
+           coalesce((SELECT min(sequence) FROM {schema}.events WHERE sequence > 0) - 1, $6::bigint)";
 
 const AT_POSITION: &str = "
     SELECT app_id::text, document_id::text, e.event_id::text, (extract(epoch FROM observed_at) * 1000)::bigint,
@@ -29,13 +38,16 @@ const ANY_DOCUMENT: &str = "
     SELECT app_id::text, document_id::text FROM {schema}.documents
     WHERE org_id = $1 AND content_sequence > 0 AND sequence > 0 LIMIT 1";
 
-/// The limit bounds the cost in a table that is full of other formations' events.
-const OLDER_EVENTS: &str = "
-    SELECT EXISTS (
-        SELECT FROM (
-            SELECT org_id, app_id, observed_at FROM {schema}.events
+/// Returns the newest event that is left of a formation, and how many documents have a newer one, up to 2. The limit
+/// bounds the cost in a table that is full of other formations' events.
+const TAIL: &str = "
+    SELECT last, (SELECT count(*) FROM (
+        SELECT FROM {schema}.documents WHERE org_id = $1 AND app_id = $2 AND sequence > last LIMIT 2) ahead)
+    FROM (
+        SELECT max(sequence) AS last FROM (
+            SELECT org_id, app_id, observed_at, sequence FROM {schema}.events
             WHERE sequence > 0 AND sequence < $3::bigint ORDER BY sequence DESC LIMIT 100000) older
-        WHERE org_id = $1 AND app_id = $2 AND observed_at <= to_timestamp($4::float8 / 1000))";
+        WHERE org_id = $1 AND app_id = $2 AND observed_at <= to_timestamp($4::float8 / 1000)) kept";
 
 /// The state of the tables after the sink's latest transaction. See [`super::positions`] for the numbers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -49,6 +61,10 @@ pub(super) struct Checkpoint {
     pub(super) position: i64,
     pub(super) late: i64,
     pub(super) witnesses: Witnesses,
+    /// The repair in this round writes no rows of `events` up to this sequence. They weren't lost, so any that are
+    /// missing were deleted on purpose.
+    #[serde(default)]
+    pub(super) events_kept: i64,
 }
 
 /// Rows whose absence proves a loss.
@@ -60,6 +76,19 @@ pub(super) struct Witnesses {
     pub(super) anchor: Option<DocumentWitness>,
     /// The row of `events` that was written last.
     pub(super) event: Option<EventWitness>,
+    /// The file of `documents`, which changes with `TRUNCATE` but not with `DELETE`, and its number of rows, up to 200.
+    #[serde(default)]
+    pub(super) documents: (i64, i64),
+    /// The sequence before the oldest row of `events`.
+    #[serde(default)]
+    pub(super) pruned: i64,
+}
+
+/// A table that has lost rows.
+pub(super) struct Incomplete {
+    pub(super) table: &'static str,
+    /// The sequence up to which `events` has lost nothing; `None` if it has lost nothing at all.
+    pub(super) events_through: Option<i64>,
 }
 
 /// A row of `documents` and a sequence that it has reached.
@@ -80,7 +109,7 @@ pub(super) struct EventWitness {
     pub(super) observed_ms: i64,
     /// The table's OID, which changes if the table is recreated or restored from a dump.
     pub(super) table: i64,
-    /// Whether the row was deleted together with all older ones, which users may do.
+    /// Whether the row was deleted on purpose.
     pub(super) is_pruned: bool,
 }
 
@@ -92,6 +121,9 @@ pub(super) struct Probe {
     pub(super) has_event: bool,
     /// The OID of `events`.
     pub(super) table: i64,
+    /// See [`Witnesses::documents`].
+    pub(super) documents: (i64, i64),
+    pruned: i64,
 }
 
 impl Checkpoint {
@@ -103,7 +135,7 @@ impl Checkpoint {
     /// Returns the checkpoint from which a repair of everything starts.
     pub(super) fn emptied(&self) -> Self {
         let Self { schema, lineage, takeover, .. } = self.clone();
-        Self { schema, lineage, takeover, ..Self::default() }
+        Self { schema, lineage, takeover, events_kept: self.witnesses.pruned, ..Self::default() }
     }
 
     /// Serializes the checkpoint, without the witnesses whose keys don't fit.
@@ -137,6 +169,7 @@ impl Witnesses {
             newest: Some(document.clone()),
             anchor: Some(document),
             event: Some(event),
+            ..Self::default()
         }))
     }
 
@@ -154,14 +187,26 @@ impl Witnesses {
         let anchor = self.anchor.clone().unwrap_or_default();
         let event = self.event.clone().unwrap_or_default();
         let (sequence, table) = (event.sequence.to_string(), format!("{}.events", sql.quoted));
-        let parameters =
-            [org, &newest.app, &newest.key, &anchor.app, &anchor.key, &sequence, &event.id, &table];
+        let documents = format!("{}.documents", sql.quoted);
+        let parameters = [
+            org,
+            &newest.app,
+            &newest.key,
+            &anchor.app,
+            &anchor.key,
+            &sequence,
+            &event.id,
+            &table,
+            &documents,
+        ];
         let row = sql.query_one("check the tables", PROBE, &parameters).await?;
         Ok(Probe {
             newest: column(&row, 0)?,
             anchor: column(&row, 1)?,
             has_event: column(&row, 2)?,
             table: column(&row, 3)?,
+            documents: (column(&row, 4)?, column(&row, 5)?),
+            pruned: column(&row, 6)?,
         })
     }
 
@@ -170,26 +215,52 @@ impl Witnesses {
         &mut self,
         sql: &Sql,
         org: &str,
-    ) -> Result<Option<&'static str>, Failure> {
+        is_live: IsLive<'_>,
+    ) -> Result<Option<Incomplete>, Failure> {
         let probe = self.probe(sql, org).await?;
-        for (witness, found) in [(&self.newest, probe.newest), (&self.anchor, probe.anchor)] {
-            if witness.as_ref().is_some_and(|witness| found < Some(witness.sequence)) {
-                return Ok(Some("documents"));
+        let events_through = self.check_events(sql, org, &probe).await?;
+        let ((file, rows), (known_file, known_rows)) = (probe.documents, self.documents);
+        let is_emptied = rows == 0 || rows * 2 < known_rows;
+        let is_replaced = file != known_file && known_rows > 0;
+        for (slot, found) in [(&mut self.newest, probe.newest), (&mut self.anchor, probe.anchor)] {
+            let Some(witness) = slot.as_ref().filter(|witness| found < Some(witness.sequence))
+            else {
+                continue;
+            };
+            if found.is_some() || is_replaced || is_emptied && is_live(&witness.app, &witness.key) {
+                return Ok(Some(Incomplete { table: "documents", events_through }));
             }
+            *slot = None;
         }
+        if self.anchor.is_none() && rows > 0 {
+            self.anchor = Self::any(sql, org).await?.anchor;
+        }
+        self.documents = probe.documents;
+        Ok(events_through.map(|_| Incomplete { table: "events", events_through }))
+    }
+
+    /// If `events` has lost rows, returns the sequence up to which it hasn't.
+    pub(super) async fn check_events(
+        &mut self,
+        sql: &Sql,
+        org: &str,
+        probe: &Probe,
+    ) -> Result<Option<i64>, Failure> {
         let Some(event) = &mut self.event else { return Ok(None) };
         if !probe.has_event && event.table != probe.table {
-            return Ok(Some("events"));
+            return Ok(Some(self.pruned));
         }
         if !probe.has_event && !event.is_pruned {
             let (sequence, time) = (event.sequence.to_string(), event.observed_ms.to_string());
-            let parameters = [org, &event.app, &sequence, &time];
-            let row = sql.query_one("check the tables", OLDER_EVENTS, &parameters).await?;
-            if column(&row, 0)? {
-                return Ok(Some("events"));
+            let row = sql
+                .query_one("check the tables", TAIL, &[org, &event.app, &sequence, &time])
+                .await?;
+            // If only one document lacks its newest events, that document was erased.
+            if column::<i64>(&row, 1)? > 1 {
+                return Ok(Some(column(&row, 0)?));
             }
         }
-        (event.table, event.is_pruned) = (probe.table, !probe.has_event);
+        (event.table, event.is_pruned, self.pruned) = (probe.table, !probe.has_event, probe.pruned);
         Ok(None)
     }
 }

@@ -39,6 +39,8 @@ struct Connection {
     sql: Sql,
     /// The statement that inserts events, with the columns that the table has.
     insert_events: String,
+    /// Whether the sink can write the column `collection` of `documents`.
+    has_collection: bool,
 }
 
 impl Open for PostgresSink {
@@ -64,8 +66,8 @@ impl Server for Database {
 
     async fn connect(&self) -> Result<Connection, Failure> {
         let sql = Sql::new(self.connector.connect().await?, &self.schema);
-        let insert_events = self.prepare(&sql).await.map_err(outage)?;
-        Ok(Connection { sql, insert_events })
+        let (insert_events, has_collection) = self.prepare(&sql).await.map_err(outage)?;
+        Ok(Connection { sql, insert_events, has_collection })
     }
 
     async fn write(
@@ -73,7 +75,7 @@ impl Server for Database {
         connection: &mut Connection,
         batch: &[Delivery],
     ) -> Result<Receipt, Failure> {
-        let Connection { sql, insert_events } = &*connection;
+        let Connection { sql, insert_events, has_collection } = &*connection;
         let charset = self.charset();
         let events: Vec<Event<'_>> = (batch.iter().filter(|delivery| delivery.kind != TEST_KIND))
             .map(|delivery| Event { delivery, key: charset.key(delivery.document.as_str()) })
@@ -89,20 +91,26 @@ impl Server for Database {
             positions::lock(sql, &keys).await.map_err(outage)?;
             None
         };
-        let added = sql.execute("write events", insert_events, &[&bodies]).await?;
+        let left_out = events
+            .iter()
+            .filter(|event| watched.as_ref().is_some_and(|(_, intact)| intact.leaves_out(event)));
+        let left_out: Vec<String> = left_out.map(|event| event.sequence().to_string()).collect();
+        let left_out = format!("{{{}}}", left_out.join(","));
+        let added = sql.execute("write events", insert_events, &[&bodies, &left_out]).await?;
         let writer = Writer {
             sql,
             org: &self.org,
             documents: &self.documents,
             charset: &charset,
             accepts_repairs: self.monitor.is_none(),
+            has_collection: *has_collection,
         };
         let written = Written { events: added, documents: writer.write(&events).await? };
         if let Some((monitor, intact)) = watched {
             let checkpoint =
                 monitor.advance(sql, intact, &events, written).await.map_err(outage)?;
             sql.commit().await?;
-            monitor.accept(checkpoint);
+            monitor.accept(checkpoint, &events);
         } else {
             sql.commit().await?;
         }
@@ -137,8 +145,8 @@ impl Server for Database {
 }
 
 impl Database {
-    /// Makes the tables ready, and returns the statement that inserts events.
-    async fn prepare(&self, sql: &Sql) -> Result<String, Failure> {
+    /// Makes the tables ready, and returns the result of [`Catalog::prepare`].
+    async fn prepare(&self, sql: &Sql) -> Result<(String, bool), Failure> {
         let catalog = Catalog::read(sql).await?;
         if let Some(monitor) = &self.monitor {
             monitor.admit(catalog.missing_table())?;

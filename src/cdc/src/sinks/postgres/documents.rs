@@ -31,9 +31,9 @@ const OUTDATED: &str = "
 /// rows are also filtered out before the insert, so that constraints and triggers don't see them.
 const CONTENTS: &str = "
     INSERT INTO {schema}.documents AS kept
-        (org_id, app_id, document_id, sequence, event_id, content_sequence, modified_at, deleted, content)
+        (org_id, app_id, document_id, sequence, event_id, content_sequence, modified_at, deleted, content {column})
     SELECT $1, app_id, document_id, sequence, event_id, content_sequence, to_timestamp(modified_ms / 1000),
-           content IS NULL, content::jsonb
+           content IS NULL, content::jsonb {value}
     FROM json_to_recordset($2::json) AS sent (
         app_id text, document_id text, sequence bigint, event_id text, content_sequence bigint, modified_ms float8,
         content text)
@@ -116,6 +116,8 @@ pub(super) struct Writer<'w> {
     pub(super) charset: &'w Arc<Charset>,
     /// Whether snapshots and tombstones that arrive out of sequence are repairs by `sink verify`.
     pub(super) accepts_repairs: bool,
+    /// Whether the sink can write the column `collection`.
+    pub(super) has_collection: bool,
 }
 
 impl Writer<'_> {
@@ -239,7 +241,18 @@ impl Writer<'_> {
         }
         let rows = serde_json::to_string(rows).expect("strings and numbers always serialize");
         let parameters = [self.org.as_str(), &rows, if is_forced { "true" } else { "false" }];
-        self.sql.execute(ATTEMPT, CONTENTS, &parameters).await
+        let (column, value) = if self.has_collection {
+            (", collection", ", split_part(document_id, ':', 1)")
+        } else {
+            ("", "")
+        };
+        self.sql
+            .execute(
+                ATTEMPT,
+                &CONTENTS.replace("{column}", column).replace("{value}", value),
+                &parameters,
+            )
+            .await
     }
 }
 

@@ -19,6 +19,8 @@ mod connector;
 #[cfg(feature = "postgres")]
 mod documents;
 #[cfg(feature = "postgres")]
+mod migration;
+#[cfg(feature = "postgres")]
 mod monitor;
 mod parameters;
 #[cfg(feature = "postgres")]

@@ -1,16 +1,19 @@
 //! Compares the tables with the sink's checkpoint, before every write and periodically, and decides how to repair them.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use peat_gateway_state::command::RepairFrom;
+use peat_gateway_state::ids::{AppId, DocumentKey};
+use peat_gateway_state::record::EventKind;
 
-use super::checkpoint::{Checkpoint, DocumentWitness, EventWitness, Witnesses};
+use super::checkpoint::{Checkpoint, DocumentWitness, EventWitness, Incomplete, Witnesses};
 use super::documents::Event;
 use super::positions::{self, Key};
 use super::sql::Sql;
 use super::takeover::{self, Claim, Past};
-use crate::sinks::{Failure, Loss, OpenContext};
+use crate::sinks::{Documents, Failure, Loss, OpenContext};
 
 /// After counting another gateway's rows, the sink waits this many times as long before it counts again.
 const RECOUNT_DELAY_FACTOR: u32 = 20;
@@ -22,6 +25,7 @@ const LOCK_DOCUMENT: &str = "
 pub(super) struct Monitor {
     org: String,
     writer: String,
+    documents: Documents,
     state: Mutex<State>,
 }
 
@@ -32,6 +36,8 @@ struct State {
     loss: Option<Failure>,
     /// The number of another gateway's rows, and when to count them again.
     foreign_rows: Option<(i64, Instant)>,
+    /// The sequences of the events whose transactions haven't committed.
+    unwritten: BTreeSet<i64>,
 }
 
 /// The findings for tables that have everything that the sink has written.
@@ -43,12 +49,19 @@ pub(super) struct Intact {
     has_foreign_rows: bool,
 }
 
+impl Intact {
+    /// Whether an event gets no row in `events`, because a repair is only passing it.
+    pub(super) fn leaves_out(&self, event: &Event<'_>) -> bool {
+        !event.delivery.is_letter && event.sequence() <= self.checkpoint.events_kept
+    }
+}
+
 enum Verdict {
     Intact(Intact),
     /// The tables don't record this lineage.
     Unclaimed,
     /// Rows are missing although `positions` is current, so other sinks may not notice.
-    Incomplete(&'static str),
+    Incomplete(&'static str, Checkpoint),
     /// The reason, where to resume, and what the tables still have.
     Lost(String, RepairFrom, Checkpoint),
 }
@@ -68,13 +81,29 @@ impl Monitor {
             .and_then(|text| serde_json::from_str::<Checkpoint>(text).ok())
             .filter(|checkpoint| checkpoint.schema == schema);
         let empty = Checkpoint { schema: schema.to_owned(), lineage, ..Checkpoint::default() };
-        let (checkpoint, past) = match committed {
+        let (mut checkpoint, past) = match committed {
             Some(checkpoint) if checkpoint.lineage == lineage => (checkpoint, Past::SameLineage),
             Some(checkpoint) if !checkpoint.is_empty() => (empty, Past::OtherLineage),
             _ => (empty, Past::Unknown),
         };
-        let state = Mutex::new(State { checkpoint, past, loss: None, foreign_rows: None });
-        Some(Self { org: context.org.to_string(), writer: context.writer.clone(), state })
+        // A seek is a request to write events again.
+        if !checkpoint.writer.is_empty() && checkpoint.writer != context.writer {
+            checkpoint.events_kept = 0;
+        }
+        let state = Mutex::new(State {
+            checkpoint,
+            past,
+            loss: None,
+            foreign_rows: None,
+            unwritten: BTreeSet::new(),
+        });
+        let documents = Arc::clone(&context.documents);
+        Some(Self {
+            org: context.org.to_string(),
+            writer: context.writer.clone(),
+            documents,
+            state,
+        })
     }
 
     /// Returns the checkpoint to commit, once the sink has seen the tables.
@@ -94,7 +123,9 @@ impl Monitor {
             (Some(loss), _) => Err(loss),
             (None, Some(table)) if !checkpoint.is_empty() => {
                 let reason = format!("the table {}.{table} no longer exists", checkpoint.schema);
-                Err(self.lose(reason, RepairFrom::Origin, checkpoint.emptied()))
+                // The tables are looked for in the order events, documents, positions.
+                let through = (table != "documents").then_some(checkpoint.witnesses.pruned);
+                Err(self.lose(reason, RepairFrom::Origin, self.remainder(&checkpoint, through)))
             }
             (None, _) => Ok(()),
         }
@@ -103,6 +134,9 @@ impl Monitor {
     /// Begins a transaction that excludes the organization's other writers, and fails unless the tables are intact.
     pub(super) async fn begin(&self, sql: &Sql, events: &[Event<'_>]) -> Result<Intact, Failure> {
         let org = self.org.as_str();
+        self.state()
+            .unwritten
+            .extend(events.iter().filter(|event| !event.delivery.is_letter).map(Event::sequence));
         let Checkpoint { lineage, witnesses, .. } = self.state().checkpoint.clone();
         // If a concurrent `DELETE` removed the anchor after the comparison, this batch would put it back.
         let anchor = witnesses.anchor.filter(|anchor| {
@@ -121,7 +155,7 @@ impl Monitor {
                     let past = self.state().past;
                     Claim { org, writer: &self.writer, lineage, past }.establish(sql).await?;
                 }
-                Verdict::Incomplete(table) => {
+                Verdict::Incomplete(table, kept) => {
                     let generation = (Key::Generation(org), positions::random_token());
                     positions::write(sql, &[generation]).await?;
                     sql.commit().await?;
@@ -129,8 +163,7 @@ impl Monitor {
                         "the table {}.{table} has lost rows that the sink wrote",
                         sql.schema
                     );
-                    let emptied = self.state().checkpoint.emptied();
-                    return Err(self.lose(reason, RepairFrom::Origin, emptied));
+                    return Err(self.lose(reason, RepairFrom::Origin, kept));
                 }
                 Verdict::Lost(reason, from, kept) => return Err(self.lose(reason, from, kept)),
             }
@@ -166,9 +199,12 @@ impl Monitor {
         Ok(checkpoint)
     }
 
-    /// Replaces the checkpoint.
-    pub(super) fn accept(&self, checkpoint: Checkpoint) {
+    /// Replaces the checkpoint, after `written` was committed.
+    pub(super) fn accept(&self, checkpoint: Checkpoint, written: &[Event<'_>]) {
         let mut state = self.state();
+        for event in written {
+            state.unwritten.remove(&event.sequence());
+        }
         (state.checkpoint, state.past) = (checkpoint, Past::SameLineage);
     }
 
@@ -183,7 +219,7 @@ impl Monitor {
             self.begin(sql, &[]).await?
         };
         sql.commit().await?;
-        self.accept(intact.checkpoint);
+        self.accept(intact.checkpoint, &[]);
         let count = if intact.has_foreign_rows { self.foreign_rows(sql).await? } else { 0 };
         let warning = format!(
             "{}.documents has rows from an earlier cluster or organization that this gateway hasn't overwritten: {count}. \
@@ -218,7 +254,7 @@ impl Monitor {
             let reason = format!(
                 "the rows in schema {schema} were written by an earlier cluster or organization, or before a restore"
             );
-            let kept = Checkpoint { takeover, ..known.emptied() };
+            let kept = Checkpoint { takeover, events_kept: 0, ..known.emptied() };
             return Ok(Verdict::Lost(reason, RepairFrom::Snapshot, kept));
         }
         if known.is_empty() {
@@ -234,12 +270,39 @@ impl Monitor {
             return self.rolled_back(sql, known, kept_position, is_only_tail).await;
         } else if generation != known.generation {
             let reason = format!("a table in schema {schema} was recreated or has lost rows");
-            return Ok(Verdict::Lost(reason, RepairFrom::Origin, known.emptied()));
-        } else if let Some(table) = known.witnesses.incomplete_table(sql, org).await? {
-            return Ok(Verdict::Incomplete(table));
+            let probe = known.witnesses.probe(sql, org).await?;
+            let through = known.witnesses.check_events(sql, org, &probe).await?;
+            return Ok(Verdict::Lost(reason, RepairFrom::Origin, self.remainder(&known, through)));
+        } else if let Some(Incomplete { table, events_through }) =
+            known.witnesses.incomplete_table(sql, org, &|app, key| self.is_live(app, key)).await?
+        {
+            return Ok(Verdict::Incomplete(table, self.remainder(&known, events_through)));
         }
         let has_foreign_rows = takeover != 0;
         Ok(Verdict::Intact(Intact { checkpoint: known, position, late, has_foreign_rows }))
+    }
+
+    /// Returns the checkpoint from which a repair starts. `events_through` is as in [`Incomplete`].
+    fn remainder(&self, known: &Checkpoint, events_through: Option<i64>) -> Checkpoint {
+        let mut kept = known.emptied();
+        let through = match events_through {
+            None => {
+                kept.witnesses.event.clone_from(&known.witnesses.event);
+                known.position.max(known.events_kept)
+            }
+            // Events that were written out of order may be lost anywhere below the newest one that is left.
+            Some(through) if known.late > 0 => through.min(known.witnesses.pruned),
+            Some(through) => through,
+        };
+        kept.events_kept =
+            self.state().unwritten.first().map_or(through, |first| through.min(first - 1));
+        kept
+    }
+
+    /// Whether the gateway has a document that isn't deleted. Rarely needed, so it reads on this thread.
+    fn is_live(&self, app: &str, key: &str) -> bool {
+        let found = (self.documents)(&AppId::from_trusted(app), &DocumentKey::from_trusted(key));
+        !found.is_ok_and(|found| found.is_none_or(|now| now.event.kind == EventKind::Tombstone))
     }
 
     /// Resuming at the stored position is enough if nothing below it was written later (`is_only_tail`), and the other
@@ -283,9 +346,14 @@ impl Monitor {
             observed_ms: last.delivery.observed_at.cast_signed(),
             ..EventWitness::default()
         };
-        let candidates =
-            Witnesses { newest: Some(document.clone()), anchor: None, event: Some(event.clone()) };
+        let candidates = Witnesses {
+            newest: Some(document.clone()),
+            anchor: None,
+            event: Some(event.clone()),
+            ..Witnesses::default()
+        };
         let probe = candidates.probe(sql, &self.org).await?;
+        witnesses.documents = probe.documents;
         let is_newer = witnesses.event.as_ref().is_none_or(|old| old.sequence < sequence);
         if probe.has_event && (is_newer || written.events > 0) {
             witnesses.event = Some(EventWitness { table: probe.table, ..event });

@@ -103,7 +103,8 @@ impl Sql {
         if let Some(remedy) = cause.filter(|_| !is_rejection).and_then(remedy) {
             reason = format!("{reason}; {remedy}");
         }
-        Failure::new(if is_rejection { FailureClass::Rejected } else { FailureClass::Down }, reason)
+        let class = if is_rejection { FailureClass::Rejected } else { FailureClass::Down };
+        Failure::new(class, reason).ambiguous(!cause.is_some_and(affects_all_rows))
     }
 }
 
@@ -119,7 +120,7 @@ pub(super) fn column<'r, T: FromSql<'r>>(row: &'r Row, index: usize) -> Result<T
 
 /// Reclassifies the failure of a statement that no event can be blamed for.
 pub(super) fn outage(failure: Failure) -> Failure {
-    Failure { class: FailureClass::Down, ..failure }
+    Failure { class: FailureClass::Down, ..failure }.ambiguous(false)
 }
 
 fn typed<'p>(parameters: &'p [&'p str]) -> Vec<(&'p (dyn ToSql + Sync), Type)> {
@@ -139,6 +140,14 @@ fn is_about_a_row(error: &DbError) -> bool {
         }
         _ => true,
     }
+}
+
+/// Whether no row could have been written. One row can cause a timeout, a lock wait or a lost connection.
+fn affects_all_rows(error: &DbError) -> bool {
+    let code = error.code().code();
+    error.where_().is_none()
+        && (["25006", "53100", "57P01"].contains(&code)
+            || ["3F", "42"].iter().any(|class| code.starts_with(class)))
 }
 
 fn remedy(error: &DbError) -> Option<&'static str> {

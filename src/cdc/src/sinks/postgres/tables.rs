@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_state::record::Payload;
 
-use super::positions;
 use super::sql::{Sql, column};
 use super::text::Charset;
+use super::{migration, positions};
 use crate::sinks::{Failure, FailureClass};
 
 const TABLES: &str = include_str!("tables.sql");
@@ -24,11 +24,12 @@ const REQUIRED: [(&str, &str); 3] = [
     ("positions", "writer sequence"),
 ];
 
-/// Columns of `events` that tables created by earlier releases lack, with their types.
-type Added = [(&'static str, &'static str); 3];
+/// Columns that tables created by earlier releases lack, with their types.
+type Added = &'static [(&'static str, &'static str)];
+const COLLECTION: Added = &[("collection", "text")];
 const PROVENANCE: Added =
-    [("received_from", "text"), ("diverged", "boolean"), ("versions", "jsonb")];
-const IMAGES: Added = [("op", "text"), ("before", "jsonb"), ("after", "jsonb")];
+    &[("received_from", "text"), ("diverged", "boolean"), ("versions", "jsonb")];
+const IMAGES: Added = &[("op", "text"), ("before", "jsonb"), ("after", "jsonb")];
 
 const SESSION: &str = "
     SELECT quote_ident(current_user), quote_ident(current_database()), quote_ident($1),
@@ -37,7 +38,8 @@ const SESSION: &str = "
            pg_encoding_max_length(pg_char_to_encoding(current_setting('server_encoding')::name)) = 1";
 
 const COLUMNS: &str = "
-    SELECT relname::text, attname::text, has_column_privilege(attrelid, attnum, 'INSERT'),
+    SELECT relname::text, attname::text, has_column_privilege(attrelid, attnum, 'INSERT')
+               AND (attname <> 'collection' OR attgenerated = '' AND atttypid = 'text'::regtype),
            has_any_column_privilege(attrelid, 'SELECT') AND has_any_column_privilege(attrelid, 'INSERT')
                AND (relname = 'events' OR has_any_column_privilege(attrelid, 'UPDATE'))
     FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid JOIN pg_namespace ON pg_namespace.oid = relnamespace
@@ -58,7 +60,9 @@ const EVENTS: &str = "
     FROM jsonb_to_recordset($1::jsonb) AS sent (
         sequence bigint, event_id text, org_id text, app_id text, document_id text, document_sequence bigint, kind text,
         change_hash text, actor_id text, timestamp_ms float8, patches jsonb,
-        received_from text, diverged boolean, versions jsonb, op text, before jsonb, after jsonb)
+        received_from text, diverged boolean, versions jsonb, op text, before jsonb, after jsonb),
+        split_part(document_id, ':', 1) AS collection
+    WHERE NOT sequence = ANY ($2::bigint[])
     ON CONFLICT DO NOTHING";
 
 /// What the server's catalog reports about the sink's schema. Names are quoted for use in a remedy.
@@ -106,16 +110,21 @@ impl Catalog {
         REQUIRED.into_iter().map(|(name, _)| name).find(|name| !self.tables.contains_key(*name))
     }
 
-    /// Creates what is missing, and returns the statement that inserts a JSON array of events.
-    pub(super) async fn prepare(mut self, sql: &Sql, payload: Payload) -> Result<String, Failure> {
+    /// Creates what is missing. Returns the statement that inserts a JSON array of events, except for an array of
+    /// sequences, and whether `documents` has the column `collection`.
+    pub(super) async fn prepare(
+        mut self,
+        sql: &Sql,
+        payload: Payload,
+    ) -> Result<(String, bool), Failure> {
         // Checked first, so that an unrelated table named `events` isn't altered.
         self.check_tables()?;
         if self.missing_table().is_some() {
             self.create(sql).await?;
             self = Self::read(sql).await?;
         }
-        let mut added = Vec::new();
-        match self.add_columns(sql, PROVENANCE).await? {
+        let mut added = Vec::<(&str, &str)>::new();
+        match self.add_columns(sql, "events", PROVENANCE).await? {
             Ok(()) => added.extend(PROVENANCE),
             Err(reason) => tracing::warn!(
                 schema = sql.schema,
@@ -124,15 +133,39 @@ impl Catalog {
             ),
         }
         if payload == Payload::State {
-            self.add_columns(sql, IMAGES).await?.map_err(|reason| {
+            self.add_columns(sql, "events", IMAGES).await?.map_err(|reason| {
                 Failure::down(format!(
                     "the state payload needs the columns op, before and after: {reason}"
                 ))
             })?;
             added.extend(IMAGES);
         }
+        if self.add_collection(sql, "events").await? {
+            added.extend(COLLECTION);
+        }
         let added: Vec<_> = added.iter().flat_map(|(name, _)| [", ", name]).collect();
-        Ok(EVENTS.replace("{added}", &added.concat()))
+        Ok((
+            EVENTS.replace("{added}", &added.concat()),
+            self.add_collection(sql, "documents").await?,
+        ))
+    }
+
+    /// Migrates a table that lacks the column `collection`. Returns whether the sink can write that column.
+    async fn add_collection(&mut self, sql: &Sql, table: &str) -> Result<bool, Failure> {
+        let existed =
+            self.tables.get(table).is_some_and(|table| table.columns.contains_key("collection"));
+        let result = self.add_columns(sql, table, COLLECTION).await?;
+        match &result {
+            Ok(()) if existed => {}
+            Ok(()) => migration::complete(sql, table).await?,
+            Err(reason) => tracing::warn!(
+                schema = sql.schema,
+                table,
+                reason,
+                "can't add or write the column collection of a Postgres table; writing without it"
+            ),
+        }
+        Ok(result.is_ok())
     }
 
     /// Returns the characters that the database can store.
@@ -199,7 +232,13 @@ impl Catalog {
         if Self::read(sql).await?.missing_table().is_none() {
             return sql.commit().await;
         }
-        let script = format!("{create_schema} {TABLES}");
+        // A table that remains may lack the indexed column, or be too large to index here.
+        let tables = &Self::read(sql).await?.tables;
+        let remains = |line: &&str| {
+            tables.keys().any(|name| line.contains(&format!(" ON {{schema}}.{name} ")))
+        };
+        let statements: Vec<&str> = TABLES.lines().filter(|line| !remains(line)).collect();
+        let script = format!("{create_schema} {}", statements.join("\n"));
         sql.script("create the tables", &script).await.map_err(|failure| {
             if !failure.reason.contains("SQLSTATE 42501") {
                 return failure;
@@ -212,18 +251,25 @@ impl Catalog {
         sql.commit().await
     }
 
-    /// Adds columns to `events` if it lacks them. The inner error explains why the sink can't write them.
+    /// Adds columns to a table if it lacks them. The inner error explains why the sink can't write them.
     async fn add_columns(
         &mut self,
         sql: &Sql,
+        table: &str,
         columns: Added,
     ) -> Result<Result<(), String>, Failure> {
-        let state = |catalog: &Self| {
-            columns.map(|(name, _)| catalog.tables.get("events")?.columns.get(name).copied())
+        let state = |catalog: &Self| -> Vec<Option<bool>> {
+            columns
+                .iter()
+                .map(|(name, _)| catalog.tables.get(table)?.columns.get(*name).copied())
+                .collect()
         };
         if state(self).contains(&None) {
-            let additions = columns.map(|(name, kind)| format!("ADD IF NOT EXISTS {name} {kind}"));
-            let alter = format!("ALTER TABLE {}.events {};", self.schema, additions.join(", "));
+            let additions: Vec<_> = columns
+                .iter()
+                .map(|(name, kind)| format!("ADD IF NOT EXISTS {name} {kind}"))
+                .collect();
+            let alter = format!("ALTER TABLE {}.{table} {};", self.schema, additions.join(", "));
             // One implicit transaction. While `ALTER TABLE` waits for its lock, it blocks every other query on the
             // table, so it gives up early.
             let script = format!("SET LOCAL lock_timeout = '2s'; {alter}");
@@ -232,11 +278,11 @@ impl Catalog {
             }
             *self = Self::read(sql).await?;
         }
-        if state(self) == [Some(true); 3] {
+        if state(self).iter().all(|may_write| *may_write == Some(true)) {
             return Ok(Ok(()));
         }
         Ok(Err(format!(
-            "permission denied; as the table's owner, run: GRANT INSERT ON {}.events TO {};",
+            "permission denied; as the table's owner, run: GRANT INSERT ON {}.{table} TO {};",
             self.schema, self.user
         )))
     }

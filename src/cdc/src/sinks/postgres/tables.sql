@@ -17,6 +17,8 @@ CREATE TABLE IF NOT EXISTS {schema}.events (
     op                text,
     before            jsonb,
     after             jsonb,
+    -- The part of `document_id` before the first ':'.
+    collection        text,
     -- The sequence comes first, so that new rows go to the end of the index.
     PRIMARY KEY (sequence, event_id)
 );
@@ -34,6 +36,7 @@ CREATE TABLE IF NOT EXISTS {schema}.documents (
     modified_at      timestamptz NOT NULL,
     deleted          boolean     NOT NULL,
     content          jsonb,
+    collection       text,
     PRIMARY KEY (org_id, app_id, document_id)
 );
 
@@ -41,3 +44,7 @@ CREATE TABLE IF NOT EXISTS {schema}.positions (
     writer   text   PRIMARY KEY,
     sequence bigint NOT NULL
 );
+
+CREATE INDEX IF NOT EXISTS events_by_document ON {schema}.events (org_id, app_id, document_id, sequence);
+CREATE INDEX IF NOT EXISTS events_by_time ON {schema}.events (observed_at);
+CREATE INDEX IF NOT EXISTS documents_by_collection ON {schema}.documents (org_id, app_id, collection);

@@ -28,7 +28,9 @@ pub(super) fn failure(attempted: &str, error: &RedisError, sink: &RedisSink) -> 
     let message = describe(error);
     let remedy = remedy(error, &message, sink).map(|remedy| format!("; {remedy}"));
     let message = message.trim_end_matches('.');
+    // A server closes the connection if a request exceeds one of its limits.
     Failure::down(format!("could not {attempted}: {message}{}", remedy.unwrap_or_default()))
+        .ambiguous(error.is_io_error() || message.contains("Protocol error"))
 }
 
 fn remedy(error: &RedisError, message: &str, sink: &RedisSink) -> Option<String> {

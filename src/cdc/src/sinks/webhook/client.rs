@@ -16,11 +16,10 @@ use zeroize::Zeroizing;
 use super::body::Body;
 use super::{WebhookSink, headers, response_headers, retry_after, signature};
 use crate::sinks::credentials::SinkCredentials;
-use crate::sinks::destination::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT};
 use crate::sinks::tls::Tls;
 use crate::sinks::{
     Delivery, DeliveryLimits, Destination, Failure, FailureClass, Invalid, Open, OpenContext,
-    Receipt, server_url,
+    Receipt, outbound, server_url,
 };
 
 /// Timeouts for reading a response body: to get the reason for an error, and to drain a successful response so
@@ -37,8 +36,6 @@ const BATCH_BYTES_MAX: usize = 512 << 10;
 /// Number of lanes without batching. It exceeds the default number of concurrent requests, so that parked
 /// lanes don't reduce concurrency.
 const LANES: usize = 256;
-/// How long an idle connection is kept open.
-const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An HTTP endpoint.
 struct WebhookDestination {
@@ -79,8 +76,7 @@ impl Open for WebhookSink {
 
 impl WebhookDestination {
     fn client(url: &Url, context: &OpenContext<'_>) -> Result<(Client, Guard), Invalid> {
-        let mut tls = Tls::read(context.credentials)?.rustls();
-        tls.alpn_protocols = vec![b"http/1.1".to_vec()];
+        let tls = Tls::read(context.credentials)?.rustls();
         let proxy = context.node.webhook_proxy.as_ref();
         let proxy = proxy.map(|proxy| proxy::for_webhooks(proxy.expose(), &Process.variables()));
         let proxy = proxy.transpose().map_err(|error| Invalid::new("", error.to_string()))?;
@@ -90,15 +86,7 @@ impl WebhookDestination {
             .map(|(host, _)| host.clone())
             .filter(|host| url.host_str() != Some(host));
         let guard = context.node.webhook_guard(context.org.as_str()).through(proxy_host);
-        let client = Client::builder()
-            .user_agent(concat!("peat-gateway/", env!("CARGO_PKG_VERSION")))
-            .redirect(reqwest::redirect::Policy::none())
-            .no_proxy()
-            .tls_backend_preconfigured(tls)
-            .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(RESPONSE_TIMEOUT)
-            .pool_idle_timeout(IDLE_CONNECTION_TIMEOUT)
-            .dns_resolver(guard.resolver(url.port_or_known_default()));
+        let client = outbound::http_client(url, tls, &guard);
         let client = match proxy {
             Some((_, proxy)) => client.proxy(proxy),
             None => client,
@@ -176,9 +164,8 @@ async fn classify_response(
     let body = read_bounded(&mut response, ERROR_BODY_TIMEOUT).await;
     let class = match status {
         StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => FailureClass::Transient,
-        StatusCode::UNAUTHORIZED
-        | StatusCode::FORBIDDEN
-        | StatusCode::PROXY_AUTHENTICATION_REQUIRED => FailureClass::Down,
+        // Unlike these, 403 is what a firewall responds to one request's content.
+        StatusCode::UNAUTHORIZED | StatusCode::PROXY_AUTHENTICATION_REQUIRED => FailureClass::Down,
         StatusCode::GONE => FailureClass::Gone,
         _ if status.is_server_error() => FailureClass::Transient,
         _ => FailureClass::Rejected,
@@ -192,6 +179,7 @@ async fn classify_response(
         status: Some(status.as_u16()),
         headers,
         retry_after,
+        is_ambiguous: true,
         ..Failure::new(class, reason)
     })
 }

@@ -212,7 +212,7 @@ async fn responses_are_classified() {
     for (code, class) in [
         (400, FailureClass::Rejected),
         (401, FailureClass::Down),
-        (403, FailureClass::Down),
+        (403, FailureClass::Rejected),
         (404, FailureClass::Rejected),
         (408, FailureClass::Transient),
         (410, FailureClass::Gone),

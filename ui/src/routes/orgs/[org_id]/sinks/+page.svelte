@@ -44,7 +44,7 @@
           <State {tone} text={label} />
         {/if}
       </td>
-      <td><Name text={destinationSummary(sink.sink_type)} /></td>
+      <td><Name text={destinationSummary(sink.sink_type, sink.options)} /></td>
       <td>{live && amount(live.behind)}</td>
       <td>{live && amount(live.dead_letters)}</td>
     {/snippet}

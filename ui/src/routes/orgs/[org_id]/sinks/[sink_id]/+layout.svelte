@@ -14,6 +14,7 @@
   import FlowCharts from '$lib/overview/FlowCharts.svelte';
   import Cause from '$lib/sinks/Cause.svelte';
   import { changeSink, testSink, toggleSink } from '$lib/sinks/acts';
+  import { backfillSink, decideRepair, dismissBackfill } from '$lib/sinks/coverage';
   import { destinationSummary } from '$lib/sinks/destination';
   import { sinkName, sinkState } from '$lib/sinks/states';
   import { isReadable, verifySink } from '$lib/sinks/verification';
@@ -25,6 +26,7 @@
   const base = $derived(to`/orgs/${org_id}/sinks/${sink_id}`);
   const status = $derived(read('/orgs/{org_id}/sinks/{sink_id}/status', params).data);
   const cursor = $derived(read('/orgs/{org_id}/sinks/{sink_id}/cursor', params).data);
+  const coverage = $derived(read('/orgs/{org_id}/sinks/{sink_id}/coverage', params).data);
   const recentRepair = $derived(status?.repairs?.find(({ began_at }) => connection.now - began_at < DAY_MS));
   // During an upgrade, an older node may respond without warnings.
   const warnings = $derived(status?.warnings ?? []);
@@ -32,7 +34,7 @@
 
 <Loaded source={read('/orgs/{org_id}/sinks/{sink_id}', params)}>
   {#snippet children(sink)}
-    <Heading title={sinkName(sink)} about={destinationSummary(sink.sink_type)}>
+    <Heading title={sinkName(sink)} about={destinationSummary(sink.sink_type, sink.options)}>
       <ActButton act={toggleSink(sink)} /><ActButton act={testSink(sink)} />
       {#if isReadable(sink)}<ActButton act={verifySink(sink)} />{/if}
       <ActButton act={changeSink(sink)} />
@@ -42,6 +44,26 @@
       <Notice tone="warn">
         <strong>Warning:</strong>
         {asSentence(warning)}
+        {#snippet actions()}
+          {#if warning.includes('`sink backfill`')}
+            <ActButton act={dismissBackfill(sink)} /><ActButton act={backfillSink(sink)} primary />
+          {/if}
+        {/snippet}
+      </Notice>
+    {/each}
+    {#if coverage?.pending_repair}
+      <Notice tone="warn">
+        <strong>A repair is waiting for your decision.</strong>
+        {asSentence(coverage.pending_repair)}
+        {#snippet actions()}
+          <ActButton act={decideRepair(sink, true)} /><ActButton act={decideRepair(sink, false)} primary />
+        {/snippet}
+      </Notice>
+    {/if}
+    {#each coverage?.backfills ?? [] as { backfill_id, app_id, collection, document_id, sent } (backfill_id)}
+      <Notice tone="off">
+        Backfilling {[app_id, collection, document_id].filter(Boolean).join(' · ') || 'all formations'}:
+        {counted(sent, 'document')} sent.
       </Notice>
     {/each}
     {#if recentRepair}
@@ -83,6 +105,7 @@
         [`Dead letters ${status?.dead_letters ? amount(status.dead_letters) : ''}`, base],
         ['Attempts', `${base}/attempts`],
         ...(isReadable(sink) ? [['Verification', `${base}/verify`] satisfies [string, string]] : []),
+        ['Skipped', `${base}/skipped`],
         ['Settings', `${base}/settings`],
         ['Audit log', `${base}/history`, 'audit:read'],
       ]}

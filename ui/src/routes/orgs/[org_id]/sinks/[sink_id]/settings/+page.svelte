@@ -5,8 +5,8 @@
   import Part from '$lib/components/Part.svelte';
   import Time from '$lib/components/Time.svelte';
   import Decoding from '$lib/sinks/Decoding.svelte';
-  import { DELIVERY_FIELDS, deleteSink, seekSink, sinkValues } from '$lib/sinks/acts';
-  import { defaultSetting, settingFields } from '$lib/sinks/destination';
+  import { DELIVERY_FIELDS, deleteSink, destinationFields, seekSink, sinkValues } from '$lib/sinks/acts';
+  import { defaultSetting } from '$lib/sinks/destination';
   import { inWords } from '$lib/text/names';
 
   let { params } = $props();
@@ -20,7 +20,7 @@
       <dl class="panel">
         <dt>ID</dt>
         <dd><Id value={sink.sink_id} /></dd>
-        {#each [...settingFields(values.kind), ...DELIVERY_FIELDS] as { name, label, kind, placeholder } (name)}
+        {#each [...destinationFields(values.kind), ...DELIVERY_FIELDS] as { name, label, kind, placeholder } (name)}
           <dt>
             {label}
           </dt>
@@ -29,7 +29,9 @@
               ? values[name]
                 ? 'yes'
                 : 'no'
-              : values[name] || defaultSetting(name, values) || (placeholder === 'none' ? 'none' : 'all')}
+              : values[name] ||
+                defaultSetting(name, values) ||
+                (name === 'kinds' ? 'all' : (placeholder ?? 'all'))}
           </dd>
         {/each}
         <dt>Credentials</dt>

@@ -1,210 +1,30 @@
-//! The reads and commands through which delivery accesses the cluster.
-//!
-//! Reads see this node's applied state, which is sufficient: each worker tracks its own position, and a
-//! command based on a stale view is rejected by the fence or ignored by `apply`.
+//! Implements [`Journal`] with this node's state and the leader's proposals.
 
-use std::collections::BTreeMap;
-use std::future::Future;
-use std::sync::Arc;
-
-use futures_util::future::BoxFuture;
 use peat_gateway_cluster::{Changes, ProposeError};
-use peat_gateway_keys::{Binding, KeyError, SecretKind};
+use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
-    CommitCursors, CursorAdvance, DELIVERY_FROM, DeadLetterReport, ENVELOPE_BYTES_MAX,
-    IDENTITY_FROM, PART_BYTES_MAX, REPAIR_FROM, ReportSink, SettleDeadLetters, SinkUpdate,
-    StagePart, StagedDeadLetter, TrimJournal,
+    COVERAGE_FROM, CommitCursors, CoverageUpdate, CursorAdvance, DELIVERY_FROM, DeadLetterReport,
+    Extension, IDENTITY_FROM, PART_BYTES_MAX, ReportCoverage, ReportSink, SettleDeadLetters,
+    SinkUpdate, StagePart, StagedDeadLetter, TrimJournal,
 };
 use peat_gateway_state::ids::{AppId, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::keys;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
-    Cursor, DeadLetter, Decoding, JournalEvent, JournalRow, Sink, SinkHistory,
+    Coverage, Cursor, DeadLetter, JournalEvent, JournalRow, Sink, SinkHistory,
 };
-use peat_gateway_state::{Command, Outcome, ReadError, Reader, Rejection, RejectionKind, codec};
+use peat_gateway_state::{Command, Outcome, ReadError, Reader, RejectionKind, codec};
 use sha2::{Digest, Sha256};
-use thiserror::Error;
 use tokio::sync::watch;
-use tokio::task::JoinError;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-/// Maximum number of events per journal read. The next read continues after them.
-pub(crate) const READ_EVENTS_MAX: usize = 1000;
-/// Maximum bytes of events per journal read. A single larger event is still returned.
-pub(crate) const READ_BYTES_MAX: usize = 4 << 20;
-/// Percentage of an organization's journal quota up to which delivered rows are kept for the retention
-/// period. Above it they are trimmed early, because they count toward the quota and would throttle the mesh.
-pub(crate) const RETENTION_PERCENT_MAX: u64 = 80;
-
-/// The range of sequences in an organization's journal.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct JournalExtent {
-    /// The organization that the journal belongs to.
-    pub(crate) org_id: OrgId,
-    /// The newest sequence.
-    pub(crate) last: u64,
-    /// The newest sequence that was trimmed.
-    pub(crate) trimmed: u64,
-    /// Whether the journal is so close to the organization's quota that rows must be trimmed early.
-    pub(crate) nearly_full: bool,
-}
-
-/// Why a command proposed by delivery failed.
-#[derive(Debug, Error)]
-pub(crate) enum WorkError {
-    /// This node is no longer the leader, so further proposals have no effect.
-    #[error("this leader's epoch has ended")]
-    Fenced,
-    /// The command may succeed later, and is safe to retry.
-    #[error("could not commit: {0}")]
-    Retryable(String),
-    /// The state machine rejected the command, and would also reject a retry.
-    #[error("the command was rejected: {}", .0.detail)]
-    Rejected(Rejection),
-}
-
-/// Why a sink's credentials could not be loaded.
-#[derive(Debug, Error)]
-pub(crate) enum CredentialsError {
-    /// The replicated state could not be read.
-    #[error(transparent)]
-    Read(#[from] ReadError),
-    /// The cluster has no settings yet.
-    #[error("the cluster is not initialized")]
-    NotInitialized,
-    /// The credentials could not be decrypted.
-    #[error(transparent)]
-    Decrypt(#[from] KeyError),
-}
-
-/// Why a read on a blocking thread failed.
-#[derive(Debug, Error)]
-pub(crate) enum BlockingReadError {
-    /// The replicated state could not be read.
-    #[error(transparent)]
-    Read(#[from] ReadError),
-    /// The read panicked, or the runtime is shutting down.
-    #[error(transparent)]
-    Task(#[from] JoinError),
-}
-
-/// Starts a read on a blocking thread, because the store may block on disk I/O.
-pub(crate) fn read_blocking<J: Journal, T: Send + 'static>(
-    journal: &Arc<J>,
-    read: impl FnOnce(&J) -> Result<T, ReadError> + Send + 'static,
-) -> BoxFuture<'static, Result<T, BlockingReadError>> {
-    let journal = Arc::clone(journal);
-    let task = tokio::task::spawn_blocking(move || read(&journal));
-    Box::pin(async move { Ok(task.await??) })
-}
-
-/// Events to be dead-lettered that aren't in the journal, keyed by sequence.
-pub(crate) type UnjournaledEvents = BTreeMap<u64, Arc<JournalEvent>>;
-
-/// The reads and commands that delivery needs from the cluster. Tests use an in-memory implementation.
-pub(crate) trait Journal: Send + Sync + 'static {
-    /// Returns the leader epoch that delivery runs under.
-    fn epoch(&self) -> Epoch;
-
-    /// Subscribes to the counters that advance when log entries are applied.
-    fn changes(&self) -> watch::Receiver<Changes>;
-
-    /// Returns the enabled sinks of all organizations.
-    fn enabled_sinks(&self) -> Result<Vec<Sink>, ReadError>;
-
-    /// Returns an organization's enabled sinks, each with the sequence after which it needs the journal.
-    fn sink_positions(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError>;
-
-    /// Returns a view of the current state, for reading documents.
-    fn view(&self) -> Box<dyn Reader + Send>;
-
-    /// Returns a sink's committed cursor, or the default if it has none.
-    fn cursor(&self, org: &OrgId, sink: &SinkId) -> Result<Cursor, ReadError>;
-
-    /// Returns events after sequence `after`, in order and within the read limits. Empty if there are no more.
-    fn events(&self, org: &OrgId, after: u64) -> Result<Vec<JournaledEvent>, ReadError>;
-
-    /// Returns the extent of one organization's journal. Reads a single row.
-    fn extent(&self, org: &OrgId) -> Result<JournalExtent, ReadError>;
-
-    /// Returns the extents of all non-empty journals. Organizations with empty journals add no cost.
-    fn extents(&self) -> Result<Vec<JournalExtent>, ReadError>;
-
-    /// Returns the retention period for delivered rows, in ms.
-    fn retention_ms(&self) -> Result<u64, ReadError>;
-
-    /// Whether failed events can be dead-lettered. This is `false` until an upgrade from a release without
-    /// dead letters is finished.
-    fn supports_dead_letters(&self) -> Result<bool, ReadError>;
-
-    /// Whether sinks can have checkpoints and warnings, and be repaired.
-    fn supports_repairs(&self) -> bool;
-
-    /// Returns an organization's [lineage](super::sinks::OpenContext::lineage).
-    fn lineage(&self, org: &OrgId) -> Result<String, ReadError>;
-
-    /// Returns a sink's recent attempts, repairs and warnings.
-    fn history(&self, org: &OrgId, sink: &SinkId) -> Result<SinkHistory, ReadError>;
-
-    /// Returns a sink's dead letters, oldest first.
-    fn dead_letters(&self, org: &OrgId, sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError>;
-
-    /// Returns a dead letter's event, or `None` if the dead letter no longer exists.
-    fn dead_letter_event(
-        &self,
-        org: &OrgId,
-        sink: &SinkId,
-        sequence: u64,
-    ) -> Result<Option<JournaledEvent>, ReadError>;
-
-    /// Records new dead letters and the results of redrives.
-    fn update_dead_letters(
-        &self,
-        sink: &Sink,
-        report: DeadLetterReport,
-        unjournaled: UnjournaledEvents,
-    ) -> impl Future<Output = Result<(), WorkError>> + Send;
-
-    /// Records a report about a sink's delivery, unless the sink has changed since.
-    fn report(
-        &self,
-        sink: &Sink,
-        update: SinkUpdate,
-    ) -> impl Future<Output = Result<(), WorkError>> + Send;
-
-    /// Returns when to commit cursors, so that they share a Raft round with the observer's events.
-    fn join_group_commit(&self) -> Instant;
-
-    /// Moves cursors forward.
-    fn commit(
-        &self,
-        advances: Vec<CursorAdvance>,
-    ) -> impl Future<Output = Result<(), WorkError>> + Send;
-
-    /// Deletes rows up to and including `through`.
-    fn trim(&self, org: OrgId, through: u64) -> impl Future<Output = Result<(), WorkError>> + Send;
-
-    /// Decrypts a sink's credentials (JSON), or returns `None` if it has none.
-    fn credentials(
-        &self,
-        sink: &Sink,
-    ) -> impl Future<Output = Result<Option<Zeroizing<Vec<u8>>>, CredentialsError>> + Send;
-
-    /// Returns which encoded content a sink receives as JSON.
-    fn decoding(&self, sink: &Sink) -> Result<Decoding, ReadError> {
-        query::sink_decoding(self.view().as_ref(), &sink.org_id, &sink.sink_id)
-    }
-
-    /// Decrypts a formation's application key; `None` if it has none.
-    fn application_key(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-    ) -> impl Future<Output = Result<Option<Zeroizing<Vec<u8>>>, CredentialsError>> + Send;
-}
+use super::{
+    CredentialsError, Journal, JournalExtent, READ_BYTES_MAX, READ_EVENTS_MAX, UnjournaledEvents,
+    WorkError, is_nearly_full,
+};
 
 /// The journal implementation backed by the replicated state.
 pub(crate) struct ReplicatedJournal {
@@ -328,8 +148,8 @@ impl Journal for ReplicatedJournal {
         self.work.handle.join_group_commit()
     }
 
-    fn supports_repairs(&self) -> bool {
-        self.work.handle.cluster_version() >= REPAIR_FROM
+    fn version(&self) -> u16 {
+        self.work.handle.cluster_version()
     }
 
     fn lineage(&self, org: &OrgId) -> Result<String, ReadError> {
@@ -396,6 +216,17 @@ impl Journal for ReplicatedJournal {
             news: update,
         };
         self.propose(Command::ReportSink(command)).await
+    }
+
+    fn coverage(&self, sink: &Sink) -> Result<Option<Coverage>, ReadError> {
+        let is_recorded = self.work.handle.cluster_version() >= COVERAGE_FROM;
+        is_recorded.then(|| query::coverage(&self.work.handle.local_view(), sink)).transpose()
+    }
+
+    async fn report_coverage(&self, sink: &Sink, update: CoverageUpdate) -> Result<(), WorkError> {
+        let ids = (sink.org_id.clone(), sink.sink_id.clone());
+        let command = ReportCoverage::new(self.work.fence, ids, sink.revision, update);
+        self.propose(Extension::ReportCoverage(command).into()).await
     }
 
     async fn commit(&self, advances: Vec<CursorAdvance>) -> Result<(), WorkError> {
@@ -465,12 +296,4 @@ fn extent(reader: &dyn Reader, org: &OrgId) -> Result<JournalExtent, ReadError> 
         trimmed: bounds.trimmed,
         nearly_full: quota.is_some_and(|quota| is_nearly_full(bounds.bytes, quota)),
     })
-}
-
-/// Whether a journal is so close to its quota that delivered events must be trimmed before their
-/// retention ends.
-pub(crate) fn is_nearly_full(bytes: u64, quota: u64) -> bool {
-    // With a small quota, the next row may not fit in the last 20%, so the threshold would never be reached.
-    let row_bytes = (ENVELOPE_BYTES_MAX as u64).min(quota / 2);
-    bytes >= (quota / 100 * RETENTION_PERCENT_MAX).min(quota - row_bytes)
 }

@@ -1,0 +1,225 @@
+//! Keeps the record of what each sink lacks, and its backfills. (ADR 0064)
+
+use super::work::{ApplyContext, Decided, check_revision, reject, truncated};
+use super::{content, cursors, repair, sink, sink_history, version};
+use crate::codec::take_text;
+use crate::command::{
+    Actor, COVERAGE_FROM, ChangeCoverage, CoverageChange, CoverageUpdate, RepairFrom,
+    ReportCoverage,
+};
+use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
+use crate::outcome::Outcome;
+use crate::record::{
+    BACKFILLS_MAX, Backfill, BackfillScope, Coverage, DeadLetter, PendingRepair, Sink, SinkFilter,
+    SkipReason,
+};
+use crate::rejection::Message;
+use crate::space::Space;
+use crate::{keys, query};
+
+/// Starts the record of a new sink, whose first event follows the sequence `start`.
+pub(super) fn create(
+    work: &mut ApplyContext<'_>,
+    (org, sink): (&OrgId, &SinkId),
+    filter: &SinkFilter,
+    start: u64,
+) -> Decided<()> {
+    if !is_recorded(work)? {
+        return Ok(());
+    }
+    // A deleted sink may have delivered these events to the same destination, with other settings.
+    let deleted_at = work.rows.record(Space::EventIndex, &keys::last_sink_deletion(org))?;
+    let mut coverage = Coverage {
+        filter: filter.clone(),
+        filter_after: start,
+        reformatted_through: deleted_at.unwrap_or(0),
+        ..Coverage::default()
+    };
+    coverage.skip(SkipReason::StartedLater, (0, start), work.entry.now);
+    write(work, (org, sink), &coverage)
+}
+
+/// Deletes the records of a sink that is being deleted.
+pub(super) fn delete(work: &mut ApplyContext<'_>, (org, sink): (&OrgId, &SinkId)) -> Decided<()> {
+    if !is_recorded(work)? {
+        return Ok(());
+    }
+    work.rows.delete(Space::SinkHistory, keys::sink_coverage(org, sink))?;
+    work.rows.delete_range(Space::SinkHistory, &keys::discarded_range(org, sink), &|_| true)?;
+    let last = query::counters(&work.rows, org)?.journal_last;
+    if last > 0 {
+        work.rows.put_record(Space::EventIndex, keys::last_sink_deletion(org), &last)?;
+    }
+    Ok(())
+}
+
+/// Records that a seek or a repair is about to move a sink's cursor.
+pub(super) fn record_move(
+    work: &mut ApplyContext<'_>,
+    sink: &Sink,
+    from: u64,
+    to: u64,
+) -> Decided<()> {
+    if !is_recorded(work)? {
+        return Ok(());
+    }
+    let mut coverage = query::coverage(&work.rows, sink)?;
+    coverage.rewind(to);
+    coverage.skip(SkipReason::Seek, (from, to), work.entry.now);
+    coverage.repair = None;
+    forget_discards(work, sink, &|_, _, sequence| sequence > to)?;
+    write(work, (&sink.org_id, &sink.sink_id), &coverage)
+}
+
+/// Records dead letters that are about to be discarded, in the order of their sequences.
+pub(super) fn record_discards(
+    work: &mut ApplyContext<'_>,
+    (org, id): (&OrgId, &SinkId),
+    letters: &[DeadLetter],
+) -> Decided<()> {
+    if letters.is_empty() || !is_recorded(work)? {
+        return Ok(());
+    }
+    let sink = sink::existing(work, org, id)?;
+    for DeadLetter { app_id, document, sequence, .. } in letters {
+        let earlier = query::discarded_event(&work.rows, &sink, app_id, document)?;
+        let newest = earlier.max(Some((*sequence, work.entry.now))).unwrap_or_default();
+        let key = keys::discarded_event(org, id, app_id, document);
+        work.rows.put_record(Space::SinkHistory, key, &newest)?;
+    }
+    let mut coverage = query::coverage(&work.rows, &sink)?;
+    if !coverage.backfills.is_empty() {
+        coverage.restart_backfills();
+        write(work, (org, id), &coverage)?;
+        content::reopen(work, sink)?;
+    }
+    Ok(())
+}
+
+pub(super) fn change(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    command: ChangeCoverage,
+) -> Decided {
+    let ChangeCoverage { org_id, sink_id, change } = command;
+    let sink = sink::existing(work, &org_id, &sink_id)?;
+    let mut coverage = query::coverage(&work.rows, &sink)?;
+    match change {
+        CoverageChange::Backfill { scope, resends } => {
+            if let Some(app) = &scope.app_id {
+                work.parent_formation(&org_id, app)?;
+            }
+            if coverage.backfills.len() >= BACKFILLS_MAX {
+                return reject(Message::TooManyBackfills);
+            }
+            let index = work.entry.index;
+            coverage.backfills.push(Backfill { index, scope, resends, position: None, sent: 0 });
+            // A repair has to restore what the backfill sends, which precedes the sink's start.
+            let mut cursor = query::cursor(&work.rows, &org_id, &sink_id)?.unwrap_or_default();
+            cursor.origin = Some(0);
+            cursors::write(work, (&org_id, &sink_id), cursor)?;
+        }
+        CoverageChange::Dismiss => {
+            coverage.backfills.clear();
+            coverage.skips.iter_mut().for_each(|skip| skip.is_accepted = true);
+        }
+        CoverageChange::Repair(is_confirmed) => {
+            let Some(pending) = coverage.repair.filter(|one| one.revision == sink.revision) else {
+                return reject(Message::NoPendingRepair);
+            };
+            coverage = decide_repair(work, actor, &sink, pending, is_confirmed)?;
+        }
+    }
+    write(work, (&org_id, &sink_id), &coverage)?;
+    content::reopen(work, sink)?;
+    Ok(Outcome::Done)
+}
+
+/// Starts a repair, or accepts the destination as it is. Returns the resulting record.
+fn decide_repair(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    sink: &Sink,
+    pending: PendingRepair,
+    is_confirmed: bool,
+) -> Decided<Coverage> {
+    let PendingRepair { from, reason, checkpoint, .. } = pending;
+    let mut cursor = query::cursor(&work.rows, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
+    sink_history::reset(work, sink)?;
+    if is_confirmed {
+        let loss = repair::Loss { round: cursor.round, from, reason, checkpoint };
+        repair::start(work, actor, sink, loss)?;
+        return Ok(query::coverage(&work.rows, sink)?);
+    }
+    let mut coverage = query::coverage(&work.rows, sink)?;
+    let after = if let RepairFrom::After(sequence) = from { sequence } else { 0 };
+    coverage.skip(SkipReason::Lost, (after, cursor.highest()), work.entry.now);
+    coverage.repair = None;
+    (cursor.round, cursor.checkpoint, cursor.trouble) = (Some(work.entry.index), checkpoint, None);
+    cursors::write(work, (&sink.org_id, &sink.sink_id), cursor)?;
+    Ok(coverage)
+}
+
+pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportCoverage) -> Decided {
+    let ReportCoverage { org_id, sink_id, revision, update, .. } = command;
+    let sink = sink::existing(work, &org_id, &sink_id)?;
+    check_revision(Some(revision), sink.revision)?;
+    let mut coverage = query::coverage(&work.rows, &sink)?;
+    match update {
+        CoverageUpdate::Opened(opening) => {
+            let head = query::counters(&work.rows, &org_id)?.journal_last;
+            coverage.open(&sink.filter, opening, head, work.entry.now);
+        }
+        CoverageUpdate::Backfilled { index, position, sent } => {
+            let Some(running) = coverage.backfills.first_mut().filter(|one| one.index == index)
+            else {
+                return Ok(Outcome::Done);
+            };
+            (running.position, running.sent) = (position, sent);
+            if running.position.is_none() {
+                let scope: BackfillScope = coverage.backfills.remove(0).scope;
+                coverage.fill(&scope);
+                forget_discards(work, &sink, &|app, key, _| scope.contains(app, key))?;
+            }
+        }
+        CoverageUpdate::Lost(pending) => {
+            let reason = truncated(&pending.reason).to_owned();
+            let checkpoint = cursors::bounded(pending.checkpoint);
+            coverage.repair = Some(PendingRepair::new(revision, pending.from, reason, checkpoint));
+        }
+    }
+    write(work, (&org_id, &sink_id), &coverage)?;
+    Ok(Outcome::Done)
+}
+
+/// Deletes the records of the discarded events for which `is_sent` returns `true`.
+fn forget_discards(
+    work: &mut ApplyContext<'_>,
+    sink: &Sink,
+    is_sent: &dyn Fn(&AppId, &DocumentKey, u64) -> bool,
+) -> Decided<()> {
+    let (range, mut sent) = (keys::discarded_range(&sink.org_id, &sink.sink_id), Vec::new());
+    let mut visit = |row: &[u8], (sequence, _): (u64, u64)| {
+        if let Some((app, rest)) = row.strip_prefix(range.0.as_slice()).and_then(take_text)
+            && let Some((key, _)) = take_text(rest)
+            && is_sent(&AppId::from_trusted(app), &DocumentKey::from_trusted(key), sequence)
+        {
+            sent.push(row.to_vec());
+        }
+        true
+    };
+    query::scan_records(&work.rows, Space::SinkHistory, &range, false, &mut visit)?;
+    Ok(sent.into_iter().try_for_each(|row| work.rows.delete(Space::SinkHistory, row))?)
+}
+
+fn is_recorded(work: &ApplyContext<'_>) -> Decided<bool> {
+    Ok(version::current(&work.rows)? >= COVERAGE_FROM)
+}
+
+fn write(
+    work: &mut ApplyContext<'_>,
+    (org, sink): (&OrgId, &SinkId),
+    coverage: &Coverage,
+) -> Decided<()> {
+    Ok(work.rows.put_record(Space::SinkHistory, keys::sink_coverage(org, sink), coverage)?)
+}

@@ -1,0 +1,98 @@
+//! Remembers the documents of a deleted formation, so that sinks can be sent their deletions: on request, or at the
+//! latest when another formation takes the same ID.
+
+use super::version;
+use super::work::{ApplyContext, Decided};
+use crate::codec::{self, take_text};
+use crate::command::COVERAGE_FROM;
+use crate::hash::sha256;
+use crate::ids::{AppId, DocumentKey, OrgId};
+use crate::record::{
+    DeletionReason, EventKind, EventRun, Images, JournalRow, Provenance, RunEvent,
+};
+use crate::space::Space;
+use crate::{keys, query};
+
+/// Maximum number of deletions per journal row.
+const ROW_EVENTS_MAX: usize = 256;
+
+/// Records the live documents of a formation that is about to be deleted.
+pub(super) fn record(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
+    if version::current(&work.rows)? < COVERAGE_FROM {
+        return Ok(());
+    }
+    let (mut live, mut has_documents) = (Vec::new(), false);
+    query::scan_documents(&work.rows, (org, app), "", None, &mut |key, head| {
+        has_documents = true;
+        live.extend((!head.deleted).then_some((key, head.document_sequence)));
+        true
+    })?;
+    for (key, document_sequence) in live {
+        work.rows.put_record(
+            Space::EventIndex,
+            keys::leftover(org, app, &key),
+            &document_sequence,
+        )?;
+    }
+    if has_documents {
+        work.rows.put_record(
+            Space::EventIndex,
+            keys::deleted_formation(org, app),
+            &work.entry.now,
+        )?;
+    }
+    Ok(())
+}
+
+/// Ends the predecessor of a formation that is being created, so that their documents don't mix in any sink.
+pub(super) fn replace(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
+    let key = keys::deleted_formation(org, app);
+    if work.rows.record::<u64>(Space::EventIndex, &key)?.is_none() {
+        return Ok(());
+    }
+    work.rows.delete(Space::EventIndex, key)?;
+    send_deletions(work, org, app)
+}
+
+/// Journals the deletions. They may exceed the journal's quota, because they are small and must not be lost.
+pub(super) fn send_deletions(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
+    let (range, mut leftovers) = (keys::leftover_range(org, app), Vec::new());
+    query::scan_records(&work.rows, Space::EventIndex, &range, false, &mut |row, last: u64| {
+        let key = row.strip_prefix(range.0.as_slice()).and_then(take_text);
+        leftovers.extend(key.map(|(key, _)| (DocumentKey::from_trusted(key), last)));
+        true
+    })?;
+    if leftovers.is_empty() {
+        return Ok(());
+    }
+    work.rows.delete_range(Space::EventIndex, &range, &|_| true)?;
+    let mut counters = query::counters(&work.rows, org)?;
+    let actor = DeletionReason::FormationDeleted.actor();
+    let event = RunEvent {
+        change_hash: sha256([actor.as_bytes(), &work.entry.index.to_be_bytes()]),
+        patches: b"[]".to_vec(),
+        wrapping: None,
+        images: Some(Images::default()),
+    };
+    for documents in leftovers.chunks(ROW_EVENTS_MAX) {
+        let deletion = |(document, last): &(DocumentKey, u64)| EventRun {
+            app_id: app.clone(),
+            document: document.clone(),
+            kind: EventKind::Tombstone,
+            actor: actor.clone(),
+            observed_at: work.entry.now,
+            document_sequence: last.saturating_add(1),
+            events: vec![event.clone()],
+            provenance: Some(Provenance::default()),
+        };
+        let (first_sequence, runs) =
+            (counters.journal_last + 1, documents.iter().map(deletion).collect());
+        let row = codec::encode(&JournalRow { first_sequence, unused: [], runs });
+        counters.journal_last += documents.len() as u64;
+        counters.journal_bytes = counters.journal_bytes.saturating_add(row.len() as u64);
+        work.rows.put_fresh(Space::Journal, keys::journal(org, counters.journal_last), row);
+    }
+    work.rows.put_record(Space::OrganizationCounters, keys::organization(org), &counters)?;
+    work.effects.journal = true;
+    Ok(())
+}

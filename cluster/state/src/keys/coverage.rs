@@ -1,0 +1,61 @@
+//! Keys of the records of what sinks lack, and of what deleted formations have left in them.
+
+use super::{KeyRange, of_organization};
+use crate::codec::Key;
+use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
+
+/// Returns the key of a sink's [`crate::record::Coverage`] in [`crate::Space::SinkHistory`].
+pub fn sink_coverage(org: &OrgId, sink: &SinkId) -> Vec<u8> {
+    of_organization(org).text(sink.as_str()).text("coverage").into_bytes()
+}
+
+/// Returns the key in [`crate::Space::SinkHistory`] of a document's newest discarded event: its sequence, and when it
+/// was discarded.
+pub fn discarded_event(org: &OrgId, sink: &SinkId, app: &AppId, key: &DocumentKey) -> Vec<u8> {
+    discarded(org, sink).text(app.as_str()).text(key.as_str()).into_bytes()
+}
+
+/// Returns the range of a sink's [`discarded_event`] rows.
+pub fn discarded_range(org: &OrgId, sink: &SinkId) -> KeyRange {
+    discarded(org, sink).range()
+}
+
+fn discarded(org: &OrgId, sink: &SinkId) -> Key {
+    of_organization(org).text(sink.as_str()).text("discarded")
+}
+
+/// Returns the key of [`crate::query::bound_ids_from`] in [`crate::Space::Cluster`].
+pub fn bound_ids_from() -> Vec<u8> {
+    Key::new().text("bound_ids_from").into_bytes()
+}
+
+/// Returns the key in [`crate::Space::EventIndex`] of the journal's last sequence when a sink was last deleted.
+pub fn last_sink_deletion(org: &OrgId) -> Vec<u8> {
+    without_formation(org, "sinks").into_bytes()
+}
+
+/// Returns the key in [`crate::Space::EventIndex`] of the time at which a formation was deleted.
+pub fn deleted_formation(org: &OrgId, app: &AppId) -> Vec<u8> {
+    without_formation(org, "formations").text(app.as_str()).into_bytes()
+}
+
+/// Returns the range of an organization's [`deleted_formation`] rows.
+pub fn deleted_formation_range(org: &OrgId) -> KeyRange {
+    without_formation(org, "formations").range()
+}
+
+/// Returns the key in [`crate::Space::EventIndex`] of the last document sequence of a deleted formation's document,
+/// whose deletion the sinks haven't been sent.
+pub fn leftover(org: &OrgId, app: &AppId, key: &DocumentKey) -> Vec<u8> {
+    without_formation(org, "leftovers").text(app.as_str()).text(key.as_str()).into_bytes()
+}
+
+/// Returns the range of a formation's [`leftover`] rows.
+pub fn leftover_range(org: &OrgId, app: &AppId) -> KeyRange {
+    without_formation(org, "leftovers").text(app.as_str()).range()
+}
+
+/// No formation has an empty ID, so these rows are deleted only with their organization.
+fn without_formation(org: &OrgId, kind: &str) -> Key {
+    of_organization(org).text("").text(kind)
+}

@@ -1,0 +1,42 @@
+//! Reads of what sinks lack, and of deleted formations.
+
+use super::{record, scan_records};
+use crate::codec::take_text;
+use crate::ids::{AppId, DocumentKey, OrgId};
+use crate::keys;
+use crate::record::{Coverage, Sink};
+use crate::space::{ReadError, Reader, Space};
+
+/// Returns the record of what a sink lacks.
+pub fn coverage(reader: &dyn Reader, sink: &Sink) -> Result<Coverage, ReadError> {
+    let Sink { org_id, sink_id, filter, .. } = sink;
+    if let Some(stored) = record(reader, Space::SinkHistory, &keys::sink_coverage(org_id, sink_id))?
+    {
+        return Ok(stored);
+    }
+    let cursor = super::cursor(reader, org_id, sink_id)?.unwrap_or_default();
+    Ok(Coverage::unrecorded(filter.clone(), &cursor))
+}
+
+/// Returns the sequence of a document's newest dead letter that was discarded and not backfilled since, and the Unix
+/// time in ms of the discard.
+pub fn discarded_event(
+    reader: &dyn Reader,
+    sink: &Sink,
+    app: &AppId,
+    key: &DocumentKey,
+) -> Result<Option<(u64, u64)>, ReadError> {
+    let key = keys::discarded_event(&sink.org_id, &sink.sink_id, app, key);
+    record(reader, Space::SinkHistory, &key)
+}
+
+/// Returns the IDs of an organization's formations that were deleted since cluster version 9, and not created again.
+pub fn deleted_formations(reader: &dyn Reader, org: &OrgId) -> Result<Vec<AppId>, ReadError> {
+    let (range, mut found) = (keys::deleted_formation_range(org), Vec::new());
+    scan_records(reader, Space::EventIndex, &range, false, &mut |key, _: u64| {
+        let id = key.strip_prefix(range.0.as_slice()).and_then(take_text);
+        found.extend(id.map(|(id, _)| AppId::from_trusted(id)));
+        true
+    })?;
+    Ok(found)
+}

@@ -1,0 +1,149 @@
+//! The settings of sinks that require cluster version 9. The released settings structs can't gain fields.
+
+use std::collections::BTreeMap;
+use std::ops::Not;
+
+use peat_gateway_state::record::SinkKind;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+/// Further settings of a sink. An update replaces all of them. Requires cluster version 9.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SinkOptions {
+    /// If not empty, the only fields that events contain, as dotted paths. `redact` applies within them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keep_fields: Vec<String>,
+    /// Whether `before` is always null. Requires the payload `state`.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub omit_before: bool,
+    /// Whether the sink waits for an operator's decision before it repairs a destination that has lost data.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub confirm_repairs: bool,
+    /// Whether a sink with `s3` or `kafka.msk_iam_region` signs its requests with the AWS identity of the nodes instead
+    /// of its own credentials. Only a platform administrator can save such a sink.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub aws_node_identity: bool,
+    /// For a `Kafka` sink.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kafka: Option<KafkaOptions>,
+    /// For a `Nats` sink.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nats: Option<NatsOptions>,
+    /// For a `File` sink that writes to the leader's disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<FileOptions>,
+    /// Makes a `File` sink write to an S3-compatible bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub s3: Option<S3Options>,
+}
+
+impl SinkOptions {
+    /// The key under which a sink's stored settings contain its options.
+    pub const STORED_KEY: &str = "options";
+
+    /// Returns the options in a sink's stored settings.
+    ///
+    /// # Errors
+    /// This build doesn't understand them.
+    pub fn read(stored: &SinkKind) -> serde_json::Result<Self> {
+        let SinkKind::Described { settings, .. } = stored else { return Ok(Self::default()) };
+        let settings: Value = serde_json::from_str(settings)?;
+        settings.get(Self::STORED_KEY).map_or_else(|| Ok(Self::default()), Self::deserialize)
+    }
+
+    /// Like [`SinkOptions::read`], for display. Delivery must not ignore an error.
+    pub fn of(stored: &SinkKind) -> Self {
+        Self::read(stored).unwrap_or_default()
+    }
+
+    /// Whether these options differ from `other` at most in what events contain and in how repairs start.
+    pub fn has_destination_of(&self, other: &Self) -> bool {
+        let Self { keep_fields, omit_before, confirm_repairs, .. } = other.clone();
+        Self { keep_fields, omit_before, confirm_repairs, ..self.clone() } == *other
+    }
+
+    /// Removes the groups that set nothing, so that equivalent options are equal.
+    pub fn normalize(&mut self) {
+        self.kafka.take_if(|kafka| *kafka == KafkaOptions::default());
+        self.nats.take_if(|nats| *nats == NatsOptions::default());
+        self.file.take_if(|file| *file == FileOptions::default());
+    }
+}
+
+/// Further settings of a Kafka sink.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct KafkaOptions {
+    /// Enables SASL/OAUTHBEARER with tokens from this OAuth 2.0 endpoint. The credentials' `user` and `password` are
+    /// the client ID and secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oauth_token_url: Option<String>,
+    /// The scope to request from `oauth_token_url`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oauth_scope: Option<String>,
+    /// Enables IAM authentication to Amazon MSK in this region, which implies TLS. The credentials' `user`, `password`
+    /// and `token` are the access key ID, the secret access key and an optional session token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub msk_iam_region: Option<String>,
+    /// Whether record batches are compressed with zstd. Excludes `compression`.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub zstd: bool,
+    /// Maximum size in bytes of a produce request before compression (4 KiB to 64 MiB). A larger event becomes a dead
+    /// letter. By default, only the topic's limit applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_bytes_max: Option<u64>,
+    /// Whether Debezium's keys and values lack their inline schema, as `schemas.enable=false` expects.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub omit_schema: bool,
+    /// librdkafka properties. Only those that can't affect order, durability or security are accepted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub properties: BTreeMap<String, String>,
+}
+
+/// Further settings of a NATS sink.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct NatsOptions {
+    /// The JetStream domain that has the stream, if the sink connects through a leaf node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<String>,
+    /// The maximum size in bytes of the stream, if the sink creates it (at least 1 MiB). A full stream drops its oldest
+    /// messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_bytes: Option<u64>,
+}
+
+/// Further settings of a file sink.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct FileOptions {
+    /// Whether the sink writes compressed files in `collection=…/date=…/` folders, as it does in a bucket.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub partitioned: bool,
+    /// Every node deletes the sink's files this many ms after their last write (at least 1 second).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_ms: Option<u64>,
+}
+
+/// The bucket of a file sink. Objects are named `<prefix>/<org>/<name>/collection=…/date=…/….ndjson.gz`. The
+/// credentials' `user`, `password` and `token` are the access key ID, the secret access key and an optional session
+/// token.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct S3Options {
+    /// `s3://bucket` or `s3://bucket/prefix`.
+    pub url: String,
+    /// The `http` or `https` URL of a server other than Amazon S3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// The bucket's region. Defaults to `us-east-1`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+}

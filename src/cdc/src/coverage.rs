@@ -1,0 +1,215 @@
+//! Answers what a sink's destination lacks, from the sink's record of skips. (ADR 0064)
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use peat_gateway_state::ids::{AppId, DocumentKey};
+use peat_gateway_state::record::{
+    Backfill, Coverage, Cursor, Document, Opening, Payload, Sink, SkipReason,
+};
+use peat_gateway_state::{ReadError, Reader, query};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use tokio::time::Instant;
+
+use super::attempt_log::AttemptLog;
+use super::content;
+use super::journal::{Journal, read_blocking};
+use super::sinks::credentials::{SecretText, SinkCredentials};
+use super::sinks::{Settings, SinkType};
+
+/// The number of missing documents at which counting stops.
+const COUNTED_MAX: usize = 1000;
+/// Minimum interval between counts of the missing documents.
+const COUNT_INTERVAL: Duration = Duration::from_secs(1);
+/// After counting, the sink waits this many times as long before it counts again.
+const RECOUNT_DELAY_FACTOR: u32 = 200;
+
+/// Why a destination lacks something of a document.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Gap {
+    /// Why it was skipped.
+    pub reason: SkipReason,
+    /// Whether it lacks the latest event. Otherwise, it may lack earlier patches.
+    pub is_latest: bool,
+}
+
+/// Returns a sink's record as its next worker will update it, so that it is right while the sink is paused.
+///
+/// # Errors
+/// The state can't be read.
+pub fn current(view: &dyn Reader, sink: &Sink) -> Result<Coverage, ReadError> {
+    let mut coverage = query::coverage(view, sink)?;
+    let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
+    if let Ok(settings) = Settings::read(&sink.sink_type) {
+        let changed_at = sink.changed.as_ref().map_or(0, |changed| changed.at);
+        coverage.open(&sink.filter, opening(&settings, &cursor), 0, changed_at);
+    }
+    Ok(coverage)
+}
+
+/// Returns what a sink's destination lacks of a document that passes its filter.
+///
+/// # Errors
+/// The state can't be read.
+pub fn gap(
+    view: &dyn Reader,
+    (sink, coverage): (&Sink, &Coverage),
+    (app, key): (&AppId, &DocumentKey),
+    head: &Document,
+) -> Result<Option<Gap>, ReadError> {
+    let discarded = query::discarded_event(view, sink, app, key)?.map(|(sequence, _)| sequence);
+    let latest = match discarded.is_some() && discarded == head.sequence {
+        true => Some(SkipReason::Discarded),
+        false => coverage.skip_of(app, key, head).map(|skip| skip.reason),
+    };
+    // A Postgres sink writes whole documents with any payload.
+    let needs_all = sink.payload != Some(Payload::State) && sink.sink_type.name() != "Postgres";
+    let earlier = || match discarded {
+        _ if !needs_all || head.deleted => None,
+        Some(_) => Some(SkipReason::Discarded),
+        None => coverage.earlier_skip_of(app, key, head).map(|skip| skip.reason),
+    };
+    let gap = |is_latest| move |reason| Gap { reason, is_latest };
+    Ok(latest.map(gap(true)).or_else(|| earlier().map(gap(false))))
+}
+
+impl Gap {
+    /// Whether a backfill sends the document. A destination that never had it needs no deletion.
+    pub fn needs_backfill(self, head: &Document) -> bool {
+        use SkipReason::{Moved, Reformatted, StartedLater};
+        !(head.deleted && matches!(self.reason, StartedLater | Moved | Reformatted))
+    }
+}
+
+/// Returns a reason as a phrase that follows "because".
+pub fn describe(reason: SkipReason) -> &'static str {
+    match reason {
+        SkipReason::StartedLater => "the sink started after the change",
+        SkipReason::Filtered => "an earlier filter excluded the change",
+        SkipReason::Seek => "a seek skipped the change",
+        SkipReason::Moved => "the change went to the sink's earlier destination",
+        SkipReason::Reformatted => "the sink's payload, redaction or decoding has changed since",
+        SkipReason::Lost => "the destination lost data, and its repair was declined",
+        SkipReason::Discarded => "the change's dead letter was discarded",
+        _ => "the change is older than the sink's records",
+    }
+}
+
+/// Describes the destination that delivery resumes with.
+pub(crate) fn opening(settings: &Settings, cursor: &Cursor) -> Opening {
+    let mut opening = Opening::default();
+    opening.destination = fingerprint(settings.place().as_bytes());
+    opening.is_move_harmless = matches!(settings.sink_type, SinkType::Webhook(_));
+    opening.through = cursor.highest();
+    opening
+}
+
+/// Identifies the settings that determine the bytes of a sink's events.
+pub(crate) fn format_fingerprint(
+    sink: &Sink,
+    settings: &Settings,
+    credentials: &SinkCredentials,
+    decoder: [u8; 32],
+) -> u32 {
+    let redaction = sink.redaction.clone().unwrap_or_default();
+    let hash_key = credentials.hash_key.as_ref().filter(|_| !redaction.hash.is_empty());
+    let sorted = |list: &[String]| list.iter().cloned().collect::<std::collections::BTreeSet<_>>();
+    let lists = [&redaction.drop, &redaction.hash, &settings.options.keep_fields];
+    let lists = lists.map(|list| sorted(list));
+    let inputs = json!([
+        sink.payload == Some(Payload::State),
+        sink.unwrap_value == Some(true),
+        lists,
+        hash_key.map(SecretText::expose).map(|key| hex::encode(Sha256::digest(key))),
+        settings.options.omit_before,
+        hex::encode(decoder),
+    ]);
+    fingerprint(inputs.to_string().as_bytes())
+}
+
+/// Returns a digest that is too short to be of use against a key among its inputs.
+fn fingerprint(bytes: &[u8]) -> u32 {
+    Sha256::digest(bytes).iter().take(4).fold(0, |all, byte| (all << 8) | u32::from(*byte))
+}
+
+/// Visits the documents that pass a sink's filter and that a backfill has yet to reach, while `visit` returns `true`.
+pub(crate) fn scan(
+    view: &dyn Reader,
+    sink: &Sink,
+    backfill: &Backfill,
+    visit: &mut dyn FnMut(&AppId, DocumentKey, &Document) -> Result<bool, ReadError>,
+) -> Result<(), ReadError> {
+    let Backfill { scope, position, .. } = backfill;
+    let prefix = scope.document.as_ref().map(DocumentKey::as_str).or(scope.collection.as_deref());
+    let is_selected = |app: &AppId| {
+        scope.app_id.as_ref().is_none_or(|only| only == app)
+            && (sink.filter.app_ids.is_empty() || sink.filter.app_ids.contains(app))
+            && position.as_ref().is_none_or(|(last, _)| last <= app)
+    };
+    let formations = query::formations(view, &sink.org_id, None, usize::MAX)?.into_iter();
+    for app in formations.map(|formation| formation.app_id).filter(is_selected) {
+        let after = position.as_ref().filter(|(last, _)| *last == app).map(|(_, key)| key);
+        let mut continues = Ok(true);
+        let mut each = |key: DocumentKey, head: Document| {
+            if scope.contains(&app, &key) && sink.filter.matches(&app, &key, content::kind(&head)) {
+                continues = visit(&app, key, &head);
+            }
+            matches!(continues, Ok(true))
+        };
+        query::scan_documents(view, (&sink.org_id, &app), prefix.unwrap_or(""), after, &mut each)?;
+        if !continues? {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Keeps a sink's warning about missing documents up to date, until the future is dropped.
+pub(crate) async fn warn<J: Journal>(journal: &Arc<J>, sink: &Sink, log: &AttemptLog) -> ! {
+    loop {
+        let (started, owned) = (Instant::now(), sink.clone());
+        match read_blocking(journal, move |journal| warning(journal, &owned)).await {
+            // Only a change of the sink, which restarts this task, can add to what it lacks.
+            Ok(None) => break,
+            Ok(warning) => log.set_missing(warning),
+            Err(error) => tracing::warn!(%error, "failed to count a sink's missing documents"),
+        }
+        tokio::time::sleep(COUNT_INTERVAL.max(started.elapsed() * RECOUNT_DELAY_FACTOR)).await;
+    }
+    log.set_missing(None);
+    std::future::pending().await
+}
+
+fn warning<J: Journal>(journal: &J, sink: &Sink) -> Result<Option<String>, ReadError> {
+    if journal.coverage(sink)?.is_none() {
+        return Ok(None);
+    }
+    let view = journal.view();
+    let mut coverage = current(view.as_ref(), sink)?;
+    coverage.skips.retain(|skip| !skip.is_accepted);
+    if coverage.skips.is_empty() {
+        return Ok(None);
+    }
+    let (mut count, mut reason) = (0, None);
+    scan(view.as_ref(), sink, &Backfill::default(), &mut |app, key, head| {
+        let found = gap(view.as_ref(), (sink, &coverage), (app, &key), head)?;
+        if let Some(gap) = found.filter(|gap| !head.deleted && gap.reason != SkipReason::Discarded)
+        {
+            (count, reason) = (count + 1, Some(gap.reason));
+        }
+        Ok(count < COUNTED_MAX)
+    })?;
+    Ok(reason.map(|reason| {
+        let count = if count < COUNTED_MAX { count.to_string() } else { format!("{count} or more") };
+        let cause = match reason {
+            SkipReason::Filtered => "the filter was widened",
+            _ => "the destination was changed",
+        };
+        format!(
+            "documents that the destination lacks since {cause}: {count}; run `sink backfill` to send them, or \
+             `sink backfill --dismiss` to leave them out"
+        )
+    }))
+}

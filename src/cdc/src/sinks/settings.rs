@@ -1,0 +1,220 @@
+//! A sink's type together with its options, which add to the type's rules. Both are stored as one JSON object.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use peat_gateway_api_types::SinkOptions;
+use peat_gateway_state::command::COVERAGE_FROM;
+use peat_gateway_state::record::SinkKind;
+use serde_json::json;
+
+use super::credentials::SinkCredentials;
+use super::{Destination, Invalid, Kind, NodeSettings, OpenContext, Server, SinkType};
+use super::{file, kafka, nats, server_url};
+
+/// Everything that describes a sink's destination, apart from its credentials.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Settings {
+    /// The type and its settings.
+    pub sink_type: SinkType,
+    /// The further settings.
+    pub options: SinkOptions,
+}
+
+impl Settings {
+    /// Combines a type with options.
+    pub fn new(sink_type: SinkType, mut options: SinkOptions) -> Self {
+        options.normalize();
+        Self { sink_type, options }
+    }
+
+    /// Parses a stored form.
+    ///
+    /// # Errors
+    /// This build doesn't understand the settings.
+    pub fn read(stored: &SinkKind) -> Result<Self, Invalid> {
+        let options = SinkOptions::read(stored).map_err(|error| {
+            Invalid::new("", format!("could not read the sink's options: {error}"))
+        })?;
+        Ok(Self { sink_type: SinkType::read(stored)?, options })
+    }
+
+    /// Returns the stored form, which is that of the type alone if there are no options.
+    pub fn stored(&self) -> SinkKind {
+        if self.options == SinkOptions::default() {
+            return self.sink_type.stored();
+        }
+        let kind = self.sink_type.name().to_owned();
+        let mut settings = json!(self.sink_type)[&kind].take();
+        settings[SinkOptions::STORED_KEY] = json!(self.options);
+        SinkKind::Described { kind, settings: settings.to_string(), version: COVERAGE_FROM }
+    }
+
+    /// Validates the options, and applies the outbound policy to the servers that they name. Each error's field is
+    /// relative to `options`.
+    ///
+    /// # Errors
+    /// An option is invalid, or doesn't apply to the sink's type.
+    pub fn check_options(&self, node: &NodeSettings, org: &str) -> Result<(), Invalid> {
+        let SinkOptions { kafka, nats, file, s3, .. } = &self.options;
+        let groups = [
+            ("kafka", kafka.is_some(), "Kafka"),
+            ("nats", nats.is_some(), "Nats"),
+            ("file", file.is_some(), "File"),
+            ("s3", s3.is_some(), "File"),
+        ];
+        for (field, is_set, kind) in groups {
+            if is_set && kind != self.sink_type.name() {
+                return Err(Invalid::of(
+                    field,
+                    &format!("applies only to a {kind} sink; remove it"),
+                ));
+            }
+        }
+        if self.options.aws_node_identity && !self.signs_for_aws() {
+            return Err(Invalid::of("aws_node_identity", "requires s3 or kafka.msk_iam_region"));
+        }
+        match &self.sink_type {
+            SinkType::Kafka(sink) => {
+                kafka.iter().try_for_each(|options| kafka::check_options(sink, options))?
+            }
+            SinkType::Nats(_) => nats.iter().try_for_each(nats::check_options)?,
+            SinkType::File(sink) => file::check_options(sink, &self.options)?,
+            SinkType::Webhook(_) | SinkType::Redis(_) | SinkType::Postgres(_) => {}
+        }
+        let server = self.http_server().and_then(|url| server_url::server(&url, 0));
+        let checked =
+            server.map_or(Ok(()), |(host, port)| node.server_guard(org).check(&host, port));
+        checked.map_err(|denied| Invalid::new("", denied.to_string()))
+    }
+
+    /// Builds the destination without connecting.
+    ///
+    /// # Errors
+    /// As for [`SinkType::open`].
+    pub fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+        rustls::crypto::ring::default_provider().install_default().ok();
+        match &self.sink_type {
+            #[cfg(feature = "kafka")]
+            SinkType::Kafka(sink) => kafka::open(sink, &self.options, context),
+            #[cfg(feature = "nats")]
+            SinkType::Nats(sink) => {
+                nats::open(sink, self.options.nats.clone().unwrap_or_default(), context)
+            }
+            SinkType::File(sink) => file::open(sink, &self.options, context),
+            other => other.open(context),
+        }
+    }
+
+    /// Whether these settings send credentials only to servers that received them under the `old` settings.
+    pub fn uses_only_servers_of(&self, old: &Self) -> bool {
+        self.sink_type.name() == old.sink_type.name() && self.servers().is_subset(&old.servers())
+    }
+
+    /// Names the topic, table, stream or folder that the sink fills. It omits the server if the sink notices by itself
+    /// that another server lacks its data. Its fingerprint is stored, so the text must not change between releases.
+    pub fn place(&self) -> String {
+        match (&self.sink_type, &self.options) {
+            (SinkType::Kafka(sink), _) => format!("{} {}", sink.topic, sink.needs_state_payload()),
+            (SinkType::Nats(sink), _) => sink.subject_prefix.clone(),
+            (SinkType::Redis(sink), _) => sink.stream.clone(),
+            (SinkType::Postgres(sink), _) => sink.schema.clone(),
+            (SinkType::Webhook(sink), _) => {
+                sink.url.split('?').next().unwrap_or_default().to_owned()
+            }
+            (SinkType::File(sink), SinkOptions { s3: Some(s3), .. }) => {
+                format!("{} {}/{}", s3.endpoint.as_deref().unwrap_or_default(), s3.url, sink.name)
+            }
+            (SinkType::File(sink), options) => {
+                format!(
+                    "{} {}",
+                    sink.name,
+                    options.file.as_ref().is_some_and(|file| file.partitioned)
+                )
+            }
+        }
+    }
+
+    fn signs_for_aws(&self) -> bool {
+        self.options.s3.is_some() || self.msk_region().is_some()
+    }
+
+    fn msk_region(&self) -> Option<&String> {
+        self.options.kafka.as_ref()?.msk_iam_region.as_ref()
+    }
+
+    fn token_url(&self) -> Option<&String> {
+        self.options.kafka.as_ref()?.oauth_token_url.as_ref()
+    }
+
+    /// Returns the URL of the HTTP server that the options name.
+    fn http_server(&self) -> Option<String> {
+        self.options.s3.as_ref().map(file::endpoint).or_else(|| self.token_url().cloned())
+    }
+}
+
+impl Kind for Settings {
+    fn version(&self) -> u16 {
+        if self.options == SinkOptions::default() {
+            self.sink_type.kind().version()
+        } else {
+            COVERAGE_FROM
+        }
+    }
+
+    fn normalize(&mut self, credentials: &mut Option<SinkCredentials>) {
+        self.sink_type.kind_mut().normalize(credentials);
+    }
+
+    fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
+        self.sink_type.check(node)
+    }
+
+    fn credential_fields(&self) -> &'static [&'static str] {
+        match (self.signs_for_aws(), self.options.aws_node_identity) {
+            (true, true) => &[],
+            (true, false) => &["user", "password", "token"],
+            (false, _) => self.sink_type.kind().credential_fields(),
+        }
+    }
+
+    fn accepts_certificates(&self) -> bool {
+        match &self.options.s3 {
+            Some(s3) => file::endpoint(s3).starts_with("https:"),
+            None => self.msk_region().is_some() || self.sink_type.kind().accepts_certificates(),
+        }
+    }
+
+    fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
+        let meaning = match (self.signs_for_aws(), self.token_url()) {
+            (true, _) if self.options.aws_node_identity => return Ok(()),
+            (true, _) => {
+                "the access key ID and the secret access key, unless aws_node_identity is set"
+            }
+            (false, Some(_)) => "the OAuth client ID and secret",
+            (false, None) => return self.sink_type.kind().check_credentials(credentials),
+        };
+        let login = credentials.login()?.map(drop);
+        login.ok_or_else(|| Invalid::of("user", &format!("and password are required: {meaning}")))
+    }
+
+    fn servers(&self) -> BTreeSet<String> {
+        // The method is part of each entry, because the brokers never see a client secret or a secret access key.
+        let method = (self.token_url(), self.msk_region(), self.options.aws_node_identity);
+        let endpoint = self.options.s3.as_ref().map(|s3| server_url::origin(&file::endpoint(s3)));
+        let servers = self.sink_type.kind().servers().into_iter().chain(endpoint);
+        servers.map(|server| format!("{server} {method:?}")).collect()
+    }
+
+    fn hosts(&self) -> Vec<Server> {
+        self.sink_type.kind().hosts()
+    }
+
+    fn request(&self) -> String {
+        match &self.options.s3 {
+            Some(s3) => format!("upload to {}", s3.url),
+            None => self.sink_type.kind().request(),
+        }
+    }
+}

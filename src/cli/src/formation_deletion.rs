@@ -1,0 +1,45 @@
+//! `formation delete`, which offers to delete the formation's documents from the sinks, too.
+
+use peat_gateway_client::requests;
+
+use crate::confirm::{self, Confirm};
+use crate::overview::DryRun;
+use crate::{Context, Exit, Failure};
+
+/// Deletes a formation.
+///
+/// # Errors
+/// The operator declined, or the gateway rejects a request or is unreachable.
+pub(crate) async fn run(
+    context: &Context,
+    (org, app): (&str, &str),
+    revision: Option<u64>,
+    (dry_run, confirm, send_deletions): (&DryRun, &Confirm, bool),
+) -> Result<(), Failure> {
+    let request = requests::delete_formation(org, app).if_match(revision);
+    let documents = match dry_run.delete_confirmed(context, request, confirm).await {
+        Ok(removed) => removed.map_or(0, |removed| removed.documents),
+        Err(failure) if send_deletions && failure.exit() == Exit::NotFound => {
+            eprintln!(
+                "note: there is no formation '{app}'; sending the deletions that it left, if any"
+            );
+            0
+        }
+        Err(failure) => return Err(failure),
+    };
+    if !send_deletions {
+        // The caller's role may not allow listing the sinks.
+        let sinks = async || context.client.call(requests::list_sinks(org)).await;
+        if documents == 0 || sinks().await.is_ok_and(|sinks| sinks.is_empty()) {
+            return Ok(());
+        }
+        eprintln!("note: the sinks' destinations still have the formation's documents");
+        if confirm.yes || !confirm::offer("Send them a deletion for each one?")? {
+            eprintln!(
+                "To delete them there, run `peat-gateway formation delete {app} --org {org} --send-deletions`."
+            );
+            return Ok(());
+        }
+    }
+    context.execute(requests::send_deletions(org, app)).await
+}

@@ -1,0 +1,91 @@
+//! The flags that select the fields of a sink's events.
+
+use clap::Args;
+use peat_gateway_api_types::RedactedFields;
+use peat_gateway_host::saved_text::trim;
+
+use super::destination::trimmed;
+use crate::Failure;
+use crate::input::invalid;
+
+#[derive(Args, Debug, Default, PartialEq)]
+pub(super) struct FieldLists {
+    /// Remove these comma-separated fields, such as owner.email, from events; can be repeated. Replaces the
+    /// sink's list of dropped fields
+    #[arg(long = "drop-field", value_name = "PATH", value_delimiter = ',')]
+    drop: Vec<String>,
+    /// Replace the values of these comma-separated fields with a keyed hash; can be repeated. Replaces the
+    /// sink's list of hashed fields
+    #[arg(long = "hash-field", value_name = "PATH", value_delimiter = ',')]
+    hash: Vec<String>,
+    /// Deliver only these comma-separated fields; can be repeated. Replaces the sink's list of kept fields
+    #[arg(long = "keep-field", value_name = "PATH", value_delimiter = ',')]
+    keep: Vec<String>,
+    /// Add to the dropped fields
+    #[arg(long = "add-drop-field", value_name = "PATH", value_delimiter = ',')]
+    add_drop: Vec<String>,
+    /// Add to the hashed fields
+    #[arg(long = "add-hash-field", value_name = "PATH", value_delimiter = ',')]
+    add_hash: Vec<String>,
+    /// Add to the kept fields
+    #[arg(long = "add-keep-field", value_name = "PATH", value_delimiter = ',')]
+    add_keep: Vec<String>,
+    /// Remove from the dropped fields
+    #[arg(long = "remove-drop-field", value_name = "PATH", value_delimiter = ',')]
+    remove_drop: Vec<String>,
+    /// Remove from the hashed fields
+    #[arg(long = "remove-hash-field", value_name = "PATH", value_delimiter = ',')]
+    remove_hash: Vec<String>,
+    /// Remove from the kept fields
+    #[arg(long = "remove-keep-field", value_name = "PATH", value_delimiter = ',')]
+    remove_keep: Vec<String>,
+    /// Empty the lists of dropped, hashed and kept fields, except for those that this command names
+    #[arg(long)]
+    clear_redaction: bool,
+}
+
+impl FieldLists {
+    /// Returns the redacted fields, if a flag changes any list, and updates the kept ones. A list without a flag keeps
+    /// its stored value, so that hashing one field doesn't stop another from being dropped.
+    pub(super) fn apply(
+        &self,
+        RedactedFields { mut drop, mut hash }: RedactedFields,
+        keep: &mut Vec<String>,
+    ) -> Result<Option<RedactedFields>, Failure> {
+        if *self == Self::default() {
+            return Ok(None);
+        }
+        self.edit("drop", &mut drop, [&self.drop, &self.add_drop, &self.remove_drop])?;
+        self.edit("hash", &mut hash, [&self.hash, &self.add_hash, &self.remove_hash])?;
+        self.edit("keep", keep, [&self.keep, &self.add_keep, &self.remove_keep])?;
+        if keep.is_empty() && !self.remove_keep.is_empty() {
+            return Err(invalid(
+                "without any kept field, all fields are delivered; for that, use --clear-redaction",
+            ));
+        }
+        Ok(Some(RedactedFields { drop, hash }))
+    }
+
+    fn edit(
+        &self,
+        name: &str,
+        list: &mut Vec<String>,
+        [all, add, remove]: [&[String]; 3],
+    ) -> Result<(), Failure> {
+        if self.clear_redaction || !all.is_empty() {
+            *list = trimmed(all);
+        }
+        for field in trimmed(add) {
+            if !list.contains(&field) {
+                list.push(field);
+            }
+        }
+        for field in remove.iter().map(|field| trim(field)) {
+            let at = list.iter().position(|listed| listed == field);
+            list.remove(at.ok_or_else(|| {
+                invalid(format!("--remove-{name}-field: the list doesn't contain '{field}'"))
+            })?);
+        }
+        Ok(())
+    }
+}

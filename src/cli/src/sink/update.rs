@@ -1,0 +1,66 @@
+//! `sink update`: shows the consequences of a change before making it.
+
+use clap::Args;
+use peat_gateway_api_types::{SinkSpec, SinkUpdatePreview};
+use peat_gateway_client::requests::{self, specs};
+use peat_gateway_client::{Client, Error};
+use peat_gateway_config::Process;
+
+use super::destination::Destination;
+use super::{Target, coverage, print};
+use crate::confirm::Warnings;
+use crate::{Context, Exit, Failure, exit_of};
+
+#[derive(Args, Debug)]
+pub(super) struct Update {
+    #[command(flatten)]
+    pub(super) target: Target,
+    #[command(flatten)]
+    destination: Destination,
+    #[command(flatten)]
+    warnings: Warnings,
+    /// Start a backfill if the update leaves the destination without some documents
+    #[arg(long)]
+    backfill: bool,
+}
+
+/// Updates a sink.
+pub(super) async fn run(context: &Context, org: &str, update: Update) -> Result<(), Failure> {
+    let Update { target: Target { sink, if_match }, destination, warnings, backfill } = update;
+    let stored = context.client.send(requests::get_sink(org, &sink)).await?;
+    let patch = destination.spec(Some(stored.json()), &Process)?;
+    let found = preview(&context.client, (org, &sink), &patch).await?;
+    let sentences: Vec<String> =
+        found.warnings.iter().map(|warning| format!("the update {warning}")).collect();
+    warnings.print_and_confirm(&sentences)?;
+    print(
+        context,
+        context
+            .client
+            .send(specs::update_sink(org, &sink, &patch).if_match(if_match))
+            .await?
+            .into_json(),
+    )?;
+    match found.backfill_reason {
+        Some(reason) => {
+            let requested = (backfill || warnings.is_unattended()).then_some(backfill);
+            coverage::offer_backfill(context, (org, &sink), &reason, requested).await
+        }
+        None => Ok(()),
+    }
+}
+
+/// Returns the consequences of an update. An earlier release reports none.
+pub(crate) async fn preview(
+    client: &Client,
+    (org, sink): (&str, &str),
+    patch: &SinkSpec,
+) -> Result<SinkUpdatePreview, Error> {
+    match client
+        .call(specs::preview_sink_update(org, sink, &patch.clone().with_credentials(None)))
+        .await
+    {
+        Err(error) if exit_of(&error) == Exit::NotFound => Ok(SinkUpdatePreview::default()),
+        result => result,
+    }
+}

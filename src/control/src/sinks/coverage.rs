@@ -1,0 +1,248 @@
+//! Explains what a sink's destination lacks, and starts backfills and repairs. (ADR 0064)
+
+use peat_gateway_api_types::{
+    BackfillBody, BackfillView, DeliveryExplanation, SinkCoverage, SkipView,
+};
+use peat_gateway_cdc::coverage::{self, Gap};
+use peat_gateway_state::command::{ChangeCoverage, CoverageChange, Extension};
+use peat_gateway_state::ids::{AppId, DocumentKey};
+use peat_gateway_state::record::{
+    Backfill, BackfillScope, Document, EventKind, Sink, Skip, SkipReason,
+};
+use peat_gateway_state::{ReadError, Reader, query};
+
+use super::{Sinks, existing_sink, sink_id};
+use crate::access::{Operation, Resource, authorize};
+use crate::{Call, Error, Reply, app_id, org_id};
+
+impl Sinks {
+    /// Returns what a sink has skipped, and its unfinished backfills.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn coverage(
+        &self,
+        call: &Call,
+        of: (&str, &str),
+    ) -> Result<Reply<SinkCoverage>, Error> {
+        self.read_sink(call, of, view).await
+    }
+
+    /// Returns whether a sink has a document's latest change, for each formation that has such a document.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn explain(
+        &self,
+        call: &Call,
+        (org, sink): (&str, &str),
+        (app, key): (Option<&str>, &str),
+    ) -> Result<Reply<Vec<DeliveryExplanation>>, Error> {
+        let whole = Resource::Organization(org);
+        authorize(&call.caller, Operation::ReadSink, whole)?;
+        authorize(
+            &call.caller,
+            Operation::ReadDocument,
+            app.map_or(whole, |app| Resource::Formation(org, app)),
+        )?;
+        let not_found = || Error::not_found("document", key);
+        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let key = DocumentKey::parse(key).map_err(|_| not_found())?;
+        let snapshot = self.store.read(call).await?;
+        let (reader, sink) = (snapshot.reader(), existing_sink(&snapshot, &org, &sink)?);
+        let apps = match app {
+            Some(app) => vec![app_id(app)?],
+            None => query::formations(reader, &org, None, usize::MAX)?
+                .into_iter()
+                .map(|one| one.app_id)
+                .collect(),
+        };
+        let mut value = Vec::new();
+        for app in apps {
+            if let Some(head) = query::document(reader, &org, &app, &key)? {
+                value.push(explain(reader, &sink, (&app, &key), &head)?);
+            }
+        }
+        if value.is_empty() {
+            Err(not_found())
+        } else {
+            Ok(Reply { value, index: snapshot.index() })
+        }
+    }
+
+    /// Starts to send a sink the documents that it lacks.
+    ///
+    /// # Errors
+    /// `not_found`, `invalid_body`, `quota_exceeded`, `version_not_enabled`.
+    pub async fn backfill(
+        &self,
+        call: &Call,
+        of: (&str, &str),
+        body: BackfillBody,
+    ) -> Result<Reply<SinkCoverage>, Error> {
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
+        let key = |field: &str, text: &str| {
+            DocumentKey::parse(text)
+                .map_err(|invalid| Error::field("invalid_body", field, invalid.0))
+        };
+        let mut scope = BackfillScope::default();
+        scope.app_id = body.app_id.as_deref().map(app_id).transpose()?;
+        scope.document = body.document_id.map(|text| key("/document_id", &text)).transpose()?;
+        if let Some(name) = &body.collection
+            && (key("/collection", name)?.as_str().contains(':'))
+        {
+            let detail = "a collection can't contain ':'; it is the part of a document's key before the first ':'";
+            return Err(Error::field("invalid_body", "/collection", detail));
+        }
+        scope.collection = body.collection;
+        self.change_coverage(call, of, CoverageChange::Backfill { scope, resends: body.all }).await
+    }
+
+    /// Cancels a sink's backfills, and accepts that it lacks what it has skipped.
+    ///
+    /// # Errors
+    /// `not_found`, `version_not_enabled`.
+    pub async fn dismiss_backfill(
+        &self,
+        call: &Call,
+        of: (&str, &str),
+    ) -> Result<Reply<SinkCoverage>, Error> {
+        self.change_coverage(call, of, CoverageChange::Dismiss).await
+    }
+
+    /// Starts the repair that a sink waits for or, unless `is_confirmed`, continues without it.
+    ///
+    /// # Errors
+    /// `not_found`, also if no repair is pending; `version_not_enabled`.
+    pub async fn decide_repair(
+        &self,
+        call: &Call,
+        of: (&str, &str),
+        is_confirmed: bool,
+    ) -> Result<Reply<SinkCoverage>, Error> {
+        self.change_coverage(call, of, CoverageChange::Repair(is_confirmed)).await
+    }
+
+    async fn change_coverage(
+        &self,
+        call: &Call,
+        (org, sink): (&str, &str),
+        change: CoverageChange,
+    ) -> Result<Reply<SinkCoverage>, Error> {
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
+        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let command =
+            Extension::ChangeCoverage(ChangeCoverage::new(org.clone(), sink.clone(), change));
+        let index = self.store.propose(call, command.into()).await?.index;
+        let snapshot = self.store.read_since(index).await?;
+        Ok(Reply {
+            value: view(snapshot.reader(), &existing_sink(&snapshot, &org, &sink)?)?,
+            index,
+        })
+    }
+}
+
+fn view(reader: &dyn Reader, sink: &Sink) -> Result<SinkCoverage, ReadError> {
+    let record = coverage::current(reader, sink)?;
+    let mut view = SinkCoverage::default();
+    view.skips = record.skips.iter().map(skip_view).collect();
+    view.backfills = record.backfills.into_iter().map(backfill_view).collect();
+    view.pending_repair =
+        record.repair.filter(|one| one.revision == sink.revision).map(|one| one.reason);
+    Ok(view)
+}
+
+fn skip_view(skip: &Skip) -> SkipView {
+    let mut view = SkipView::default();
+    view.reason = skip.reason.word().to_owned();
+    view.description = coverage::describe(skip.reason).to_owned();
+    (view.first, view.last) = (skip.after + 1, skip.through);
+    (view.recorded_at, view.accepted) = (skip.at, skip.is_accepted);
+    view
+}
+
+fn backfill_view(Backfill { index, scope, sent, .. }: Backfill) -> BackfillView {
+    let mut view = BackfillView::default();
+    view.app_id = scope.app_id.as_ref().map(ToString::to_string);
+    view.document_id = scope.document.as_ref().map(ToString::to_string);
+    (view.backfill_id, view.collection, view.sent) = (index, scope.collection, sent);
+    view
+}
+
+fn explain(
+    reader: &dyn Reader,
+    sink: &Sink,
+    (app, key): (&AppId, &DocumentKey),
+    head: &Document,
+) -> Result<DeliveryExplanation, ReadError> {
+    let Sink { org_id, sink_id, .. } = sink;
+    let mut answer = DeliveryExplanation::default();
+    (answer.app_id, answer.document_id) = (app.to_string(), key.to_string());
+    answer.sequence = head.sequence.unwrap_or(0);
+    let cursor = query::cursor(reader, org_id, sink_id)?.unwrap_or_default();
+    let record = coverage::current(reader, sink)?;
+    // The number of dead letters per sink is bounded.
+    let mut letters = query::dead_letters(reader, org_id, sink_id, None, usize::MAX)?.into_iter();
+    let letter = letters.find(|letter| letter.app_id == *app && letter.document == *key);
+    let passes = passes_filter(reader, sink, (app, key), head)?;
+    let (state, explanation) = if passes == Some(false) {
+        ("excluded", "excluded by the sink's filter".to_owned())
+    } else if let Some(letter) = letter {
+        ("dead_lettered", format!("dead-lettered: {}", letter.answer))
+    } else if !cursor.covers(answer.sequence) {
+        let why = match (sink.enabled, &cursor.trouble) {
+            (false, _) => "the sink is stopped".to_owned(),
+            (true, Some(failure)) => format!("the sink is retrying: {}", failure.reason),
+            (true, None) => "the sink hasn't reached the change yet".to_owned(),
+        };
+        ("pending", format!("pending, because {why}"))
+    } else if let Some(gap) = coverage::gap(reader, (sink, &record), (app, key), head)? {
+        answer.reason = Some(gap.reason.word().to_owned());
+        answer.needs_backfill = gap.needs_backfill(head);
+        describe(gap)
+    } else if let Some(lost) = record.repair.filter(|one| one.revision == sink.revision) {
+        ("unknown", format!("delivered, but the destination has lost data since: {}", lost.reason))
+    } else if head.sequence.is_none() {
+        ("unknown", format!("unknown, because {}", coverage::describe(SkipReason::Unrecorded)))
+    } else if passes.is_none() {
+        ("unknown", "unknown, because the filter may have excluded this kind of event".to_owned())
+    } else {
+        ("delivered", "up to date".to_owned())
+    };
+    (answer.state, answer.explanation) = (state.to_owned(), explanation);
+    Ok(answer)
+}
+
+fn describe(Gap { reason, is_latest, .. }: Gap) -> (&'static str, String) {
+    let (state, verdict) = match (reason, is_latest) {
+        (SkipReason::Unrecorded, _) => ("unknown", "unknown"),
+        (SkipReason::Reformatted, _) => ("outdated", "delivered in an older form"),
+        (SkipReason::Moved | SkipReason::Lost, true) => ("missing", "not at the destination"),
+        (_, true) => ("missing", "never delivered"),
+        (_, false) => {
+            ("missing", "the latest patch was delivered, but an earlier change may be missing")
+        }
+    };
+    (state, format!("{verdict}, because {}", coverage::describe(reason)))
+}
+
+/// Whether a document's latest event passes a sink's filter; `None` if that depends on a kind that is no longer known.
+fn passes_filter(
+    reader: &dyn Reader,
+    sink: &Sink,
+    (app, key): (&AppId, &DocumentKey),
+    head: &Document,
+) -> Result<Option<bool>, ReadError> {
+    let passes = |kind: EventKind| sink.filter.matches(app, key, kind);
+    if head.deleted {
+        return Ok(Some(passes(EventKind::Tombstone)));
+    }
+    if passes(EventKind::Change) == passes(EventKind::Snapshot) {
+        return Ok(Some(passes(EventKind::Change)));
+    }
+    let after = head.sequence.unwrap_or(0).saturating_sub(1);
+    let found = query::journal_events(reader, &sink.org_id, after, 1, 0)?.pop();
+    Ok(found
+        .filter(|found| Some(found.sequence) == head.sequence)
+        .map(|found| passes(found.event.kind)))
+}

@@ -1,0 +1,173 @@
+//! Sinks that write compressed partitions to a bucket or to disk, read with DuckDB.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+
+use peat_gateway_mesh::node::Pacing;
+use serde_json::json;
+
+use super::consumer::{fail_over, wait_delivered};
+use super::{TIMEOUT, run_in_bursts, run_paced};
+use crate::support::key_servers::program;
+use crate::support::{NOT_INSTALLED, ports, root, wait_for};
+
+/// SeaweedFS with the bucket `lake`.
+struct ObjectStore {
+    url: String,
+    process: Child,
+    directory: tempfile::TempDir,
+}
+
+impl ObjectStore {
+    async fn start() -> Option<Self> {
+        program("conda weed", "delivery to object storage")?;
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let [port, second, others @ ..] = [(); 8].map(|()| ports::free().to_string());
+        fs::write(directory.path().join("settings"), others.join(" ")).expect("the settings");
+        let log = fs::File::create(directory.path().join("log")).expect("a log file");
+        let mut command = Command::new(root().join(".ci/server"));
+        let process =
+            command.arg("s3").arg(directory.path()).args([&port, &second]).stderr(log).spawn();
+        let store = Self {
+            url: format!("http://127.0.0.1:{port}"),
+            process: process.expect("it starts"),
+            directory,
+        };
+        wait_for("the bucket", TIMEOUT, || std::future::ready(store.request("", &["-XPUT"]))).await;
+        Some(store)
+    }
+
+    fn request(&self, path: &str, options: &[&str]) -> Result<Vec<u8>, String> {
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-sSf",
+            "--noproxy",
+            "*",
+            "--aws-sigv4",
+            "aws:amz:us-east-1:s3",
+            "-u",
+            "peat:secret",
+        ]);
+        let output = curl
+            .args(options)
+            .arg(format!("{}/lake{path}", self.url))
+            .output()
+            .expect(NOT_INSTALLED);
+        if output.status.success() {
+            Ok(output.stdout)
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr).into_owned())
+        }
+    }
+
+    /// Copies the bucket to a directory, because DuckDB would download its S3 client from the internet.
+    fn download(&self) -> PathBuf {
+        let copy = self.directory.path().join("copy");
+        let listing =
+            String::from_utf8(self.request("?list-type=2", &[]).expect("a listing")).expect("XML");
+        for (key, _) in listing.split("<Key>").skip(1).filter_map(|rest| rest.split_once("</Key>"))
+        {
+            let path = copy.join(key);
+            fs::create_dir_all(path.parent().expect("a folder")).expect("it is created");
+            let escaped = key.replace('%', "%25").replace('=', "%3D");
+            fs::write(path, self.request(&format!("/{escaped}"), &[]).expect("an object"))
+                .expect("it is written");
+        }
+        copy
+    }
+}
+
+impl Drop for ObjectStore {
+    fn drop(&mut self) {
+        self.process.kill().ok();
+        self.process.wait().ok();
+    }
+}
+
+/// Runs the manual's query on a sink's folder, and returns each collection's numbers of documents and events.
+fn count(duckdb: &Path, folder: &Path) -> String {
+    let page = fs::read_to_string(root().join("docs/reference/sinks/s3.md")).expect("the page");
+    let query = page.split("```").find_map(|block| block.strip_prefix("sql")).expect("a query");
+    let query = query.replace("s3://lake/peat/acme/events", folder.to_str().expect("text"));
+    let output = Command::new(duckdb)
+        .args(["-csv", "-noheader", "-c", &query])
+        .output()
+        .expect("DuckDB runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).expect("text")
+}
+
+#[test]
+fn a_bucket_has_every_event_after_a_failover() {
+    run_in_bursts(3, async |mut fixture| {
+        let Some(duckdb) = program("conda duckdb", "reading a bucket") else { return };
+        let Some(store) = ObjectStore::start().await else { return };
+        let bucket = format!("--s3 s3://lake/peat --s3-endpoint {} --payload state", store.url);
+        let login = |secret: &str| {
+            fixture.file("login", &json!({ "user": "peat", "password": secret }).to_string())
+        };
+        assert!(fixture.sink(&format!("create {bucket}")).failed(4).contains("access key"));
+        let denied = fixture
+            .sink(&format!("create {bucket} --credentials-file {} --test", login("wrong")))
+            .failed(1);
+        assert!(denied.contains("SignatureDoesNotMatch") && !denied.contains("wrong"), "{denied}");
+        let sink = &fixture.create_with(&format!(
+            "{bucket} --credentials-file {} --rotate-after 1s",
+            login("secret")
+        ));
+        let moved = fixture
+            .sink(&format!("update {sink} --s3-endpoint http://127.0.0.1:{}", ports::free()));
+        assert!(moved.failed(4).contains("provide its credentials again"));
+
+        fixture.field.put("a/b c:1", 1);
+        for round in 1..=3 {
+            fixture.write(100, round);
+            // The journal is ahead of the bucket for most of each second.
+            fixture.until(sink, "cursor", |cursor| cursor["head"] == 1 + 100 * round).await;
+            if round == 2 {
+                fail_over(&mut fixture).await;
+            }
+        }
+        wait_delivered(&fixture, sink).await;
+        assert_eq!(
+            count(&duckdb, &store.download().join("peat/acme/events")),
+            "a/b c,1,1\nsensors,100,300\n"
+        );
+    });
+}
+
+#[test]
+fn file_sinks_write_the_same_layout_and_delete_only_their_own_expired_files() {
+    let files = tempfile::tempdir().expect("a temporary directory");
+    let settings = [("PEAT_FILE_SINK_DIR", files.path().to_str().expect("text"))];
+    run_paced(1, Pacing::Unlimited, &settings, async |fixture| {
+        let Some(duckdb) = program("conda duckdb", "reading partitioned files") else { return };
+        let partitioned = fixture.create_with("--file parts --partitioned --rotate-after 1s");
+        let plain = fixture.create_with("--file plain");
+        fixture.write(5, 1);
+        for sink in [&partitioned, &plain] {
+            fixture.wait_cursor(sink, 5, 0).await;
+        }
+        assert_eq!(count(&duckdb, &files.path().join("acme/parts")), "sensors,5,5\n");
+
+        for (sink, name) in [(&partitioned, "parts"), (&plain, "plain")] {
+            let folder = files.path().join("acme").join(name);
+            fs::write(folder.join("notes.txt"), "").expect("another file");
+            fixture.sink(&format!("update {sink} --retention 1s")).json();
+            wait_for("the files to expire", TIMEOUT, || {
+                let names: Vec<_> = fs::read_dir(&folder)
+                    .expect("the folder")
+                    .flatten()
+                    .map(|entry| entry.file_name())
+                    .collect();
+                std::future::ready(if names == ["notes.txt"] { Ok(()) } else { Err(names) })
+            })
+            .await;
+            fixture.sink(&format!("update {sink} --retention 0s")).json();
+        }
+        fixture.write(2, 2);
+        fixture.wait_cursor(&partitioned, 7, 0).await;
+        assert_eq!(count(&duckdb, &files.path().join("acme/parts")), "sensors,2,2\n");
+    });
+}
