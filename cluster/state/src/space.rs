@@ -233,7 +233,7 @@ spaces! {
     /// key: `org app document` + event ID (32 bytes), or before version 9, `org app` + event ID; value: empty. Snapshots
     /// and tombstones, which are not identified by a change hash. A document with a floor gets rows only for tombstones.
     /// The key `org app document` holds the [`crate::record::DocumentNotes`]. Keys with an empty `app` are
-    /// [`crate::keys::deleted_formation`], [`crate::keys::leftover`] and [`crate::keys::last_sink_deletion`].
+    /// [`crate::keys::deleted_formation`], [`crate::keys::leftover`] and [`crate::keys::deleted_sink`].
     EventIndex = 0x64 in Documents, "event_index";
     /// key: `org app document` + 32-byte staging ID + be32 part; value: one part of a payload too
     /// large for one command, kept until used.

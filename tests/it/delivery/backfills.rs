@@ -71,7 +71,7 @@ fn each_reason_for_a_missing_document_is_explained_and_backfilled() {
         assert!(printed.contains("('sites')") && printed.contains("sink backfill"), "{printed}");
         assert_eq!(explain(&fixture, sink, "sites:new"), "missing filtered");
         fixture
-            .until(sink, "status", |status| status["warnings"].to_string().contains("widened: 1;"))
+            .until(sink, "status", |status| status["warnings"].to_string().contains("widened: 2;"))
             .await;
         backfill(&fixture, sink, "--formation field --collection sites");
         fixture.until(sink, "status", |status| status["warnings"] == json!([])).await;
@@ -149,6 +149,20 @@ fn changed_fields_cause_a_warning_and_new_event_ids() {
             fixture.sink(&format!("seek {sink} --to beginning")).json();
             wait_delivered(&fixture, sink).await;
             assert_eq!(receiver.events().last().expect("an event")["after"], expected, "{options}");
+        }
+
+        // A successor continues the IDs of a deleted sink only if it delivers the same bytes.
+        let mut sink = sink.clone();
+        for (fields, is_same) in [("ssn", true), ("name", false)] {
+            fixture.sink(&format!("delete {sink}")).failed(0);
+            let (id, count) =
+                (receiver.accepted().pop().expect("an event").0, receiver.accepted().len());
+            sink = fixture.webhook(
+                &receiver,
+                &format!("--payload state --keep-field {fields} --from-earliest"),
+            );
+            wait_delivered(&fixture, &sink).await;
+            assert_eq!(receiver.accepted()[count].0 == id, is_same);
         }
         assert_ids_mean_the_same_bytes(&receiver);
     });

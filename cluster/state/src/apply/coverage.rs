@@ -27,14 +27,8 @@ pub(super) fn create(
     if !is_recorded(work)? {
         return Ok(());
     }
-    // A deleted sink may have delivered these events to the same destination, with other settings.
-    let deleted_at = work.rows.record(Space::EventIndex, &keys::last_sink_deletion(org))?;
-    let mut coverage = Coverage {
-        filter: filter.clone(),
-        filter_after: start,
-        reformatted_through: deleted_at.unwrap_or(0),
-        ..Coverage::default()
-    };
+    let mut coverage =
+        Coverage { filter: filter.clone(), filter_after: start, ..Coverage::default() };
     coverage.skip(SkipReason::StartedLater, (0, start), work.entry.now);
     write(work, (org, sink), &coverage)
 }
@@ -44,12 +38,19 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, (org, sink): (&OrgId, &SinkId)
     if !is_recorded(work)? {
         return Ok(());
     }
-    work.rows.delete(Space::SinkHistory, keys::sink_coverage(org, sink))?;
-    work.rows.delete_range(Space::SinkHistory, &keys::discarded_range(org, sink), &|_| true)?;
-    let last = query::counters(&work.rows, org)?.journal_last;
-    if last > 0 {
-        work.rows.put_record(Space::EventIndex, keys::last_sink_deletion(org), &last)?;
+    let key = keys::sink_coverage(org, sink);
+    if let Some(Coverage {
+        destination: Some(destination),
+        format: Some(format),
+        reformatted_through,
+        ..
+    }) = work.rows.record(Space::SinkHistory, &key)?
+    {
+        let key = keys::deleted_sink(org, destination);
+        work.rows.put_record(Space::EventIndex, key, &(format, reformatted_through))?;
     }
+    work.rows.delete(Space::SinkHistory, key)?;
+    work.rows.delete_range(Space::SinkHistory, &keys::discarded_range(org, sink), &|_| true)?;
     Ok(())
 }
 
@@ -168,6 +169,16 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportCoverage) -> De
     match update {
         CoverageUpdate::Opened(opening) => {
             let head = query::counters(&work.rows, &org_id)?.journal_last;
+            // A deleted sink may have delivered the same events to this destination. With the same settings, they must
+            // keep their IDs, and with others, they must not.
+            let predecessor = keys::deleted_sink(&org_id, opening.destination);
+            if coverage.format.is_none()
+                && let Some((format, through)) =
+                    work.rows.record(Space::EventIndex, &predecessor)?
+            {
+                coverage.reformatted_through =
+                    if opening.format == Some(format) { through } else { head };
+            }
             coverage.open(&sink.filter, opening, head, work.entry.now);
         }
         CoverageUpdate::Backfilled { index, position, sent } => {

@@ -29,9 +29,10 @@ pub fn bound_ids_from() -> Vec<u8> {
     Key::new().text("bound_ids_from").into_bytes()
 }
 
-/// Returns the key in [`crate::Space::EventIndex`] of the journal's last sequence when a sink was last deleted.
-pub fn last_sink_deletion(org: &OrgId) -> Vec<u8> {
-    without_formation(org, "sinks").into_bytes()
+/// Returns the key in [`crate::Space::EventIndex`] of the `format` and `reformatted_through` of the sink that was last
+/// deleted with this [`crate::record::Coverage::destination`].
+pub fn deleted_sink(org: &OrgId, destination: u32) -> Vec<u8> {
+    without_formation(org, "sinks").part(destination).into_bytes()
 }
 
 /// Returns the key in [`crate::Space::EventIndex`] of the time at which a formation was deleted.

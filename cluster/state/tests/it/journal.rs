@@ -1,6 +1,7 @@
 //! The journal is gapless, holds each event once, and is written atomically (INV-3, INV-5).
 
 use peat_gateway_state::command::*;
+use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::query;
 use peat_gateway_state::record::*;
 use peat_gateway_state::space::Space;
@@ -20,6 +21,11 @@ fn sequences(cluster: &Cluster) -> Vec<(u64, String, u64)> {
 
 fn append(cluster: &mut Cluster, batches: Vec<DocumentBatch>) -> Outcome {
     cluster.send(make::append(cluster.fence(), "acme", batches)).outcome
+}
+
+/// Returns the ID of the occurrence of a change that no device is known to have sent.
+fn bound(id: Hash32, sequence: u64, observed_at: u64) -> Hash32 {
+    derived_event_id(&id, &[sequence.to_be_bytes(), observed_at.to_be_bytes()].concat())
 }
 
 #[test]
@@ -48,7 +54,7 @@ fn a_batch_becomes_one_row_with_sequences_for_the_organization_and_for_each_docu
 
     let event = &query::journal_events(&cluster.rows, &acme, 3, 1, 1).unwrap()[0].event;
     let id = event_id(&acme, &alpha, &doc("a"), EventKind::Change, &hash("a3"));
-    assert_eq!((event.event_id, event.observed_at), (id, cluster.now));
+    assert_eq!((event.event_id, event.observed_at), (bound(id, 4, cluster.now), cluster.now));
 }
 
 #[test]
@@ -78,7 +84,7 @@ fn events_can_be_read_starting_at_any_sequence() {
         let found = rest.iter().map(|found| {
             let (event, acme, alpha) = (&found.event, org("acme"), app("alpha"));
             let id = event_id(&acme, &alpha, &event.document, event.kind, &event.change_hash);
-            assert_eq!(event.event_id, id);
+            assert_eq!(event.event_id, bound(id, found.sequence, event.observed_at));
             (found.sequence, event.document.to_string(), event.change_hash)
         });
         let expected = (1..).zip(&all).skip(after).map(|(sequence, (document, name))| {

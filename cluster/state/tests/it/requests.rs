@@ -179,9 +179,12 @@ fn deleting_a_formation_leaves_the_journal_and_frees_its_mesh_id() {
         Space::AuditMark,
         Space::OrganizationCounters,
         Space::Journal,
+        Space::EventIndex,
     ];
     assert_eq!(cluster.rows.without(&kept), before.without(&kept));
     assert_eq!(cluster.rows.of(Space::Journal).len(), 1);
+    assert_eq!(cluster.rows.of(Space::EventIndex).len(), 1);
+    assert_eq!(query::deleted_formations(&cluster.rows, &org("acme")).unwrap(), [app("beta")]);
     assert_eq!(query::counters(&cluster.rows, &org("acme")).unwrap().formations, 1);
     cluster.done(make::create_formation("acme", "gamma", "00000002"));
 }
