@@ -62,6 +62,10 @@ impl Destination for Guarded {
         self.destination.limits()
     }
 
+    fn linger(&self) -> std::time::Duration {
+        self.destination.linger()
+    }
+
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
         Box::pin(async move {
             let _open = self.gate.read().await;

@@ -9,8 +9,10 @@ use serde_json::json;
 
 use super::consumer::{fail_over, wait_delivered};
 use super::{TIMEOUT, run_in_bursts, run_paced};
+use crate::support::cluster::command;
+use crate::support::deliveries::text;
 use crate::support::key_servers::program;
-use crate::support::{NOT_INSTALLED, ports, root, wait_for};
+use crate::support::{NOT_INSTALLED, cli, ports, root, wait_for};
 
 /// SeaweedFS with the bucket `lake`.
 struct ObjectStore {
@@ -138,6 +140,43 @@ fn a_bucket_has_every_event_after_a_failover() {
 }
 
 #[test]
+fn only_a_platform_administrator_can_use_the_identity_of_the_nodes() {
+    let identity = [
+        ("AWS_ACCESS_KEY_ID", "peat"),
+        ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ("AWS_EC2_METADATA_DISABLED", "true"),
+    ];
+    run_paced(1, Pacing::Stock, &identity, async |fixture| {
+        let Some(store) = ObjectStore::start().await else { return };
+        let sink = fixture.create_with(&format!(
+            "--s3 s3://lake --s3-endpoint {} --aws-node-identity --test",
+            store.url
+        ));
+
+        let token = json!({ "name": "integrator", "role": "integrator", "org_id": "acme" });
+        let token = text(&fixture.any.create("/access/tokens", &token).await, "secret");
+        let integrator = |line: &str| {
+            let mut command = command();
+            command.args(
+                format!("sink {line} --org acme --url {}", fixture.cluster.nodes[0].url())
+                    .split(' '),
+            );
+            command.env("PEAT_ADMIN_TOKEN", &token);
+            cli::finish(command).code
+        };
+        let create =
+            format!("create --s3 s3://lake/other --s3-endpoint {} --aws-node-identity", store.url);
+        let lines = [
+            create,
+            format!("update {sink} --s3 s3://lake/other"),
+            format!("update {sink} --file other"),
+        ];
+        assert_eq!(lines.map(|line| integrator(&line)), [5; 3]);
+        assert_eq!(integrator(&format!("update {sink} --keep-field value")), 0);
+    });
+}
+
+#[test]
 fn file_sinks_write_the_same_layout_and_delete_only_their_own_expired_files() {
     let files = tempfile::tempdir().expect("a temporary directory");
     let settings = [("PEAT_FILE_SINK_DIR", files.path().to_str().expect("text"))];
@@ -166,8 +205,16 @@ fn file_sinks_write_the_same_layout_and_delete_only_their_own_expired_files() {
             .await;
             fixture.sink(&format!("update {sink} --retention 0s")).json();
         }
-        fixture.write(2, 2);
+        let slow = fixture.create_with("--file later --partitioned --rotate-after 15m");
+        fixture.write(1, 2);
+        fixture.wait_cursor(&slow, 6, 0).await;
+        fixture.field.put("sensors:1", 2);
         fixture.wait_cursor(&partitioned, 7, 0).await;
         assert_eq!(count(&duckdb, &files.path().join("acme/parts")), "sensors,2,2\n");
+        assert_eq!(
+            count(&duckdb, &files.path().join("acme/later")),
+            "sensors,1,1\n",
+            "events accumulate"
+        );
     });
 }
