@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::consumer::{Table, follow_chains, parsed};
+use super::consumer::{Table, follow_chains, last_afters, parsed};
 use super::{Fixture, TIMEOUT, random_text, run_scenario};
 use crate::support::deliveries::{check_sink, file_lines, text};
 use crate::support::sink_servers::{Kind, Server};
@@ -15,6 +15,8 @@ use crate::support::webhook::Receiver;
 const DOCUMENTS: u64 = 20;
 /// Exceeds the servers' initial size limit for one event.
 const POISON_BYTES: usize = 1_500_000;
+/// The document that gets the poison event.
+const POISONED: &str = "sensors:7";
 /// Each payload, with the name of the topic, subject prefix, stream or schema that receives it.
 const PAYLOADS: [(&str, &str); 2] = [("patches", "peat"), ("state", "whole")];
 
@@ -54,7 +56,7 @@ impl Target {
             Kind::Postgres => {
                 server.query(&[
                     "ALTER TABLE peat.events ADD CONSTRAINT small CHECK (length(patches::text) < 1000);
-                     ALTER TABLE whole.events ADD CONSTRAINT small CHECK (length(after::text) < 1000)",
+                     ALTER TABLE whole.events ADD CONSTRAINT small CHECK (length(concat(before, after)) < 1000)",
                 ]);
                 "small"
             }
@@ -133,7 +135,7 @@ fn every_kind_of_sink_keeps_the_contract() {
         wait_all_cursors(&fixture, &sinks, 4 * DOCUMENTS + 1, 0).await;
 
         let journal = fixture.any.journal("acme").await;
-        let expected = journal
+        let expected: BTreeMap<String, String> = journal
             .iter()
             .map(|event| (text(event, "event_id"), text(event, "document_id")))
             .collect();
@@ -141,10 +143,19 @@ fn every_kind_of_sink_keeps_the_contract() {
             .map(|number| (format!("field/sensors:{number}"), json!({ "value": 4 })))
             .collect();
         let check = |sink: &str, payload: usize, events: &[Vec<u8>]| {
-            check_sink(sink, events, &expected, &mut BTreeMap::new());
+            let (mut events, mut expected, mut table) =
+                (events.to_vec(), expected.clone(), table.clone());
             if PAYLOADS[payload].0 == "state" {
-                assert_eq!(follow_chains(&parsed(events)), table, "{sink}");
+                assert_eq!(last_afters(&parsed(&events)), table, "{sink}");
+                // Later states have superseded the rejected ones.
+                events.retain(|body| {
+                    parsed(std::slice::from_ref(body))[0]["document_id"] != POISONED
+                });
+                expected.retain(|_, document| document != POISONED);
+                table.remove(&format!("field/{POISONED}"));
+                assert_eq!(follow_chains(&parsed(&events)), table, "{sink}");
             }
+            check_sink(sink, &events, &expected, &mut BTreeMap::new());
         };
         for (payload, file) in files.iter().enumerate() {
             fixture.wait_cursor(file, 4 * DOCUMENTS + 1, 0).await;
@@ -221,12 +232,15 @@ async fn wait_all_cursors(fixture: &Fixture, sinks: &Sinks, sequence: u64, dead_
 
 async fn a_poison_event_blocks_only_its_document(fixture: &Fixture, sinks: &Sinks) {
     let reasons: Vec<_> = sinks.iter().map(|(_, target)| target.reject_poison()).collect();
-    fixture.field.put("sensors:7", format!("poison {}", random_text(POISON_BYTES)));
+    fixture.field.put(POISONED, format!("poison {}", random_text(POISON_BYTES)));
     // The events that show the destination to be up must not overtake the poison event on the mesh.
     let first = &sinks[0].0[0];
     fixture.until(first, "status", |status| status["behind_events"] == 1).await;
     fixture.write(DOCUMENTS, 2);
-    wait_all_cursors(fixture, sinks, 2 * DOCUMENTS + 1, 2).await;
+    // The next state has the poison in `before`, so it takes the dead letter's place. The next patch waits behind it.
+    for (sink, (payload, _)) in sinks.iter().flat_map(|(ids, _)| ids.iter().zip(PAYLOADS)) {
+        fixture.wait_cursor(sink, 2 * DOCUMENTS + 1, if payload == "state" { 1 } else { 2 }).await;
+    }
     for ((ids, _), reason) in sinks.iter().zip(reasons) {
         for sink in ids {
             let status = fixture.wait_state(sink, "refusing").await;
@@ -245,13 +259,16 @@ async fn an_outage_of_a_minute_is_shown_and_waited_for(fixture: &Fixture, sinks:
     for sink in ids(sinks) {
         fixture.sink(&format!("test {sink}")).failed(1);
     }
-    for sink in ids(sinks) {
+    for (sink, (payload, _)) in sinks.iter().flat_map(|(ids, _)| ids.iter().zip(PAYLOADS)) {
         let status = fixture
             .until(sink, "status", |status| status["behind_seconds"].as_u64() >= Some(60))
             .await;
         println!("during the outage: {}", status["reason"]);
         assert_eq!(status["state"], "waiting", "{status}");
-        assert_eq!(status["documents_waiting"], 1, "an outage causes no dead letters: {status}");
+        // A rejected state isn't retried once the journal has a newer one.
+        let expected = if payload == "state" { 0..=1 } else { 1..=1 };
+        let waiting = status["documents_waiting"].as_u64().expect("a number");
+        assert!(expected.contains(&waiting), "an outage causes no dead letters: {status}");
         assert!(status["since"].as_u64() < status["next_try_at"].as_u64(), "{status}");
         assert_eq!(fixture.sink(&format!("attempts {sink}")).json()[0]["delivered"], false);
     }
@@ -259,7 +276,7 @@ async fn an_outage_of_a_minute_is_shown_and_waited_for(fixture: &Fixture, sinks:
         target.restore().await;
     }
     for sink in ids(sinks) {
-        // The poison event's document has three dead letters until an automatic retry delivers them.
+        // The poison event's document has three dead letters of patches until an automatic retry delivers them.
         let has_caught_up = |cursor: &Value| {
             cursor["acknowledged"] == 3 * DOCUMENTS + 1
                 && matches!(cursor["dead_letters"].as_u64(), Some(0 | 3))

@@ -39,7 +39,7 @@ fn streams_are_created_in_the_domain_with_the_required_limit() {
         let context = jetstream::new(
             async_nats::connect(Kind::Nats.address(hub.port)).await.expect("the hub responds"),
         );
-        let command = json!({ "app_id": "north" }).to_string();
+        let command = json!({ "app_id": "north", "enrollment_policy": "Open" }).to_string();
         wait_for("the ingress's stream", TIMEOUT, || async {
             let sent =
                 context.publish("acme._org.ctl.formations.create", command.clone().into()).await;

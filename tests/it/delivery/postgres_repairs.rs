@@ -238,7 +238,8 @@ fn rows_of_an_earlier_organization_are_overwritten_or_reported_and_its_own_rows_
         let [device] = start_devices(&fixture, "north").await;
         write(&device, "orders:1", &json!({ "value": 2 }));
         for target in [&first, &adopted] {
-            fixture.wait_cursor(&target.id, 11, 0).await;
+            // The earlier formation's document is deleted first.
+            fixture.wait_cursor(&target.id, 12, 0).await;
             target.repairs(&fixture, 0).await;
             assert_eq!(target.sql(DOCUMENTS), format!("orders:1|2\n{}", rows(3, 3)));
         }
@@ -253,7 +254,7 @@ fn rows_of_an_earlier_organization_are_overwritten_or_reported_and_its_own_rows_
         let files = fixture.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
         let [device] = start_devices(&fixture, "north").await;
         write(&device, "orders:1", &json!({ "value": 3 }));
-        wait_journal(&fixture, &files, 12).await;
+        wait_journal(&fixture, &files, 13).await;
         let mut targets = Vec::new();
         for schema in ["peat", "adopted"] {
             let mut settings = sink(&url, schema, "state");
@@ -265,7 +266,7 @@ fn rows_of_an_earlier_organization_are_overwritten_or_reported_and_its_own_rows_
             let status = fixture.until(&target.id, "status", is_reported).await;
             assert!(text(&status["repairs"][0], "reason").contains("earlier"), "{status}");
             assert_eq!(target.sql(DOCUMENTS), format!("orders:1|3\n{}", rows(3, 3)));
-            assert_eq!(target.sql("SELECT count(*) FROM events"), "12\n");
+            assert_eq!(target.sql("SELECT count(*) FROM events"), "13\n");
         }
         targets.iter().for_each(|target| target.command(&fixture, "verify --repair"));
         for target in &targets {

@@ -1,6 +1,6 @@
 //! The `state` payload: each event has the whole document as of that event, whenever and however it is delivered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::http::StatusCode;
 use peat_gateway_mesh::node::{Change, MeshNode};
@@ -97,7 +97,9 @@ fn images_are_as_of_the_event_and_identical_after_a_pause_a_failover_a_seek_and_
         rejecting.reject(Some("orders:"));
         let [live_sink, paused_sink] =
             [live, paused].map(|receiver| fixture.webhook(receiver, "--payload state"));
-        let rejecting_sink = fixture.webhook(rejecting, "--payload state --attempts-max 1");
+        // With a filter on kinds, no event replaces a dead letter, so every version is redriven.
+        let options = "--payload state --attempts-max 1 --kind change,snapshot,tombstone";
+        let rejecting_sink = fixture.webhook(rejecting, options);
         fixture.pause(&paused_sink).await;
         for version in 0..OPS.len() {
             // The next leader must find the previous content in the replicated state.
@@ -189,7 +191,11 @@ fn a_sink_that_starts_before_the_first_image_gets_images_rebuilt_from_the_journa
         assert_began_with_snapshots(&snapshot);
         assert_every_version_arrived(&earliest);
         let (expected, delivered) = (bodies(&earliest, 0), earliest.accepted().len());
-        assert_eq!(bodies(&updated, 0), expected);
+        // The sink whose payload was changed has other IDs for the events that it might have delivered as patches.
+        let without_ids = |bodies: &BTreeMap<String, String>| -> BTreeSet<String> {
+            bodies.iter().map(|(id, body)| body.replace(id, "")).collect()
+        };
+        assert_eq!(without_ids(&bodies(&updated, 0)), without_ids(&expected));
 
         // This position is in the middle of every document's chain.
         let skipped = KEYS.len();
