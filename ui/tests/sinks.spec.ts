@@ -163,6 +163,10 @@ test('a webhook gets Basic authentication and redacted fields, and shows warning
   await user.click('Edit…');
   await user.click(user.dialog.getByText('More settings'));
   await user.fillAll({ Payload: 'patches', 'Dropped fields': '', 'Hashed fields': '' });
+  await user.click('Save');
+  await user.sees("This exposes the field 'owner.email', which is currently dropped.");
+  expect((await site.api('GET', sink)).payload).toBe('state');
+  await inspect(user, 'sink-warnings');
   await user.submit();
   const changed = await site.api('GET', sink);
   expect([changed.payload, changed.redact]).toEqual(['patches', undefined]);
@@ -191,4 +195,52 @@ test("a sink shows its destination's response, and supports pause, discard, seek
   await user.sees('Delivery will resume from event 1.');
   await user.act('Delete…', { 'Type brief to confirm': 'brief' });
   await user.sees('Deleted brief');
+});
+
+test('a document that a sink never got is shown as missing, and is backfilled', async ({ user, site }) => {
+  const name = site.name('late');
+  const sink = await site.sink(name, 'now', { payload: 'state', filter: { collections: ['sensors'] } });
+  await user.enter(site, `/orgs/acme/formations/field/documents/${site.document}?tab=deliveries`);
+  await expect(user.row(name)).toContainText('never delivered, because the sink started after the change');
+  await inspect(user, 'deliveries-missing');
+  await user.click(user.row(name).getByRole('button', { name: 'Send now' }));
+  await expect(user.row(name)).toContainText('up to date');
+  expect(site.taken.get(name)).toBe(1);
+
+  await user.jump(`${sink}/skipped`);
+  await user.sees('The sink started after the change');
+  await inspect(user, 'sink-skipped');
+  await user.click('Edit…');
+  await user.fill('Collections', '');
+  await user.click('Save');
+  await user.sees('This widens the filter to all collections.');
+  await user.submit();
+  await user.sees('The destination lacks the documents that the old filter excluded.');
+  await user.submit();
+  await user.sees("The sink hasn't skipped anything");
+  expect(site.taken.get(name)).toBeGreaterThan(1);
+});
+
+test('an S3 sink is created and edited in the form', async ({ user, site }) => {
+  const endpoint = `http://127.0.0.1:${await freePort()}`;
+  await user.enter(site, '/orgs/acme/sinks');
+  await user.click('New sink');
+  await user.fillAll({
+    Kind: 'S3',
+    Bucket: 's3://lake/peat',
+    Endpoint: endpoint,
+    'Access key ID': 'peat',
+    'Secret access key': PASSWORD,
+  });
+  await inspect(user, 'new-sink-S3');
+  await user.submit();
+  await user.sees('S3 · s3://lake/peat · events');
+  await user.click('Edit…');
+  await user.click(user.dialog.getByText('More settings'));
+  await user.fill('Kept fields', 'heading, speed');
+  await user.submit();
+  expect(await site.api('GET', user.page.url().split('/_')[1])).toMatchObject({
+    sink_type: { File: { name: 'events' } },
+    options: { s3: { url: 's3://lake/peat', endpoint }, keep_fields: ['heading', 'speed'] },
+  });
 });

@@ -102,23 +102,27 @@ pub(super) fn exposures(
     let mut found = Vec::new();
     for field in old.drop.iter().chain(&old.hash).filter(|field| !new.drop.contains(field)) {
         match (old.drop.contains(field), new.hash.contains(field)) {
-            (true, true) => {
-                found.push(format!("delivers a hash of the field '{field}', which is dropped now"))
-            }
+            (true, true) => found.push(format!(
+                "delivers a hash of the field '{field}', which is currently dropped"
+            )),
             (true, false) => {
-                found.push(format!("exposes the field '{field}', which is dropped now"))
+                found.push(format!("exposes the field '{field}', which is currently dropped"))
             }
             (false, false) => {
-                found.push(format!("exposes the field '{field}', which is hashed now"))
+                found.push(format!("exposes the field '{field}', which is currently hashed"))
             }
             (false, true) => {}
         }
     }
     match added(&old_options.keep_fields, &new_options.keep_fields, PartialEq::eq) {
         Added::Nothing => {}
-        Added::All => found.push("exposes all fields, of which only some are kept now".to_owned()),
+        Added::All => {
+            found.push("exposes all fields, of which only some are currently kept".to_owned())
+        }
         Added::Some(fields) => found.extend(
-            fields.iter().map(|field| format!("exposes the field '{field}', which isn't kept now")),
+            fields
+                .iter()
+                .map(|field| format!("exposes the field '{field}', which currently isn't kept")),
         ),
     }
     found

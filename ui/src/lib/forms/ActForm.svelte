@@ -159,7 +159,7 @@
     <footer class="stack">
       <SessionEnd />
       {#if finding}<Notice tone={finding.ok ? 'well' : 'warn'} role="status">{finding.text}</Notice>{/if}
-      {#if warnings.length}<Notice tone="warn" role="alert">{warnings.join(' ')}</Notice>{/if}
+      {#if warnings.length}<Notice tone="warn" role="status">{warnings.join(' ')}</Notice>{/if}
       {#if problem}<Failure {problem} />{/if}
       <div class="row">
         {#if dialog.trial}
