@@ -145,6 +145,8 @@ test('two edits of one sink are merged, and a draft survives a reload without it
   await user.sees(/admin changed Formations, Collections\s+(just now|.* ago)/);
   await user.click('Keep mine');
   await user.click('Save');
+  await user.sees("This widens the filter to more collections ('mine').");
+  await user.click('Save anyway');
   await user.sees('Saved.');
   expect((await site.api('GET', sink)).filter).toMatchObject({ app_ids: ['field'], collections: ['mine'] });
   await site.api('DELETE', sink);
@@ -173,7 +175,8 @@ test('without a quorum, pages load with a warning and recover automatically', as
   await page.goto(`${site.url}/_/`);
   await user.sees('The current state of formations, devices and sinks is unknown');
   await expect(user.link(/^archive/)).toContainText('unknown');
-  await expect(user.link(/^field/)).toContainText('unknown');
+  // The overview has room for five formations, and earlier tests may have left more.
+  await expect(user.link(/ · \d+ document/)).toContainText('unknown');
   await expect(user.link(/^node-1 no quorum/)).toBeVisible();
   await inspectLooks(user, 'no-quorum');
   await page.unroute('**/session');
