@@ -119,6 +119,18 @@ fn each_reason_for_a_missing_document_is_explained_and_backfilled() {
 }
 
 #[test]
+fn a_backfill_that_the_filter_would_empty_is_rejected_and_clears_nothing() {
+    run_in_bursts(1, async |fixture| {
+        let clock = fixture.create_with("--file clock");
+        fixture.field.put("units:old", 1);
+        wait_journal(&fixture, &clock, 1).await;
+        let sink = &fixture.create_with("--file changes --kind change");
+        assert!(fixture.sink(&format!("backfill {sink}")).failed(4).contains("'snapshot'"));
+        assert_eq!(explain(&fixture, sink, "units:old"), "missing started_later");
+    });
+}
+
+#[test]
 fn changed_fields_cause_a_warning_and_new_event_ids() {
     run_in_bursts(1, async |fixture| {
         let receiver = Receiver::start().await;

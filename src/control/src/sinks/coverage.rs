@@ -73,7 +73,7 @@ impl Sinks {
     /// Starts to send a sink the documents that it lacks.
     ///
     /// # Errors
-    /// `not_found`, `invalid_body`, `quota_exceeded`, `version_not_enabled`.
+    /// `not_found`, `invalid_body`, `invalid_filter`, `quota_exceeded`, `version_not_enabled`.
     pub async fn backfill(
         &self,
         call: &Call,
@@ -95,6 +95,12 @@ impl Sinks {
             return Err(Error::field("invalid_body", "/collection", detail));
         }
         scope.collection = body.collection;
+        // Such a backfill would send nothing, and yet clear the record of what is missing.
+        let kinds = self.get(call, of.0, of.1).await?.value.filter.kinds;
+        if kinds.is_some_and(|kinds| !kinds.contains(&EventKind::Snapshot)) {
+            let detail = "a backfill sends snapshots, which the sink's filter excludes; add the kind 'snapshot' to it";
+            return Err(Error::field("invalid_filter", "/filter/kinds", detail));
+        }
         self.change_coverage(call, of, CoverageChange::Backfill { scope, resends: body.all }).await
     }
 
