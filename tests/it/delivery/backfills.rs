@@ -127,6 +127,14 @@ fn a_backfill_that_the_filter_would_empty_is_rejected_and_clears_nothing() {
         let sink = &fixture.create_with("--file changes --kind change");
         assert!(fixture.sink(&format!("backfill {sink}")).failed(4).contains("'snapshot'"));
         assert_eq!(explain(&fixture, sink, "units:old"), "missing started_later");
+
+        let sink = &fixture.create_with("--file narrowed");
+        fixture.pause(sink).await;
+        fixture.any.create(&format!("/orgs/acme/sinks/{sink}/backfill"), &json!({})).await;
+        fixture.sink(&format!("update {sink} --kind change")).json();
+        fixture.sink(&format!("resume {sink}")).json();
+        fixture.until(sink, "coverage", |coverage| coverage["backfills"] == json!([])).await;
+        assert_eq!(explain(&fixture, sink, "units:old"), "missing started_later");
     });
 }
 

@@ -10,8 +10,8 @@ use crate::command::{
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
 use crate::outcome::Outcome;
 use crate::record::{
-    BACKFILLS_MAX, Backfill, BackfillScope, Coverage, DeadLetter, PendingRepair, Sink, SinkFilter,
-    SkipReason,
+    BACKFILLS_MAX, Backfill, BackfillScope, Coverage, DeadLetter, EventKind, PendingRepair, Sink,
+    SinkFilter, SkipReason,
 };
 use crate::rejection::Message;
 use crate::space::Space;
@@ -189,8 +189,16 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportCoverage) -> De
             (running.position, running.sent) = (position, sent);
             if running.position.is_none() {
                 let scope: BackfillScope = coverage.backfills.remove(0).scope;
-                coverage.fill(&scope);
-                forget_discards(work, &sink, &|app, key, _| scope.contains(app, key))?;
+                // The filter may have been changed since the backfill began, so that it has sent nothing.
+                if sink
+                    .filter
+                    .kinds
+                    .as_ref()
+                    .is_none_or(|kinds| kinds.contains(&EventKind::Snapshot))
+                {
+                    coverage.fill(&scope);
+                    forget_discards(work, &sink, &|app, key, _| scope.contains(app, key))?;
+                }
             }
         }
         CoverageUpdate::Lost(pending) => {
