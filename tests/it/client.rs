@@ -100,6 +100,9 @@ fn responses_decode_into_their_types_without_loss() {
             get_sink_coverage("acme", &sink), explain_delivery("acme", &sink, "orders:1"),
             preview_sink_update("acme", &sink, &typed(json!({"enabled": true}))),
             start_backfill("acme", &sink, &typed(json!({}))), dismiss_backfill("acme", &sink),
+            start_rotation("acme", "field", &typed(json!({"authority": true}))), get_rotation("acme", "field"),
+            finish_rotation("acme", "field"), set_renewal_grace("acme", "field", &typed(json!({"grace_ms": 1}))),
+            issue_scim_token("acme:login", &typed(json!({}))), get_scim_trust("acme:login"),
             health(),
         );
         let dry_run = requests::delete_sink("acme", &sink).query(&query::DryRunQuery { dry_run: Some(true) });

@@ -60,6 +60,7 @@ mod overview;
 mod packaging;
 mod peat_node;
 mod process_environment;
+mod recovery;
 mod released_cli;
 mod released_peers;
 mod rotation;

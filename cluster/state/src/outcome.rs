@@ -260,6 +260,8 @@ pub mod code {
         RECORD_VERSION_CONFLICT = "record_version_conflict";
         /// The key has no pending enrollment request.
         REQUEST_NOT_FOUND = "request_not_found";
+        /// The request conflicts with a rotation of the formation's credentials.
+        ROTATION_CONFLICT = "rotation_conflict";
         /// The provider or the admission rules changed after a device's credential was evaluated.
         RULES_CHANGED = "rules_changed";
         /// A sink's kind can't be changed.

@@ -1,7 +1,7 @@
 //! Routes for cluster status and settings.
 
 use axum::extract::State;
-use peat_gateway_api_types::{ClusterView, SettingsPatch, SettingsView};
+use peat_gateway_api_types::{ClusterView, ReleaseEffect, SettingsPatch, SettingsView};
 use peat_gateway_state::command::UpdateSettings;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -14,7 +14,7 @@ use crate::convert::cluster::cluster_view;
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(get_cluster))
-        .routes(routes!(release_cluster))
+        .routes(routes!(preview_release, release_cluster))
         .routes(routes!(get_settings, update_settings))
 }
 
@@ -28,6 +28,20 @@ async fn get_cluster(
     let index = reply.value.membership.index;
     let restored = api.service.restore.get(&request.call).await?;
     Ok(ApiResponse::of(reply, |status| cluster_view(status, restored)).tagged(index))
+}
+
+/// Lists what releasing a restored cluster does to each sink's destination. Empty unless the cluster is held.
+#[utoipa::path(
+    get,
+    path = "/cluster/release",
+    tag = "cluster",
+    responses((status = 200, body = [ReleaseEffect]))
+)]
+async fn preview_release(
+    State(api): State<Api>,
+    request: ReadRequest<()>,
+) -> HandlerResult<Vec<ReleaseEffect>> {
+    Ok(ApiResponse::of(api.service.restore.preview(&request.call).await?, |effects| effects))
 }
 
 /// Allows a restored cluster to deliver events and observe meshes. A restored cluster waits for this

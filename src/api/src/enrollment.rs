@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, StatusCode};
 use peat_gateway_api_types::query::PageQuery;
 use peat_gateway_api_types::{
     ApprovalBody, CertificateView, Decision, DenialBody, EnrollBody, EnrolledView,
-    EnrollmentRequestView, RenewBody,
+    EnrollmentRequestView, RenewBody, RenewedView,
 };
 use peat_gateway_control::enrollment::Admission;
 use peat_gateway_control::enrollment::certificates::Renewal;
@@ -106,25 +106,35 @@ fn renewal(org: &str, app: &str, request: WriteRequest<Body<RenewBody>>) -> Resu
 }
 
 /// Renews a certificate for the holder of its key, once two thirds of its lifetime have passed. An earlier
-/// request, or one with a superseded certificate, returns the latest existing certificate.
+/// request, or one with a superseded certificate, returns the latest existing certificate. After a rotation, a
+/// certificate is due at once, and the response has the new credentials. A certificate that has expired beyond the
+/// formation's grace becomes a pending enrollment, and the request fails until an operator approves it.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/renew",
     tag = "enrollment",
     request_body = RenewBody,
-    responses((status = 200, body = CertificateView))
+    responses((status = 200, body = RenewedView))
 )]
 async fn renew_certificate(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     Extension(context): Extension<RequestContext>,
     request: Result<WriteRequest<Body<RenewBody>>, Failure>,
-) -> HandlerResult<CertificateView> {
+) -> HandlerResult<RenewedView> {
     let renewal = request
         .and_then(|request| Ok(renewal(&org, &app, request)?))
         .inspect_err(|_| api.service.enrollment.count_rejection(&context.source, &org))?;
-    let reply = api.service.enrollment.renew(renewal).await?;
-    Ok(ApiResponse::of(reply, CertificateView::renewed))
+    let Reply { value: certificate, index } = api.service.enrollment.renew(renewal).await?;
+    let rotated = api.service.enrollment.rotated_credentials(&certificate, index).await?;
+    let mut value = RenewedView::from(CertificateView::renewed(certificate));
+    if let Some(enrolled) = rotated {
+        value.gateway = api.service.formations.gateway_for(&enrolled, index).await;
+        let view = enrolled_view(enrolled);
+        value.authority_public_key = view.authority_public_key;
+        value.formation_secret = view.formation_secret;
+    }
+    Ok(ApiResponse::of(Reply { value, index }, |view| view).secret())
 }
 
 /// Lists the enrollment requests that are pending approval or were denied.

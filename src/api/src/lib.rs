@@ -64,6 +64,7 @@ mod query;
 mod request;
 mod request_context;
 mod response;
+mod rotation;
 mod rules;
 mod schemas;
 mod scim;
@@ -273,6 +274,7 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(inbox::routes())
         .merge(presence::routes())
         .merge(links::routes())
+        .merge(rotation::routes())
         .merge(content::routes())
         .merge(disconnections::routes())
         .merge(overview::routes())

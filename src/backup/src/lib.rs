@@ -1,4 +1,4 @@
-//! Scheduled snapshots, saved to a directory with a retention limit.
+//! Scheduled snapshots, saved to a directory or a bucket with a retention limit.
 //!
 //! ```text
 //!  due? ──► a view of this node's applied state ──► .NAME.part ──► read back and verified
@@ -10,7 +10,10 @@
 //! removes only its own files, and never another cluster's. A failed snapshot is logged, counted and retried,
 //! and never affects the node.
 
+#[cfg_attr(not(feature = "s3"), path = "no_bucket.rs")]
+mod bucket;
 mod compat;
+mod fetch;
 mod metrics;
 mod save;
 mod status;
@@ -22,12 +25,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use peat_gateway_cluster::Handle;
-use peat_gateway_config::Config;
+use peat_gateway_config::{BucketUrl, Config};
+use peat_gateway_keys::Keyring;
+use peat_gateway_metrics::{catalog, register};
+use peat_gateway_state::query;
 use prometheus::Registry;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
+pub use fetch::{Decrypted, Encrypted};
 use metrics::Metrics;
 pub use peat_gateway_host::private_file::{create, publish};
 pub use save::WriteSnapshot;
@@ -48,16 +55,30 @@ pub struct Backups {
     pub control: Option<Arc<BackupControl>>,
 }
 
-/// Starts the backup task, if a directory is configured.
+/// Starts the backup task, if a directory is configured. Saving to a bucket requires [`start_with_keys`].
 pub fn start(config: &Config, handle: &Handle, registry: &Registry) -> Backups {
+    start_with_keys(config, handle, registry, None)
+}
+
+/// Starts the backup task, if a directory or a bucket is configured. `keyring` has the keys that outlive this node.
+pub fn start_with_keys(
+    config: &Config,
+    handle: &Handle,
+    registry: &Registry,
+    keyring: Option<Keyring>,
+) -> Backups {
+    let interval = register(registry, catalog::SNAPSHOT_INTERVAL.int_gauge());
     let Some(directory) = &config.backup.dir else {
         return Backups { running: None, control: None };
     };
+    interval.set(i64::try_from(config.backup.interval_s).unwrap_or(i64::MAX));
     let shutdown = CancellationToken::new();
     let control = Arc::new(BackupControl::new(directory.clone(), &config.backup));
     let schedule = Schedule {
         handle: handle.clone(),
         directory: directory.clone(),
+        bucket: BucketUrl::parse(directory).ok().flatten(),
+        keyring,
         data_dir: config.gateway.data_dir.clone(),
         interval: Duration::from_secs(config.backup.interval_s),
         keep: usize::try_from(config.backup.keep).unwrap_or(usize::MAX),
@@ -83,6 +104,9 @@ impl Backups {
 struct Schedule {
     handle: Handle,
     directory: PathBuf,
+    /// Set if `directory` is a URL.
+    bucket: Option<BucketUrl>,
+    keyring: Option<Keyring>,
     data_dir: PathBuf,
     interval: Duration,
     keep: usize,
@@ -93,8 +117,11 @@ struct Schedule {
 
 impl Schedule {
     async fn run(self) {
-        let mut last_saved = None;
+        let (mut last_saved, mut is_listed) = (None, false);
         while let Some(cluster_id) = self.wait_ready().await {
+            if !std::mem::replace(&mut is_listed, true) {
+                self.list_bucket(cluster_id).await;
+            }
             // Read before the view is taken, so that the snapshot contains every entry applied
             // before the request.
             let requests = self.control.requests();
@@ -112,7 +139,7 @@ impl Schedule {
             }
             self.control.began();
             let began = Instant::now();
-            let saving = tokio::task::spawn_blocking(move || job.save());
+            let saving = tokio::task::spawn_blocking(self.saver(job));
             let saved = match saving.await {
                 Ok(saved) => saved,
                 Err(panic) => Err(format!("saving a snapshot panicked: {panic}")),
@@ -162,6 +189,32 @@ impl Schedule {
         }
     }
 
+    /// Finds the snapshots of earlier runs. If that fails, a snapshot is due, and its attempt reports the reason.
+    async fn list_bucket(&self, cluster_id: [u8; 16]) {
+        let Some(url) = self.bucket.clone() else { return };
+        let job = self.job(cluster_id);
+        if let Ok(Ok(snapshots)) =
+            tokio::task::spawn_blocking(move || bucket::list(&url, &job)).await
+        {
+            self.control.set_uploaded(snapshots);
+        }
+    }
+
+    /// Returns the blocking work of saving a snapshot.
+    fn saver(&self, job: Job) -> impl FnOnce() -> Result<Saved, String> + use<> {
+        let (url, keyring, control) =
+            (self.bucket.clone(), self.keyring.clone(), self.control.clone());
+        move || {
+            let Some(url) = url else { return job.save() };
+            let keyring = keyring.ok_or("a bucket requires a configured key")?;
+            let saved = bucket::save(&url, &keyring, job);
+            let (saved, snapshots) =
+                saved.map_err(|error| format!("could not back up to {url}: {error}"))?;
+            control.set_uploaded(snapshots);
+            Ok(saved)
+        }
+    }
+
     fn job(&self, cluster_id: [u8; 16]) -> Job {
         let handle = self.handle.clone();
         let view = handle.local_view();
@@ -171,6 +224,7 @@ impl Schedule {
             cluster_id,
             node_id: self.handle.node_id(),
             index: view.applied_index(),
+            settings: query::settings(&view).ok().flatten(),
             keep: self.keep,
             stop: self.shutdown.clone(),
             write: Box::new(move |to| handle.write_snapshot(&view, to)),
@@ -180,7 +234,7 @@ impl Schedule {
     /// Returns the age of the newest snapshot, including snapshots from earlier runs. Returns `None` if there is
     /// none, or if an incorrect clock dated it in the future.
     fn age_of_newest(&self, job: &Job, last_saved: Option<Instant>) -> Option<Duration> {
-        let newest = newest(job)?;
+        let newest = if self.bucket.is_some() { self.control.last_upload() } else { newest(job) }?;
         if let Some(last_saved) = last_saved {
             return Some(last_saved.elapsed());
         }

@@ -9,6 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use peat_gateway_cluster::backup::{self, SnapshotError};
 use peat_gateway_state::ids::NodeId;
+use peat_gateway_state::record::ClusterSettings;
 use tokio_util::sync::CancellationToken;
 
 use super::{create, publish};
@@ -30,6 +31,9 @@ pub(super) struct Job {
     pub(super) cluster_id: [u8; 16],
     pub(super) node_id: NodeId,
     pub(super) index: u64,
+    /// The cluster's settings at that index, which select the key for a bucket.
+    #[cfg_attr(not(feature = "s3"), expect(dead_code, reason = "only a bucket needs a key"))]
+    pub(super) settings: Option<ClusterSettings>,
     /// How many of this node's snapshots are kept, including the new one.
     pub(super) keep: usize,
     /// Cancels the snapshot.
@@ -77,7 +81,7 @@ impl Job {
     }
 
     /// `peat-<cluster>-<index>-<node>.snapshot`: sorts by index.
-    fn name(&self) -> String {
+    pub(super) fn name(&self) -> String {
         let OwnFiles { prefix, suffix, .. } = OwnFiles::of(self);
         format!("{prefix}{:020}{suffix}", self.index)
     }
@@ -130,7 +134,7 @@ pub(super) struct OwnFiles {
 }
 
 impl OwnFiles {
-    fn of(job: &Job) -> Self {
+    pub(super) fn of(job: &Job) -> Self {
         Self::new(&job.directory, job.cluster_id, job.node_id)
     }
 

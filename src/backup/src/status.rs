@@ -1,7 +1,7 @@
 //! A node's backup status, and on-demand snapshot requests.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 pub use peat_gateway_api_types::{BackupFailure, BackupFile, BackupStatus};
 use peat_gateway_config as config;
@@ -21,6 +21,8 @@ struct Progress {
     is_writing: bool,
     next_at: Option<u64>,
     failure: Option<BackupFailure>,
+    /// This node's snapshots in a bucket as of its last success, oldest first.
+    uploaded: Option<Vec<BackupFile>>,
 }
 
 impl Progress {
@@ -63,7 +65,8 @@ impl BackupControl {
             })
         };
         // If the directory is unreadable, the next attempt fails and reports the reason.
-        let files = own.list().unwrap_or_default().into_iter().rev();
+        let files = || own.list().unwrap_or_default().into_iter().filter_map(describe).collect();
+        let snapshots = progress.uploaded.clone().unwrap_or_else(files);
         BackupStatus {
             directory: self.directory.display().to_string(),
             interval_ms: self.interval_ms,
@@ -71,8 +74,17 @@ impl BackupControl {
             saving: progress.is_writing || progress.is_requested(),
             next_at: progress.next_at,
             failure: progress.failure,
-            snapshots: files.filter_map(describe).take(LISTED_MAX).collect(),
+            snapshots: snapshots.into_iter().rev().take(LISTED_MAX).collect(),
         }
+    }
+
+    pub(super) fn set_uploaded(&self, snapshots: Vec<BackupFile>) {
+        self.progress.send_modify(|progress| progress.uploaded = Some(snapshots));
+    }
+
+    pub(super) fn last_upload(&self) -> Option<SystemTime> {
+        let saved_at = self.progress.borrow().uploaded.as_ref()?.last()?.saved_at;
+        SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(saved_at.try_into().ok()?))
     }
 
     pub(super) fn requests(&self) -> u64 {

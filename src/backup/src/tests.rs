@@ -41,6 +41,7 @@ fn job(handle: &Handle, folder: &Path, keep: usize) -> Job {
     let writer = handle.clone();
     let write: WriteSnapshot = Box::new(move |to| writer.write_snapshot(&view, to));
     Job {
+        settings: None,
         directory: folder.join("backups"),
         data_dir: folder.join("data"),
         cluster_id: handle.cluster_id().unwrap(),

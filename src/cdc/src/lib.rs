@@ -53,6 +53,7 @@ mod feed;
 mod gate;
 mod journal;
 mod lanes;
+mod lineage;
 mod metrics;
 mod open;
 mod progress;

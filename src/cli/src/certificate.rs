@@ -199,6 +199,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             eprintln!(
                 "note: a revoked device's writes still arrive if a neighbor relays them; `received_from` then names the neighbor"
             );
+            eprintln!(
+                "note: the device keeps its documents and the formation's secret, with which it can sync with other \
+                 devices and write under the name of any device whose key is derived from the secret. If it is in \
+                 the wrong hands, run: peat-gateway formation rotate {app} --org {org}"
+            );
             return context.print_record(REVOKED_COLUMNS, revoked.json());
         }
     };

@@ -12,7 +12,9 @@ use serde_json::Value;
 
 use super::fields::{columns, field};
 use super::output::{Column, Format};
-use super::{Connection, Context, Exit, Failure, amount, output, recover, upgrade, vitals};
+use super::{
+    Connection, Context, Exit, Failure, amount, output, recover, release, upgrade, vitals,
+};
 
 /// The field that `status` adds to a node whose `/health` has problems.
 const HEALTH_PROBLEMS: &str = "health_problems";
@@ -48,7 +50,7 @@ enum Verb {
         without: Vec<String>,
     },
     /// Start delivery and mesh observation on a restored cluster; `cluster status` lists what the backup may be missing
-    Release,
+    Release(release::Arguments),
     /// Show the cluster-wide settings, or change the specified ones
     Settings(upgrade::Changes),
     /// Bootstrap a cluster from a waiting node's configuration (PEAT_BOOTSTRAP=wait)
@@ -174,7 +176,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             return upgrade::upgrade(&context, ids).await;
         }
         Verb::Settings(changes) => return upgrade::settings(&context, changes).await,
-        Verb::Release => return context.execute(requests::release_cluster()).await,
+        Verb::Release(arguments) => return release::run(&context, arguments).await,
         Verb::Init => return context.execute(requests::init_cluster()).await,
         Verb::Join { addresses } => {
             return context.execute(requests::join_cluster(&JoinRequest { addresses })).await;

@@ -178,7 +178,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 Failure::new(Exit::Usage, why)
             })?;
             let saved = SavedEnrollment::read(&certificate_file)?;
-            let request = requests::renew_certificate(org, app, &saved.renewal(&key, org, app)?);
+            let request =
+                requests::specs::renew_certificate(org, app, &saved.renewal(&key, org, app)?);
             let renewed = client.send(request).await?.into_json();
             saved.update(&renewed)?;
             renewed
@@ -236,7 +237,7 @@ impl SavedEnrollment {
         })
     }
 
-    /// Updates the certificate fields in the file and preserves the others.
+    /// Updates the certificate and the credentials in the file and preserves the others.
     fn update(mut self, renewed: &Value) -> Result<(), Failure> {
         for (name, value) in [
             (
@@ -253,6 +254,14 @@ impl SavedEnrollment {
             ),
         ] {
             self.response.insert(name.to_owned(), value.clone());
+        }
+        // The response has these only after a rotation.
+        for name in [
+            field!(EnrolledView: authority_public_key).name(),
+            field!(EnrolledView: formation_secret).name(),
+            field!(EnrolledView: gateway).name(),
+        ] {
+            self.response.extend(renewed.get(name).map(|value| (name.to_owned(), value.clone())));
         }
         let text = Zeroizing::new(output::json(&Value::Object(self.response)));
         private_file::replace(&self.file, text.as_bytes()).map_err(|error| {

@@ -27,7 +27,7 @@ use super::output::{Column, Format};
 use super::overview::DryRun;
 use super::{
     Connection, Context, Exit, Failure, amount, completeness, decoding, links, output, peat_node,
-    policy,
+    policy, rotation,
 };
 
 /// Arguments of `formation`.
@@ -114,9 +114,9 @@ enum Verb {
     Create {
         #[command(flatten)]
         app: FormationArgument,
-        /// Enrollment policy, which determines what a device needs to enroll
-        #[arg(long, value_parser = policy(), default_value = "controlled")]
-        policy: Policy,
+        /// Enrollment policy, which determines what a device needs to enroll [default: the genesis's, or controlled]
+        #[arg(long, value_parser = policy())]
+        policy: Option<Policy>,
         /// Device to dial, as `host:port` or `name@host:port`; can be repeated
         #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',')]
         peers: Vec<String>,
@@ -220,6 +220,15 @@ enum Verb {
         #[command(flatten)]
         app: FormationArgument,
     },
+    /// Replace the formation's secret or authority. Documents, history, sinks and the audit log stay
+    Rotate(rotation::Rotate),
+    /// Show the latest rotation, and which devices have moved to its credentials
+    Rotation {
+        #[command(flatten)]
+        app: FormationArgument,
+    },
+    /// Show or set how long after its certificate has expired a device can still renew it
+    RenewalGrace(rotation::Grace),
     /// Print the gateway's endpoint ID in the mesh, for `mesh-node --enroll`
     Gateway {
         #[command(flatten)]
@@ -294,6 +303,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Check(devices) => return links::check(&context, org, &devices).await,
         Verb::Dismiss(devices) => return links::dismiss(&context, org, &devices).await,
         Verb::Transfers { app } => return links::transfers(&context, org, &app.id()).await,
+        Verb::Rotate(rotate) => return rotation::rotate(&context, org, rotate).await,
+        Verb::Rotation { app } => return rotation::show(&context, org, &app.id()).await,
+        Verb::RenewalGrace(grace) => return rotation::grace(&context, org, grace).await,
         Verb::Gateway { app } => return gateway_id(&context, org, &app.id()).await,
         Verb::Credentials { app, settings } => {
             return credentials(&context, org, &app.id(), &settings).await;
@@ -320,7 +332,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 shared_key_file.as_deref().map(peat_node::read_shared_key).transpose()?;
             let mut spec = FormationSpec::default();
             spec.app_id = Some(app.id());
-            spec.enrollment_policy = Some(policy);
+            spec.enrollment_policy = policy;
             spec.static_peers = Some(peers).filter(|peers| !peers.is_empty());
             spec.enrollment = enrollment.body();
             spec.genesis = genesis.map(SecretText::new);

@@ -48,6 +48,8 @@ mod policy;
 pub mod progress;
 mod ready;
 mod recover;
+mod release;
+mod rotation;
 mod rule;
 pub mod runtime;
 mod sink;
@@ -60,6 +62,7 @@ mod vitals;
 mod words;
 
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -115,7 +118,7 @@ pub enum Command {
     ApiToken(access::Arguments<access::api_token::Verb>),
     /// Inspect and revoke sign-in sessions
     Session(access::Arguments<access::session::Verb>),
-    /// Revoke a user's sessions, API tokens and approvals
+    /// Revoke a user's sessions, API tokens and approvals, and list their enrollment tokens
     Offboard(access::lifecycle::Offboard),
     /// Let an identity provider provision users and groups with SCIM
     Scim(access::Arguments<access::lifecycle::ScimVerb>),
@@ -145,6 +148,17 @@ pub enum Command {
     Snapshot(snapshot::Arguments),
     /// Collect status, redacted configuration, metrics and recent problems from all nodes into one file
     SupportBundle(support_bundle::Arguments),
+}
+
+impl Command {
+    /// Returns the snapshot that the command reads, and the data directory that it writes, if any. A backup in a bucket
+    /// is encrypted with the server's keys, so the binary replaces its URL with a decrypted file.
+    pub fn snapshot_source(&mut self) -> Option<(&mut PathBuf, Option<&Path>)> {
+        match self {
+            Self::Snapshot(arguments) => arguments.source(),
+            _ => None,
+        }
+    }
 }
 
 /// Returns the formation that a subcommand requires.

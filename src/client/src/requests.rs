@@ -49,6 +49,9 @@ operations! {
     list_sessions(): GET "/access/sessions" => Vec<OpenSessionView>;
     end_session(session_id): DELETE "/access/sessions/{session_id}" => ();
     offboard_person(): POST "/access/offboardings" body OffboardingBody => OffboardingView;
+    list_created_tokens(): GET "/access/enrollment-tokens" => Vec<TokenView>;
+    get_scim_trust(provider): GET "/access/scim/{provider}/trust" => ScimTrust;
+    update_scim_trust(provider): PATCH "/access/scim/{provider}/trust" body ScimTrustPatch => ScimTrust;
     get_scim(provider): GET "/access/scim/{provider}" => ScimView;
     issue_scim_token(provider): POST "/access/scim/{provider}" body ScimTokenBody => ScimView;
     disable_scim(provider): DELETE "/access/scim/{provider}" => ();
@@ -117,6 +120,7 @@ operations! {
     add_member(): POST "/cluster/members" body NewMember => MembershipChangedView;
     remove_member(node_id): DELETE "/cluster/members/{node_id}" body Removal => MembershipChangedView;
     promote_member(node_id): POST "/cluster/members/{node_id}/promote" body Promotion => MembershipChangedView;
+    preview_release(): GET "/cluster/release" => Vec<ReleaseEffect>;
     release_cluster(): POST "/cluster/release" => ();
     get_settings(): GET "/cluster/settings" => SettingsView;
     update_settings(): PATCH "/cluster/settings" body SettingsPatch => SettingsView;
@@ -162,6 +166,11 @@ operations! {
     delete_application_key(org_id, app_id): DELETE "/orgs/{org_id}/formations/{app_id}/application-key" => ();
     get_sink_decoding(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/decoding" => SinkDecoding;
     set_sink_decoding(org_id, sink_id): PUT "/orgs/{org_id}/sinks/{sink_id}/decoding" body SinkDecoding => SinkDecoding;
+    get_rotation(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/rotation" => RotationView;
+    start_rotation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/rotation" body RotationBody => RotationView;
+    finish_rotation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/rotation/finish" => RotationView;
+    get_renewal_grace(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/renewal-grace" => RenewalGrace;
+    set_renewal_grace(org_id, app_id): PUT "/orgs/{org_id}/formations/{app_id}/renewal-grace" body RenewalGrace => RenewalGrace;
     list_links(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/links" => Vec<LinkView>;
     get_link_budget(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/links/budget" => LinkBudget;
     set_link_budget(org_id, app_id): PUT "/orgs/{org_id}/formations/{app_id}/links/budget" body LinkBudget => LinkBudget;
@@ -275,7 +284,7 @@ operations! {
     revoke_token(org_id, token_id): POST "/orgs/{org_id}/tokens/{token_id}/revoke" => TokenView;
 }
 
-/// The operations on formations and sinks, with types that also have the settings that later releases add.
+/// The operations on formations and sinks, and renewal, with types that also have the fields that later releases add.
 pub mod specs {
     use super::*;
 
@@ -286,6 +295,7 @@ pub mod specs {
         update_formation(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}" body FormationSpec => FormationResource;
         resume_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/resume" => FormationResource;
         suspend_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/suspend" => FormationResource;
+        renew_certificate(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/renew" body RenewBody => RenewedView;
 
         list_sinks(org_id): GET "/orgs/{org_id}/sinks" => Vec<SinkResource>;
         create_sink(org_id): POST "/orgs/{org_id}/sinks" body SinkSpec => SinkResource;

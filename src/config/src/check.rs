@@ -10,7 +10,7 @@ use reqwest::Url;
 use super::addresses::{check_advertised, check_brokers};
 use super::log_filter;
 use super::raw::RawConfig;
-use super::{Backup, Cdc, Gateway, Log, Mesh, Secret, Storage};
+use super::{Backup, BucketUrl, Cdc, Gateway, Keys, Log, Mesh, Secret, Storage};
 
 /// Minimum token length in bytes. Shorter tokens could be guessed.
 const TOKEN_BYTES_MIN: usize = 16;
@@ -273,13 +273,36 @@ pub(super) fn cdc(given: &mut RawConfig, cdc: &Cdc) {
     }
 }
 
-pub(super) fn backup(given: &mut RawConfig, backup: &Backup, gateway: Option<&Gateway>) {
+pub(super) fn backup(
+    given: &mut RawConfig,
+    backup: &Backup,
+    gateway: Option<&Gateway>,
+    keys: Option<&Keys>,
+) {
     if backup.interval_s == 0 {
         given.problem("backup.interval_s: must be at least 1".into());
     }
     if backup.keep == 0 {
         given.problem("backup.keep: must be at least 1".into());
     }
+    let lacks_key = |keys: &Keys| {
+        keys.provider() == "plaintext" || (keys.provider() == "local" && keys.kek.is_none())
+    };
+    let problem = match backup.dir.as_deref().map_or(Ok(None), BucketUrl::parse) {
+        Err(problem) => problem,
+        Ok(Some(_)) if !cfg!(feature = "s3") => "a bucket requires a build with the feature s3".into(),
+        Ok(Some(_)) if keys.is_some_and(lacks_key) => {
+            "backups in a bucket are encrypted, and their key must outlive this node's disk; set PEAT_KEK_FILE, \
+             PEAT_VAULT_ADDR or PEAT_KMS_KEY_ARN"
+                .into()
+        }
+        Ok(Some(_)) => return,
+        Ok(None) => return backup_directory(given, backup, gateway),
+    };
+    given.problem(format!("backup.dir: {problem}"));
+}
+
+fn backup_directory(given: &mut RawConfig, backup: &Backup, gateway: Option<&Gateway>) {
     // Compare absolute paths, because `data/backups` is also inside `./data`.
     let resolve = |path: &Path| absolute(path).unwrap_or_else(|_| path.to_owned());
     if let (Some(dir), Some(gateway)) = (&backup.dir, gateway)

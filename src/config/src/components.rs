@@ -375,9 +375,10 @@ components! {
 
     /// Scheduled snapshots.
     Backup in "backup" {
-        /// Directory in which this node saves a snapshot of the full state every `interval_s`. Must be outside the
-        /// data directory, preferably on another disk. If unset, no snapshots are saved. Nodes can share a
-        /// directory: each node retains and deletes only its own snapshots.
+        /// Where this node saves a snapshot of the full state every `interval_s`: a directory outside the data
+        /// directory, or `s3://BUCKET/PREFIX`, optionally with `?region=REGION&endpoint=URL`. Snapshots in a bucket are
+        /// encrypted. If unset, no snapshots are saved. Nodes can share a location: each node retains and deletes only
+        /// its own snapshots.
         dir: Option<PathBuf> = "", "PEAT_BACKUP_DIR", "backup-dir";
         /// Interval in seconds between snapshots.
         interval_s: u64 = "3600", "PEAT_BACKUP_INTERVAL_S", "backup-interval-s";

@@ -11,6 +11,7 @@
 //! and files are read through [`Environment`].
 
 pub mod addresses;
+mod bucket_url;
 mod check;
 mod check_cluster;
 mod check_identity;
@@ -35,6 +36,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
+pub use bucket_url::BucketUrl;
 pub use check::{TokenError, check_admin_tokens, check_cluster_token};
 pub use components::{
     Backup, Cdc, Cluster, Gateway, Identity, Ingress, Keys, Log, Mesh, SECTIONS, Storage,
@@ -175,7 +177,7 @@ impl Config {
             check_ingress::ingress(&mut given, ingress);
         }
         if let Some(backup) = &backup {
-            check::backup(&mut given, backup, gateway.as_ref());
+            check::backup(&mut given, backup, gateway.as_ref(), keys.as_ref());
         }
         if let Some(log) = &mut log {
             check::log(&mut given, log);

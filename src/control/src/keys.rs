@@ -126,6 +126,7 @@ impl Keys {
     ) -> Result<Reply<KeyRewrap>, Error> {
         authorize(&call.caller, Operation::RotateKeys, Resource::Platform)?;
         let (key, _) = sealing(&self.store.read_linearizable(call.consistency.min_index).await?)?;
+        let key = self.keyring.own_name(&key).unwrap_or(&key).to_owned();
         self.begin_rewrap(call, key, rows_per_second).await
     }
 

@@ -4,10 +4,12 @@
 //! received later events. A restored cluster therefore doesn't deliver events or observe meshes until an
 //! operator releases it.
 
+use peat_gateway_api_types::ReleaseEffect;
+use peat_gateway_cdc::sinks::{Kind as _, Settings};
 use peat_gateway_state::command::{RELEASE_FROM, UpdateSettings};
 use peat_gateway_state::ids::{AppId, OrgId};
-use peat_gateway_state::record::{ClusterOrigin, EnrollmentPolicy};
-use peat_gateway_state::{Command, query};
+use peat_gateway_state::record::{ClusterOrigin, EnrollmentPolicy, Sink};
+use peat_gateway_state::{Command, Reader, VERSION, query};
 
 use super::access::{Operation, Resource, authorize};
 use super::store::Store;
@@ -16,6 +18,19 @@ use super::{Call, Error, Reply, Snapshot};
 
 /// Maximum number of formations listed by name.
 const NAMED_MAX: usize = 10;
+
+/// What any backup lacks. `docs/operations/lost-site.md` has the same list.
+const ALWAYS_UNKNOWN: [&str; 7] = [
+    "whether a formation was rotated after the backup: its old credentials work again, and devices that have \
+     moved can't connect; rotate it again with --shared-key-file",
+    "which roles and admission rules were withdrawn, and which identity providers were changed, after the backup",
+    "whom SCIM has deactivated or removed from a group after the backup: issue a new SCIM token, and restart \
+     provisioning at the provider",
+    "which CRLs were imported: no backup contains them, so import them again",
+    "which documents were erased after the backup: erase them again",
+    "the audit entries after the backup, which only a forwarded copy has",
+    "which organizations, formations and settings were changed or deleted after the backup",
+];
 
 /// The origin of a restored cluster, with warnings for the operator.
 #[derive(Clone, Debug)]
@@ -54,20 +69,65 @@ impl Restore {
         Ok(Some(Restored { origin, unknown }))
     }
 
+    /// Returns what a release does to each sink's destination. Empty unless the cluster is held.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    pub async fn preview(&self, call: &Call) -> Result<Reply<Vec<ReleaseEffect>>, Error> {
+        authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
+        let list = |reader: &dyn Reader, _: &_| match is_held(reader)? {
+            true => Ok(query::all_sinks(reader)?.into_iter().map(effect).collect()),
+            false => Ok(Vec::new()),
+        };
+        self.store.read_blocking(call, list).await
+    }
+
     /// Allows a restored cluster to deliver events and observe meshes. Idempotent.
     ///
     /// # Errors
     /// `upgrade_held_back` if a member's build is too old to support the release.
     pub async fn release(&self, call: &Call) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
-        if self.store.cluster_version() < RELEASE_FROM {
-            // The backup may be of an older cluster, whose nodes are not part of this one.
+        let is_held = is_held(self.store.read_local().await?.reader())?;
+        let version = self.store.cluster_version();
+        // The backup may be of an older cluster, whose nodes are not part of this one. Relearning needs this version.
+        if version < RELEASE_FROM || (is_held && version < VERSION) {
             self.upgrades.finish(call, Vec::new()).await?;
         }
         let release = UpdateSettings { releases_restored: Some(true), ..UpdateSettings::default() };
         let reply = self.store.propose(call, Command::UpdateSettings(release)).await?;
         Ok(reply.map(drop))
     }
+}
+
+fn is_held(reader: &dyn Reader) -> Result<bool, Error> {
+    Ok(query::origin(reader)?.is_some_and(|origin| origin.is_held == Some(true)))
+}
+
+fn effect(sink: Sink) -> ReleaseEffect {
+    let mut effect = ReleaseEffect::default();
+    sink.sink_type.name().clone_into(&mut effect.kind);
+    let text = match effect.kind.as_str() {
+        _ if !sink.enabled => "Nothing, because the sink is paused.",
+        "Postgres" => {
+            "Rows that are newer than the backup are kept until a device sends their documents. Only \
+             `sink verify --repair` rolls them back."
+        }
+        "Kafka" => {
+            "Gets a snapshot of every document as of the backup, which supersedes newer records until devices \
+             send those documents. To prevent that, pause the sink until they have."
+        }
+        _ => {
+            "Nothing is removed. Delivery resumes from the backup's position, so consumers get later changes \
+             again, with new event IDs."
+        }
+    };
+    text.clone_into(&mut effect.effect);
+    effect.destination =
+        Settings::read(&sink.sink_type).map(|one| one.request()).unwrap_or_default();
+    (effect.org_id, effect.sink_id) = (sink.org_id.to_string(), sink.sink_id.to_string());
+    effect.name = sink.name;
+    effect
 }
 
 /// Lists the admission and delivery settings that may have changed after the backup was taken.
@@ -95,7 +155,8 @@ fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
     let mut unknown = Vec::new();
     if certificates > 0 {
         unknown.push(format!(
-            "which certificates (of {certificates}) were revoked after the backup: revoke them again"
+            "which certificates (of {certificates}) were revoked after the backup: revocations are relearned from \
+             the devices that hold them, so revoke those that you know of again now"
         ));
     }
     if !open.is_empty() {
@@ -113,9 +174,6 @@ fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
              later events may be redelivered"
         ));
     }
-    unknown.push(
-        "which organizations, formations and settings were changed or deleted after the backup"
-            .to_owned(),
-    );
+    unknown.extend(ALWAYS_UNKNOWN.map(str::to_owned));
     Ok(unknown)
 }

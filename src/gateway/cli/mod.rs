@@ -7,6 +7,7 @@
 //!                             └─► config check, completions
 //! ```
 
+mod encrypted_backup;
 mod man_pages;
 #[cfg(test)]
 mod tests;
@@ -24,6 +25,7 @@ use peat_gateway_cli::{examples, output};
 use peat_gateway_cluster::StartError;
 use peat_gateway_config::{Config, Flags, Problems, Process, telemetry};
 use peat_gateway_leader::LeaderWork;
+use tokio::signal::unix::{SignalKind, signal};
 use tracing::error;
 
 #[doc(hidden)]
@@ -47,7 +49,7 @@ enum Command {
     /// Run three nodes, a mesh node that writes documents, and a file sink, in this terminal (not in the container image)
     Dev(tool::Arguments),
     /// Run a mesh node that writes documents into a formation
-    MeshNode(peat_gateway_mesh_node::Arguments),
+    MeshNode(Box<peat_gateway_mesh_node::Arguments>),
     #[command(flatten)]
     Client(peat_gateway_cli::Command),
     /// Import the redb file or Postgres database of the single-node gateway into a running cluster
@@ -113,8 +115,13 @@ fn run(cli: Cli) -> Result<(), Failure> {
         None => run_node(&Flags::default(), |_| std::future::ready(())),
         Some(Command::Serve(flags)) => run_node(&flags, |_| std::future::ready(())),
         Some(Command::Dev(arguments)) => Err(tool::exec("dev", &arguments)),
-        Some(Command::MeshNode(arguments)) => on_all_cores(peat_gateway_mesh_node::run(arguments))?,
-        Some(Command::Client(command)) => peat_gateway_cli::run(command),
+        Some(Command::MeshNode(arguments)) => {
+            on_all_cores(peat_gateway_mesh_node::run(*arguments))?
+        }
+        Some(Command::Client(mut command)) => {
+            let _decrypted = encrypted_backup::decrypt_source(&mut command)?;
+            peat_gateway_cli::run(command)
+        }
         Some(Command::Import(arguments)) => on_this_thread(peat_gateway_import::run(*arguments))?,
         Some(Command::Bench(arguments)) => Err(tool::exec("bench", &arguments)),
         Some(Command::BenchJournalNode { orders }) => {
@@ -170,10 +177,12 @@ where
     W: Fn(LeaderWork) -> F + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
+    let consensus = consensus_runtime()?;
+    // SIGHUP would end a node that is still starting. The handler stays installed, and the reload task listens later.
+    drop(consensus.block_on(async { signal(SignalKind::hangup()) })?);
     let config = load(flags)?;
     init_logging(&config)?;
     let traces = start_tracing(&config)?;
-    let consensus = consensus_runtime()?;
     let handle = consensus.handle().clone();
     let ended = on_threads(node_threads(), async move {
         let shutdown = serve::shutdown_on_signals()?;

@@ -55,6 +55,16 @@ pub(super) fn open(config: &Config) -> Result<Keyring, ServeError> {
     Ok(Keyring::new(sources))
 }
 
+/// Opens the keys that the configuration names, which outlive this node's disk. Returns `None` if there are none.
+///
+/// # Errors
+/// A provider's certificates can't be read.
+pub(crate) fn configured(config: &Config) -> Result<Option<Keyring>, ServeError> {
+    let local = config.keys.kek.iter().chain(&config.keys.kek_previous).cloned();
+    let sources: Vec<_> = local.map(KeySource::Local).chain(remote(config)?).collect();
+    Ok((!sources.is_empty()).then(|| Keyring::new(sources)))
+}
+
 /// Reads the files that remote key providers need, without contacting the providers.
 ///
 /// # Errors

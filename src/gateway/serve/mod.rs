@@ -12,7 +12,7 @@ mod check;
 mod held;
 mod http;
 mod initialize;
-mod keyring;
+pub(crate) mod keyring;
 mod leader_tasks;
 mod leadership;
 mod leadership_error;
@@ -169,7 +169,8 @@ where
     if let Some(set) = stateful_set.clone() {
         background.spawn(set.follow(handle.clone(), problems.clone(), registry.clone()));
     }
-    let backups = backup::start(&config, &handle, &registry);
+    let backups =
+        backup::start_with_keys(&config, &handle, &registry, keyring::configured(&config)?);
     let observer = observer(&config, &registry, &service, problems.clone())?;
     let tiles = (config.gateway.ui_tile_url.as_deref(), config.gateway.ui_tile_credit.as_deref());
     let server = api::Server::new(service.clone(), api_settings.clone(), http_shutdown.clone())

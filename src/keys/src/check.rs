@@ -42,7 +42,7 @@ pub fn missing_keys(
     let (mut first, mut secrets) = (None, 0);
     query::scan_sealed(reader, &[], &mut |row| {
         if let Some(sealed_with) = sealed_with(&row.secret.envelope)
-            && !have.contains(&sealed_with)
+            && keyring.own_name(&sealed_with).is_none()
         {
             secrets += 1;
             first.get_or_insert_with(|| KeyError::WrongKey {

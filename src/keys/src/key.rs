@@ -58,6 +58,16 @@ pub(super) fn name_of(envelope: &Envelope<'_>) -> String {
     format!("{}:{}", provider_name(envelope.provider), envelope.key_id.escape_ascii())
 }
 
+/// Returns what the replicas of a multi-Region KMS key have in common: the partition, the account and the key ID.
+fn multi_region_id(name: &str) -> Option<[&str; 3]> {
+    match name.split(':').collect::<Vec<_>>()[..] {
+        ["aws-kms", "arn", partition, "kms", _, account, key] if key.starts_with("key/mrk-") => {
+            Some([partition, account, key])
+        }
+        _ => None,
+    }
+}
+
 impl Key {
     /// Returns the provider's name and the byte that identifies it in envelopes.
     pub(super) fn provider(&self) -> (&'static str, u8) {
@@ -86,6 +96,12 @@ impl Key {
     /// Whether the envelope's header identifies this key as the one that wrapped its data key.
     pub(super) fn has_sealed(&self, envelope: &Envelope<'_>) -> bool {
         self.provider().1 == envelope.provider && self.id().as_bytes() == envelope.key_id
+    }
+
+    /// Whether this key can unwrap what the named key has wrapped: it is that key, or its replica in another region.
+    pub(super) fn stands_for(&self, name: &str) -> bool {
+        self.name == name
+            || multi_region_id(&self.name).is_some_and(|id| Some(id) == multi_region_id(name))
     }
 
     /// Whether a data key is wrapped with the newest version of the key that this node has seen.
@@ -225,4 +241,25 @@ impl Key {
 
 fn fill(target: &mut [u8]) -> Result<(), ProviderError> {
     getrandom::fill(target).map_err(|error| ProviderError::Unavailable(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::multi_region_id;
+
+    #[test]
+    fn only_a_multi_region_key_has_replicas() {
+        let original = multi_region_id("aws-kms:arn:aws:kms:us-east-1:1:key/mrk-a");
+        assert_eq!(original, Some(["aws", "1", "key/mrk-a"]));
+        assert_eq!(multi_region_id("aws-kms:arn:aws:kms:us-west-2:1:key/mrk-a"), original);
+        for other in [
+            "aws:kms:us-west-2:2:key/mrk-a",
+            "aws-cn:kms:cn-north-1:1:key/mrk-a",
+            "aws:kms:us-east-1:1:key/mrk-b",
+        ] {
+            assert_ne!(multi_region_id(&format!("aws-kms:arn:{other}")), original, "{other}");
+        }
+        assert_eq!(multi_region_id("aws-kms:arn:aws:kms:us-east-1:1:key/a"), None);
+        assert_eq!(multi_region_id("aws-kms:arn:aws:kms:us-east-1:1:alias/mrk-a"), None);
+    }
 }

@@ -17,10 +17,13 @@
 //! * [`local`]: the provider that uses the same key-encryption key on every node.
 //! * `vault`, `transit`: Vault and OpenBao. `kms`: AWS KMS. These providers are remote, so [`guard`] applies a
 //!   timeout to each request and [`cache`] caches data keys.
+//! * [`stream`]: encrypts backups.
 //! * [`check`]: verifies that a node has the cluster's key.
 //! * [`report`]: reports a node's keys to the cluster.
 //! * [`prefetch`]: prefetches the data keys that a new leader needs.
 
+#[cfg(feature = "aws-kms")]
+mod aws_identity;
 #[cfg_attr(
     not(any(feature = "vault", feature = "aws-kms")),
     allow(dead_code, reason = "only remote providers need it")
@@ -44,6 +47,7 @@ pub mod prefetch;
 mod provider_error;
 pub mod report;
 pub mod ring;
+pub mod stream;
 #[cfg(test)]
 mod tests;
 #[cfg(feature = "vault")]
@@ -54,6 +58,8 @@ mod vault;
 use peat_gateway_state::Space;
 use thiserror::Error;
 
+#[cfg(feature = "aws-kms")]
+pub use aws_identity::AwsIdentity;
 #[cfg(feature = "aws-kms")]
 pub use kms::{KmsKey, aws_config};
 pub use local::{Kek, KekFileError, NotAKek};

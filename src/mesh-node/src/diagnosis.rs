@@ -24,18 +24,25 @@ impl Diagnosis {
     pub(super) fn new(peers: Vec<PeerAddress>, enrolled: Option<&Path>) -> Self {
         let certificate_advice = match enrolled {
             Some(state) => format!(
-                "this node's certificate has expired or was revoked; to enroll again with a new key, delete {}",
-                state.display()
+                "this node's certificate has expired or was revoked. An expired one is renewed, which may take an \
+                 operator's approval. After a revocation, move {} away to enroll with a new key; the documents stay",
+                state.join("device.key").display()
             ),
             None => "this node has none; enroll it with `--join`, using the output of `token create --join`".into(),
         };
         Self { peers, certificate_advice, logged: BTreeMap::new() }
     }
 
+    /// Returns the failures that the last check found.
+    pub(super) fn failures(&self) -> impl Iterator<Item = &LinkFailure> {
+        self.logged.values()
+    }
+
     /// Returns the reason for each missing link, and logs each new reason with its remedy.
     pub(super) fn check(&mut self, node: &NodeHandle) -> Vec<String> {
         let connected = node.connected_peers();
         let mut reasons = Vec::new();
+        self.logged.retain(|id, _| !connected.contains(id));
         for peer in self.peers.iter().filter(|peer| !connected.contains(&peer.id)) {
             let Some(failure) = node.link_failure(&peer.id) else {
                 self.logged.remove(&peer.id);
@@ -48,7 +55,8 @@ impl Diagnosis {
                 }
                 LinkFailure::NotAMember => (
                     "has a different app ID or formation secret",
-                    "check that the address and the credentials belong to the same formation",
+                    "check that the address and the credentials belong to the same formation, and whether its \
+                     secret was rotated",
                 ),
                 other => ("failed to connect", describe(other)),
             };

@@ -7,11 +7,14 @@ mod gateway;
 mod input;
 mod membership;
 mod over_http;
+mod renewal;
 mod saved_state;
+#[cfg(test)]
+mod tests;
 mod write_log;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -34,6 +37,7 @@ use diagnosis::Diagnosis;
 use emulation::EmulationOptions;
 use input::Input;
 use membership::{Applicant, Certified, JoinOptions, Member};
+use renewal::{RenewalSchedule, is_fresh};
 use write_log::WriteLog;
 
 /// Minimum interval between write batches. Below it, the timer would cost more than the writes.
@@ -121,29 +125,26 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Usage, message));
     }
     let shutdown = signals::shutdown_on_signals()?;
-    let joining = arguments.membership.member(arguments.applicant());
+    let joining = arguments.membership.member(arguments.applicant(arguments.membership.renew));
     // Box the future, because it contains an entire QUIC handshake.
     let joining = shutdown.run_until_cancelled(Box::pin(joining));
     let Some(member) = joining.await else { return Ok(()) };
-    let member = member?;
-    let enrolled = member.certified.as_ref().map(|certified| certified.state.as_path());
-    arguments.state = arguments.state.take().or_else(|| enrolled.map(Into::into));
+    let mut member = member?;
+    arguments.state = arguments.state.take().or_else(|| enrolled(&member).map(Into::into));
     let config = arguments.node_config(&member)?;
-    let mut diagnosis = Diagnosis::new(config.peers.clone(), enrolled);
+    let mut diagnosis = Diagnosis::new(config.peers.clone(), enrolled(&member));
     let mut progress = arguments.progress()?;
     let mut log = WriteLog::open(arguments.log_writes.as_deref())?;
     let mut node =
         MeshNode::start(config).await.map_err(|error| Failure::new(Exit::Failed, chain(&error)))?;
-    if let Some(Certified { certificate, .. }) = &member.certified
-        && let Err(error) = certificates::publish(&node, certificate, unix_ms())
-    {
-        tracing::warn!(%error, "failed to publish this node's certificate to its peers");
-    }
+    publish_certificate(&node, &member);
 
     let mut writer = Writer::new(&arguments, &progress);
     let (mut input, handle) = (Input::new(arguments.stdin), node.handle());
     let mut absence = OfflineSchedule::new(&arguments);
     let mut status = interval(Duration::from_secs(arguments.status_every));
+    let mut renewals = RenewalSchedule::new(arguments.membership.is_over_http());
+    let mut renewing = None;
     let ended = loop {
         tokio::select! {
             () = shutdown.cancelled() => break Ok(()),
@@ -164,10 +165,23 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
                     break Err(Failure::new(Exit::Failed, chain(&error)));
                 }
             }
+            renewed = finish(&mut renewing) => {
+                match arguments.adopt(renewed, &mut member, &mut node).await {
+                    Ok(Some(peers)) => diagnosis = Diagnosis::new(peers, enrolled(&member)),
+                    Ok(None) => {}
+                    Err(failure) => tracing::warn!(reason = failure.message(), "failed to renew the certificate"),
+                }
+                renewals.attempted(member.certified.as_ref().map(|one| &one.certificate), unix_ms());
+            }
             _ = status.tick() => {
                 let shown = arguments.show(&node, progress, &diagnosis.check(&node));
                 if let Err(failure) = shown.and_then(|()| arguments.save(progress)) {
                     break Err(failure);
+                }
+                if let (Some(Certified { certificate, .. }), None) = (&member.certified, &renewing)
+                    && renewals.is_due(is_fresh(certificate, unix_ms()), diagnosis.failures())
+                {
+                    renewing = Some(Box::pin(arguments.membership.member(arguments.applicant(true))));
                 }
             }
         }
@@ -175,6 +189,27 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let saved = arguments.save(progress);
     node.stop().await;
     ended.and(saved)
+}
+
+/// Returns the state directory of a node that has a certificate.
+fn enrolled(member: &Member) -> Option<&Path> {
+    member.certified.as_ref().map(|certified| certified.state.directory.as_path())
+}
+
+fn publish_certificate(node: &MeshNode, member: &Member) {
+    if let Some(Certified { certificate, .. }) = &member.certified
+        && let Err(error) = certificates::publish(node, certificate, unix_ms())
+    {
+        tracing::warn!(%error, "failed to publish this node's certificate to its peers");
+    }
+}
+
+/// Waits for the work in `slot`, if there is any, and empties the slot. Cancel-safe.
+async fn finish<F: Future + Unpin>(slot: &mut Option<F>) -> F::Output {
+    let Some(work) = slot else { return std::future::pending().await };
+    let output = work.await;
+    *slot = None;
+    output
 }
 
 /// Schedules the node's offline periods.
@@ -262,13 +297,36 @@ impl Writer {
 }
 
 impl Arguments {
-    fn applicant(&self) -> Applicant<'_> {
+    fn applicant(&self, renews: bool) -> Applicant<'_> {
         Applicant {
             name: &self.name,
             bind: self.bind.map(|bind| bind.ip()),
             state: self.state.as_deref(),
             has_peers: !self.peers.is_empty(),
+            renews,
         }
+    }
+
+    /// Switches to the result of a renewal. Returns the peers if the node has reconnected with a new secret.
+    async fn adopt(
+        &self,
+        renewed: Result<Member, Failure>,
+        member: &mut Member,
+        node: &mut MeshNode,
+    ) -> Result<Option<Vec<PeerAddress>>, Failure> {
+        let (renewed, mut peers) = (renewed?, None);
+        if renewed.formation_secret != member.formation_secret {
+            let NodeConfig { formation_secret, peers: new, .. } = self.node_config(&renewed)?;
+            let rejoined = node.rejoin(formation_secret, peers.insert(new).clone()).await;
+            rejoined.map_err(|error| Failure::new(Exit::Failed, chain(&error)))?;
+        }
+        let encoded =
+            |member: &Member| member.certified.as_ref().map(|one| one.certificate.encode());
+        if encoded(&renewed) != encoded(member) {
+            publish_certificate(node, &renewed);
+        }
+        *member = renewed;
+        Ok(peers)
     }
 
     fn node_config(&self, member: &Member) -> Result<NodeConfig, Failure> {
@@ -282,6 +340,13 @@ impl Arguments {
             config.peers.push(peer_address(peer, secret.as_slice())?);
         }
         config.peers.extend(member.gateway.clone());
+        if let Some(Certified { state, .. }) = &member.certified {
+            config.peers = config
+                .peers
+                .into_iter()
+                .map(|peer| state.current(peer))
+                .collect::<Result<_, _>>()?;
+        }
         config.bind = self.bind.unwrap_or_else(|| gateway::default_bind(&config.peers));
         if let Some(state) = &self.state {
             std::fs::create_dir_all(state)?;
@@ -370,121 +435,4 @@ fn peer_address(text: &str, formation_secret: &[u8]) -> Result<PeerAddress, Fail
     let socket: SocketAddr = address.parse().map_err(|_| unusable())?;
     let id = who.parse().unwrap_or_else(|_| endpoint_id(formation_secret, who));
     Ok(PeerAddress { id, sockets: vec![socket] })
-}
-
-#[cfg(test)]
-mod tests {
-    use std::net::IpAddr;
-    use std::sync::Arc;
-
-    use clap::Parser as _;
-    use futures_util::FutureExt as _;
-    use futures_util::future::BoxFuture;
-    use peat_gateway_mesh::admission::Enroll;
-    use peat_gateway_mesh::bundle::CertificateBundle;
-    use peat_gateway_mesh::certificate::{Permissions, Tier};
-    use peat_gateway_mesh::endpoint::MeshEndpoint;
-    use peat_gateway_mesh::enrollment::{
-        Decision, EnrollmentError, EnrollmentRequest, EnrollmentResponse,
-    };
-    use peat_gateway_mesh::formation_key::FormationKey;
-    use peat_gateway_mesh::genesis::Genesis;
-    use peat_gateway_mesh::identity::endpoint_secret;
-    use peat_gateway_mesh::policy::Policy;
-    use tokio::time::{sleep, timeout};
-    use zeroize::Zeroizing;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn node_alternates_between_offline_and_online() {
-        let unit = Duration::from_millis(1);
-        let begin = Instant::now();
-        let mut absence =
-            OfflineSchedule { every: Some(3 * unit), duration: unit, online: true, next: begin };
-        absence.due().await;
-        assert!(!absence.turn());
-        assert!(absence.next >= begin + unit);
-        absence.due().await;
-        assert!(absence.turn());
-        assert!(absence.next >= begin + 4 * unit);
-    }
-
-    /// An enrollment service that certifies every device.
-    #[derive(Debug)]
-    struct Authority(Genesis);
-
-    impl Enroll for Authority {
-        fn enroll(
-            &self,
-            request: EnrollmentRequest,
-            _from: Option<SocketAddr>,
-        ) -> BoxFuture<'_, EnrollmentResponse> {
-            let (key, node_id) = (request.subject_key(), &request.application().node_id);
-            let certificate =
-                self.0.issue_certificate(key, node_id, Tier::Edge, Permissions::STANDARD, 1, 0);
-            let decision = Decision::Approved {
-                certificate: Box::new(certificate.unwrap()),
-                formation_secret: Some(self.0.formation_secret()),
-            };
-            async { EnrollmentResponse { decision, timestamp_ms: 1 } }.boxed()
-        }
-
-        fn refused(&self, why: &EnrollmentError, _from: Option<SocketAddr>) {
-            panic!("{why}");
-        }
-    }
-
-    #[derive(clap::Parser)]
-    struct Line {
-        #[command(flatten)]
-        arguments: Arguments,
-    }
-
-    #[tokio::test]
-    async fn enrolled_node_is_admitted_by_a_peer_that_requires_certificates() {
-        let genesis = || Genesis::create("acme", Policy::Open, 1, Zeroizing::new([7; 32])).unwrap();
-        let (secret, loopback) = (genesis().formation_secret(), IpAddr::from([127, 0, 0, 1]));
-        let gateway = endpoint_secret(secret.as_slice(), "gateway");
-        let gateway = MeshEndpoint::bind(gateway, (loopback, 0).into()).await.unwrap();
-        let key = FormationKey::from_secret("field", &secret).unwrap();
-        let mut admitting = gateway.acceptor(key).with_enrollment(Arc::new(Authority(genesis())));
-        let serving = tokio::spawn(async move { while admitting.accept().await.is_some() {} });
-
-        let root = tempfile::tempdir().unwrap();
-        let (state, mesh) = (root.path().to_str().unwrap(), genesis().mesh_id());
-        let enroll = format!("{}@{}", gateway.id(), gateway.local_addrs()[0]);
-        let line = ["mesh-node", "--name", "unit-1", "--enroll", &enroll, "--mesh", &mesh];
-        let line = line.into_iter().chain(["--formation", "field", "--state", state]);
-        let Line { arguments } = Line::parse_from(line);
-        let joining = arguments.membership.member(arguments.applicant());
-        let member = joining.await.unwrap();
-        let mut config = arguments.node_config(&member).unwrap();
-
-        let mut bundle = CertificateBundle::new([genesis().authority_public_key()]);
-        bundle.add(member.certified.unwrap().certificate, 1).unwrap();
-        let mut strict = NodeConfig::new("strict", "field", secret);
-        strict.certified = Some(Arc::new(bundle));
-        let strict = MeshNode::start(strict).await.unwrap();
-        config.peers = vec![strict.address()];
-        let node = MeshNode::start(config).await.unwrap();
-        let let_in = async {
-            while strict.connected_peers() != [node.id()] {
-                sleep(Duration::from_millis(10)).await;
-            }
-        };
-        timeout(Duration::from_secs(30), let_in).await.expect("the node is admitted");
-        serving.abort();
-    }
-
-    #[test]
-    fn peers_are_named_by_id_or_by_name() {
-        let secret = [7; 32];
-        let by_name = peer_address("unit-1@127.0.0.1:9", &secret).unwrap();
-        let by_id = peer_address(&format!("{}@127.0.0.1:9", by_name.id), &secret).unwrap();
-        assert_eq!(by_name, by_id);
-        for wrong in ["127.0.0.1:9", "@127.0.0.1:9", "unit-1@nowhere"] {
-            assert_eq!(peer_address(wrong, &secret).unwrap_err().exit(), Exit::Usage, "{wrong}");
-        }
-    }
 }

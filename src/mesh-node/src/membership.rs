@@ -6,6 +6,7 @@
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -21,7 +22,6 @@ use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::endpoint::{LinkError, MeshEndpoint, PeerAddress};
 use peat_gateway_mesh::enrollment::{Application, Decision, EnrollmentRequest};
 use peat_gateway_mesh::identity::{SecretKey, SigningKey};
-use peat_gateway_state::record::renew_after;
 use tokio::time::{sleep, timeout};
 use zeroize::Zeroizing;
 
@@ -29,6 +29,7 @@ use super::diagnosis::UNREACHABLE_ADVICE;
 use super::enrolling::{Membership, RETRY_DELAY_MAX, random, retry_delays};
 use super::gateway::{default_bind, resolve};
 use super::over_http::HttpEnrollment;
+use super::renewal::is_fresh;
 use super::saved_state::{SavedGateway, SavedState, default_directory};
 
 /// How long a node waits to renew a due or expired certificate before it continues with the old one.
@@ -67,6 +68,15 @@ pub(super) struct JoinOptions {
     formation: Option<String>,
     #[command(flatten)]
     over_http: HttpEnrollment,
+    /// Renew the certificate at startup even if it isn't due, to get the formation's new credentials after a rotation
+    #[arg(long, conflicts_with = "credentials")]
+    pub(super) renew: bool,
+    /// The gateway's PEAT_MESH_NODE_NAME, from which its endpoint ID is derived after a rotation
+    #[arg(long, value_name = "NAME", default_value = "peat-gateway")]
+    gateway_name: String,
+    /// The join string or token from standard input, which can be read only once.
+    #[arg(skip)]
+    input: OnceLock<SecretText>,
 }
 
 /// Accepts any text, because clap would repeat a rejected value in its error.
@@ -91,7 +101,7 @@ pub(super) struct Certified {
     /// The certificate of that key.
     pub(super) certificate: MeshCertificate,
     /// The directory in which both are saved.
-    pub(super) state: PathBuf,
+    pub(super) state: SavedState,
 }
 
 /// The options of the node itself that affect how it joins.
@@ -101,12 +111,15 @@ pub(super) struct Applicant<'a> {
     pub(super) bind: Option<IpAddr>,
     pub(super) state: Option<&'a Path>,
     pub(super) has_peers: bool,
+    /// Whether to renew a certificate that isn't due.
+    pub(super) renews: bool,
 }
 
 impl Applicant<'_> {
-    fn saved_state(&self, mesh: &str) -> SavedState {
+    fn saved_state(&self, mesh: &str, options: &JoinOptions) -> SavedState {
         let default = || default_directory(mesh, self.name);
-        SavedState { directory: self.state.map_or_else(default, Path::to_owned) }
+        let directory = self.state.map_or_else(default, Path::to_owned);
+        SavedState { directory, gateway_name: options.gateway_name.clone() }
     }
 
     /// An empty `mesh_id` stands for whichever mesh the gateway reports.
@@ -132,11 +145,12 @@ impl Member {
         transport: &EnrollmentTransport<'_>,
         application: Application,
         formation_id: &str,
+        renews: bool,
     ) -> Result<Self, Failure> {
         let device = kept.device_key()?;
         let (certificate, formation_secret) =
-            membership(kept, &device, transport, application).await?;
-        let (key, state) = (SecretKey::from_bytes(device.as_bytes()), kept.directory.clone());
+            membership(kept, &device, transport, application, renews).await?;
+        let (key, state) = (SecretKey::from_bytes(device.as_bytes()), kept.clone());
         Ok(Self {
             formation_id: formation_id.to_owned(),
             formation_secret,
@@ -181,10 +195,11 @@ impl JoinOptions {
         if let Some(Join { mesh_id, gateway, token }) = self.read_join()? {
             let peer = resolve(&gateway).await?;
             let token = Zeroizing::new(token.expose().as_bytes().to_vec());
-            let (kept, transport) = (node.saved_state(&mesh_id), node.over_mesh(&peer));
+            let (kept, transport) = (node.saved_state(&mesh_id, self), node.over_mesh(&peer));
             let application = node.application(&mesh_id, token);
             let member =
-                Member::enroll(&kept, &transport, application, &gateway.device_app_id).await?;
+                Member::enroll(&kept, &transport, application, &gateway.device_app_id, node.renews)
+                    .await?;
             return Ok(Member { gateway: Some(peer), ..member });
         }
         let Some(formation) = self.formation.as_deref() else {
@@ -195,8 +210,8 @@ impl JoinOptions {
         let Some(peer) = self.gateway()? else {
             return self.member_over_http(node, formation, application).await;
         };
-        let (kept, transport) = (node.saved_state(mesh_id), node.over_mesh(&peer));
-        let member = Member::enroll(&kept, &transport, application, formation).await?;
+        let (kept, transport) = (node.saved_state(mesh_id, self), node.over_mesh(&peer));
+        let member = Member::enroll(&kept, &transport, application, formation, node.renews).await?;
         Ok(Member { gateway: (!node.has_peers).then_some(peer), ..member })
     }
 
@@ -206,9 +221,10 @@ impl JoinOptions {
         formation: &str,
         application: Application,
     ) -> Result<Member, Failure> {
-        let kept = node.saved_state(&self.over_http.qualified(formation).unwrap_or_default());
+        let kept = node.saved_state(&self.over_http.qualified(formation).unwrap_or_default(), self);
         let transport = EnrollmentTransport::Http(&self.over_http, formation);
-        let mut member = Member::enroll(&kept, &transport, application, formation).await?;
+        let mut member =
+            Member::enroll(&kept, &transport, application, formation, node.renews).await?;
         let gateway = kept.gateway()?.and_then(|saved| saved.gateway);
         if let Some(gateway) = &gateway {
             member.formation_id.clone_from(&gateway.device_app_id);
@@ -227,7 +243,7 @@ impl JoinOptions {
     fn read_join(&self) -> Result<Option<Join>, Failure> {
         let parsed = match (&self.join, &self.join_file) {
             (Some(text), _) => Join::parse(text.expose()),
-            (None, Some(path)) => Join::parse(&credential_files::text(path)?),
+            (None, Some(path)) => Join::parse(self.read(path)?.expose()),
             (None, None) => return Ok(None),
         };
         parsed.map(Some).map_err(|error| {
@@ -237,7 +253,20 @@ impl JoinOptions {
 
     fn token(&self) -> Result<Zeroizing<Vec<u8>>, Failure> {
         let Some(path) = &self.token_file else { return Ok(Zeroizing::default()) };
-        Ok(Zeroizing::new(credential_files::text(path)?.as_bytes().to_vec()))
+        Ok(Zeroizing::new(self.read(path)?.expose().as_bytes().to_vec()))
+    }
+
+    fn read(&self, path: &Path) -> Result<SecretText, Failure> {
+        if let Some(text) = self.input.get() {
+            return Ok(text.clone());
+        }
+        let text = SecretText::new(credential_files::text(path)?.as_str());
+        Ok(if path.as_os_str() == "-" { self.input.get_or_init(|| text).clone() } else { text })
+    }
+
+    /// Whether the node enrolls through the HTTP API.
+    pub(super) fn is_over_http(&self) -> bool {
+        self.over_http.qualified("").is_some()
     }
 
     /// All gateway nodes share one endpoint ID in a mesh, and the current leader responds.
@@ -267,6 +296,7 @@ async fn membership(
     device: &SigningKey,
     transport: &EnrollmentTransport<'_>,
     application: Application,
+    renews: bool,
 ) -> Result<Membership, Failure> {
     let is_ours = |certificate: &MeshCertificate| {
         let claims = certificate.claims();
@@ -283,14 +313,16 @@ async fn membership(
     let is_same_mesh = !application.mesh_id.is_empty()
         || kept.gateway()?.map(|saved| saved.formation) == formation;
     let old = kept.membership()?.filter(|(certificate, _)| is_same_mesh && is_ours(certificate));
-    if let Some(old) = old.clone().filter(|(certificate, _)| is_fresh(certificate, unix_ms())) {
+    if let Some(old) =
+        old.clone().filter(|(certificate, _)| !renews && is_fresh(certificate, unix_ms()))
+    {
         return Ok(old);
     }
     let is_member = old.as_ref().is_some_and(|(certificate, _)| certificate.valid_at(unix_ms()));
     let enrolling = async {
         let ((certificate, secret), gateway) = match transport {
             EnrollmentTransport::Mesh(gateway, bind) => {
-                (enroll(gateway, &application, device, *bind).await?, None)
+                (enroll(&kept.current(gateway.clone())?, &application, device, *bind).await?, None)
             }
             EnrollmentTransport::Http(http, app) => {
                 http.enroll(app, &application, device, is_member).await?
@@ -323,13 +355,6 @@ async fn membership(
         "failed to renew the certificate; syncing with the old one"
     );
     Ok(old)
-}
-
-/// Whether a certificate is valid and not yet due for renewal.
-fn is_fresh(certificate: &MeshCertificate, now_ms: u64) -> bool {
-    let claims = certificate.claims();
-    let due = renew_after(claims.issued_at_ms, claims.expires_at_ms);
-    certificate.valid_at(now_ms) && due.is_none_or(|due| now_ms < due)
 }
 
 /// Retries until there is a decision. Every request uses the same key, so the device is admitted only once.
@@ -396,7 +421,6 @@ fn read_credentials(path: &Path) -> Result<Credentials, Failure> {
 mod tests {
     use std::fs;
 
-    use peat_gateway_mesh::certificate::{Claims, Permissions};
     use peat_gateway_mesh::genesis::Genesis;
     use peat_gateway_mesh::policy::Policy;
 
@@ -421,23 +445,5 @@ mod tests {
             fs::write(&file, bytes).unwrap();
             assert_eq!(read_credentials(file.path()).unwrap().mesh_id(), genesis.mesh_id());
         }
-    }
-
-    #[test]
-    fn certificate_is_fresh_for_two_thirds_of_its_lifetime() {
-        let claims = |expires_at_ms| Claims {
-            subject_key: [1; 32],
-            mesh_id: "0123ABCD".into(),
-            node_id: "unit-1".into(),
-            tier: Tier::Edge,
-            permissions: Permissions::default(),
-            issued_at_ms: 1000,
-            expires_at_ms,
-        };
-        let key = SigningKey::from_bytes(&[1; 32]);
-        let issue = |expires_at_ms| MeshCertificate::issue(claims(expires_at_ms), &key).unwrap();
-        let fresh = |now_ms| is_fresh(&issue(1300), now_ms);
-        assert_eq!([999, 1000, 1199, 1200, 1300].map(fresh), [false, true, true, false, false]);
-        assert!(is_fresh(&issue(0), u64::MAX));
     }
 }

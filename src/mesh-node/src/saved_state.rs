@@ -4,6 +4,7 @@
 //!   STATE/device.key         the certified key, which is also the endpoint key; 32 bytes. Secret
 //!   STATE/formation.secret   the secret shared by all members; 32 bytes. Secret
 //!   STATE/certificate        the certificate in wire format
+//!   STATE/former-gateways    after a rotation: the gateway's endpoint IDs under earlier secrets; 32 bytes each
 //!   STATE/gateway.json       after enrolling over HTTP: the formation, and how to reach the gateway in its mesh
 //! ```
 
@@ -15,7 +16,8 @@ use peat_gateway_api_types::MeshGateway;
 use peat_gateway_console::{Exit, Failure};
 use peat_gateway_host::private_file;
 use peat_gateway_mesh::certificate::MeshCertificate;
-use peat_gateway_mesh::identity::SigningKey;
+use peat_gateway_mesh::endpoint::PeerAddress;
+use peat_gateway_mesh::identity::{SigningKey, endpoint_id};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -25,8 +27,11 @@ use super::enrolling::{Membership, random};
 const DEFAULT_PARENT: &str = "peat-devices";
 
 /// The state directory of an enrolled node.
+#[derive(Clone)]
 pub(super) struct SavedState {
     pub(super) directory: PathBuf,
+    /// The name from which the gateway's endpoint ID is derived.
+    pub(super) gateway_name: String,
 }
 
 /// What a node learned by enrolling over HTTP.
@@ -85,8 +90,26 @@ impl SavedState {
         certificate: &MeshCertificate,
         secret: &[u8; 32],
     ) -> Result<(), Failure> {
-        private_file::replace(&self.directory.join("formation.secret"), secret)?;
+        let (path, former) =
+            (self.directory.join("formation.secret"), self.directory.join("former-gateways"));
+        if let Some(old) = read_secret(&path)?.filter(|old| **old != *secret) {
+            let mut ids = read(&former)?.unwrap_or_default();
+            ids.extend_from_slice(endpoint_id(old.as_slice(), &self.gateway_name).as_bytes());
+            private_file::replace(&former, &ids)?;
+        }
+        private_file::replace(&path, secret)?;
         Ok(private_file::replace(&self.directory.join("certificate"), &certificate.encode())?)
+    }
+
+    /// Replaces an endpoint ID that the gateway had under an earlier secret, as in the node's join string.
+    pub(super) fn current(&self, mut peer: PeerAddress) -> Result<PeerAddress, Failure> {
+        let former = read(&self.directory.join("former-gateways"))?.unwrap_or_default();
+        if former.chunks(32).any(|id| id == peer.id.as_bytes())
+            && let Some((_, secret)) = self.membership()?
+        {
+            peer.id = endpoint_id(secret.as_slice(), &self.gateway_name);
+        }
+        Ok(peer)
     }
 
     pub(super) fn gateway(&self) -> Result<Option<SavedGateway>, Failure> {
@@ -133,7 +156,7 @@ mod tests {
     #[test]
     fn an_enrolled_node_keeps_its_key() {
         let root = tempfile::tempdir().unwrap();
-        let kept = SavedState { directory: root.path().join("state") };
+        let kept = SavedState { directory: root.path().join("state"), gateway_name: String::new() };
         let key = kept.device_key().unwrap();
         assert_eq!(kept.device_key().unwrap(), key);
         assert!(kept.membership().unwrap().is_none());

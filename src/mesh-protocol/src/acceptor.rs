@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use iroh::endpoint::{Connection, Incoming};
+use iroh::endpoint::{Connection, Incoming, IncomingAddr};
 use iroh::{Endpoint, EndpointId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -21,6 +21,7 @@ use crate::handshake::{self, HANDSHAKE_STEP_TIMEOUT, HandshakeError};
 use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX, HandshakeSlots, Source};
 use crate::link::{Link, remote_address};
 use crate::link_error::{AUTHENTICATION_TIMEOUT, CLOSE_CERTIFICATE_REQUIRED, LinkError};
+use crate::previous_secret::PreviousSecret;
 use crate::shared_endpoint::{Route, Routed, close_for_retry};
 use crate::silence::unless_silent;
 
@@ -39,6 +40,7 @@ struct Checks {
     key: FormationKey,
     certified: Option<Arc<CertificateBundle>>,
     screen: Option<Arc<dyn Screen>>,
+    previous: Option<Arc<PreviousSecret>>,
 }
 
 /// Accepts peers, with up to [`HANDSHAKES_MAX`] concurrent handshakes so that a slow peer doesn't delay
@@ -56,8 +58,8 @@ pub struct Acceptor {
 
 /// An accepted connection, from an authenticated member or from a device that wants to enroll.
 enum HandshakeOutcome {
-    /// A peer that proved in the handshake that it knows the formation's secret.
-    Member(Connection, Dialect),
+    /// A peer that proved in the handshake that it knows the formation's secret, or the previous one.
+    Member(Connection, Dialect, bool),
     /// A device that requests enrollment.
     Applicant(Connection),
     /// A peer that connected and failed to authenticate.
@@ -69,7 +71,7 @@ impl Acceptor {
         Self {
             endpoint,
             route,
-            checks: Checks { key, certified: None, screen: None },
+            checks: Checks { key, certified: None, screen: None, previous: None },
             enroll: None,
             handshakes: JoinSet::new(),
             slots: HandshakeSlots::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX),
@@ -101,6 +103,13 @@ impl Acceptor {
         self
     }
 
+    /// Also serves the devices that have the formation's previous secret.
+    #[must_use]
+    pub fn with_previous_secret(mut self, previous: Arc<PreviousSecret>) -> Self {
+        self.checks.previous = Some(previous);
+        self
+    }
+
     /// Returns the next authenticated peer or handshake error, or `None` once the endpoint is closed.
     /// Enrollments continue in the meantime. Cancel-safe.
     pub async fn accept(&mut self) -> Option<Result<Link, LinkError>> {
@@ -112,13 +121,17 @@ impl Acceptor {
     pub async fn accept_identified(
         &mut self,
     ) -> Option<Result<Link, (Option<EndpointId>, LinkError)>> {
-        let accepted = self.next_handshake().await?;
-        Some(accepted.map(|(connection, dialect)| Link::start(connection, dialect)))
+        Some(self.accept_with_secret().await?.map(|(link, _)| link))
     }
 
-    async fn next_handshake(
+    /// Like [`Acceptor::accept_identified`], and also returns whether the peer used the previous secret. Once that
+    /// has ended, such a peer fails with [`LinkError::NotCertified`].
+    pub async fn accept_with_secret(
         &mut self,
-    ) -> Option<Result<(Connection, Dialect), (Option<EndpointId>, LinkError)>> {
+    ) -> Option<Result<(Link, bool), (Option<EndpointId>, LinkError)>> {
+        let previous = self.checks.previous.clone();
+        // A device that was dialed with the previous ID may dial back to that port.
+        let other_port = previous.as_ref().and_then(|previous| previous.endpoint());
         loop {
             let has_room = self.slots.has_capacity();
             let route = self.route.clone();
@@ -129,8 +142,8 @@ impl Acceptor {
                         done.unwrap_or_else(|error| (error.id(), Err(LinkError::Broken(error))));
                     self.slots.free(id);
                     match outcome {
-                        Ok(HandshakeOutcome::Member(connection, dialect)) => {
-                            return Some(Ok((connection, dialect)));
+                        Ok(HandshakeOutcome::Member(connection, dialect, is_previous)) => {
+                            return Some(Ok((Link::start(connection, dialect), is_previous)));
                         }
                         Ok(HandshakeOutcome::Applicant(connection)) => {
                             if let Some(enroll) = self.enroller(&connection) {
@@ -145,7 +158,12 @@ impl Acceptor {
                 routed = routed, if has_room && route.is_some() => self.take_routed(routed?),
                 incoming = self.endpoint.accept(), if has_room && route.is_none() => {
                     let Some((incoming, address)) = self.slots.admit(incoming?) else { continue };
-                    let outcome = authenticate(incoming, self.checks.clone());
+                    let outcome = authenticate(incoming, self.checks.clone(), false);
+                    self.start_handshake(address, outcome);
+                }
+                Some(incoming) = async { other_port?.quic().accept().await }, if has_room => {
+                    let Some((incoming, address)) = self.slots.admit(incoming) else { continue };
+                    let outcome = authenticate(incoming, self.checks.clone(), true);
                     self.start_handshake(address, outcome);
                 }
             }
@@ -176,7 +194,7 @@ impl Acceptor {
                 if !self.slots.has_capacity_for(Source::Key(peer)) {
                     return close_for_retry(&connection);
                 }
-                let outcome = challenge(connection, self.checks.clone());
+                let outcome = challenge(connection, self.checks.clone(), false);
                 let route = self.route.clone();
                 self.start_handshake(Source::Key(peer), async move {
                     match (outcome.await?, route) {
@@ -203,35 +221,58 @@ impl Acceptor {
     }
 }
 
-/// Authenticates one incoming peer.
-async fn authenticate(incoming: Incoming, checks: Checks) -> Result<HandshakeOutcome, LinkError> {
+/// Authenticates one incoming peer. `has_previous_id` is set if it has dialed the previous ID's own port.
+async fn authenticate(
+    incoming: Incoming,
+    checks: Checks,
+    has_previous_id: bool,
+) -> Result<HandshakeOutcome, LinkError> {
+    let guessing = match (incoming.remote_addr(), &checks.previous) {
+        (IncomingAddr::Ip(from), Some(previous)) if !has_previous_id => Some((from, previous)),
+        _ => None,
+    };
+    let identity = guessing.and_then(|(from, previous)| previous.guess(from));
+    let has_previous_id = has_previous_id || identity.is_some();
+    let accepting = match identity {
+        Some(identity) => incoming.accept_with(identity),
+        None => incoming.accept(),
+    };
     let timed_out = |step| LinkError::Handshake(HandshakeError::Timeout { step });
-    let connection = timeout(HANDSHAKE_STEP_TIMEOUT, incoming.into_future())
-        .await
-        .map_err(|_| timed_out("connection"))?
-        .map_err(|error| LinkError::Connection(Box::new(error)))?;
+    let connected =
+        timeout(HANDSHAKE_STEP_TIMEOUT, accepting?).await.map_err(|_| timed_out("connection"))?;
+    if let Some((from, previous)) = guessing {
+        previous.record(from, has_previous_id, connected.is_ok());
+    }
+    let connection = connected.map_err(|error| LinkError::Connection(Box::new(error)))?;
     if connection.alpn() == ENROLL_ALPN {
         return Ok(HandshakeOutcome::Applicant(connection));
     }
-    challenge(connection, checks).await
+    challenge(connection, checks, has_previous_id).await
 }
 
 /// Runs the formation handshake on an established sync connection.
 async fn challenge(
     connection: Connection,
-    Checks { key, certified, screen }: Checks,
+    Checks { key, certified, screen, previous }: Checks,
+    has_previous_id: bool,
 ) -> Result<HandshakeOutcome, LinkError> {
-    let peer = connection.remote_id();
-    if certified.is_some_and(|bundle| bundle.validate_peer(peer.as_bytes(), now_ms()).is_none()) {
+    let (peer, previous) = (connection.remote_id(), previous.as_deref());
+    let (key, other) = match has_previous_id {
+        true => (previous.and_then(PreviousSecret::key), None),
+        false => (Some(&key), previous.and_then(PreviousSecret::key_for_current_id)),
+    };
+    let is_certified =
+        certified.is_none_or(|bundle| bundle.validate_peer(peer.as_bytes(), now_ms()).is_some());
+    let Some(key) = key.filter(|_| is_certified) else {
         connection.close(CLOSE_CERTIFICATE_REQUIRED.into(), CERTIFICATE_REQUIRED_REASON);
         return Err(LinkError::NotCertified { peer });
-    }
+    };
     let admitted = screen.map(|screen| screen.admit(peer, remote_address(&connection)));
     if matches!(admitted, Some(None)) {
         connection.close(0_u32.into(), ALREADY_CONNECTED.as_bytes());
         return Err(LinkError::Connection(ALREADY_CONNECTED.into()));
     }
-    let (mut dialect, started) = (Dialect::default(), Instant::now());
+    let (mut dialect, mut used_other, started) = (Dialect::default(), false, Instant::now());
     let authenticated = async {
         let mute = || {
             let address = remote_address(&connection);
@@ -240,17 +281,20 @@ async fn challenge(
         };
         let stream = unless_silent(&connection, FIRST_MESSAGE_TIMEOUT, connection.accept_bi());
         let (mut send, mut receive) = stream.await.ok_or_else(mute)??;
-        dialect = match handshake::accept(&mut send, &mut receive, &key).await {
-            Err(HandshakeError::Malformed { step: "preamble", .. }) => return Err(mute()),
-            result => result?,
-        };
+        (dialect, used_other) =
+            match handshake::accept_either(&mut send, &mut receive, key, other).await {
+                Err(HandshakeError::Malformed { step: "preamble", .. }) => return Err(mute()),
+                result => result?,
+            };
         // The stream can't already be closed, because nothing else holds this half.
         drop(send.finish());
         Ok(())
     };
     let authenticated = authenticated.await;
     Ok(match close_on_error(connection, started, authenticated) {
-        Ok(connection) => HandshakeOutcome::Member(connection, dialect),
+        Ok(connection) => {
+            HandshakeOutcome::Member(connection, dialect, has_previous_id || used_other)
+        }
         Err(error) => HandshakeOutcome::Failed(peer, error),
     })
 }

@@ -129,6 +129,12 @@ impl Genesis {
         Ok(Self { shared_key: Some(key), ..self })
     }
 
+    /// Replaces the key that signs certificates.
+    #[must_use]
+    pub fn with_authority(self, authority: SigningKey) -> Self {
+        Self { authority, ..self }
+    }
+
     /// Returns the mesh's name.
     #[must_use]
     pub fn mesh_name(&self) -> &str {

@@ -219,6 +219,20 @@ where
     W: AsyncWrite + Unpin,
     R: AsyncRead + Unpin,
 {
+    Ok(accept_either(send, receive, key, None).await?.0)
+}
+
+/// Like [`accept`], but also accepts `other`, a key of the same formation. Returns whether the peer used that one.
+pub(crate) async fn accept_either<W, R>(
+    send: &mut W,
+    receive: &mut R,
+    key: &FormationKey,
+    other: Option<&FormationKey>,
+) -> Result<(Dialect, bool), HandshakeError>
+where
+    W: AsyncWrite + Unpin,
+    R: AsyncRead + Unpin,
+{
     let dialect = detect_dialect(receive).await?;
     let mut nonce = [0; NONCE_BYTES];
     getrandom::fill(&mut nonce).map_err(HandshakeError::NoRandomness)?;
@@ -239,9 +253,10 @@ where
             response
         }
     };
-    if key.verify(&nonce, &response) {
+    let used_other = other.is_some_and(|other| other.verify(&nonce, &response));
+    if used_other || key.verify(&nonce, &response) {
         write(send, &[ACCEPTED], "verdict").await?;
-        Ok(dialect)
+        Ok((dialect, used_other))
     } else {
         write(send, &[REJECTED], "verdict").await?;
         Err(HandshakeError::Rejected)

@@ -49,6 +49,7 @@ pub mod negentropy;
 pub mod node;
 pub mod patches;
 pub mod policy;
+pub mod previous_secret;
 mod reader;
 pub mod shared_endpoint;
 mod silence;

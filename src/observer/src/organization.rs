@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_state::ids::AppId;
+use peat_gateway_state::query;
 use peat_gateway_state::record::Formation;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
@@ -133,7 +134,7 @@ impl<J: Journal> Organization<J> {
         closing.retain(|_, ended| !ended.is_cancelled());
         observed.retain(|app, running| {
             let same = wanted.iter().any(|formation| {
-                formation.app_id == *app && running.identity == Identity::of(formation)
+                formation.app_id == *app && running.identity == self.identity(formation)
             });
             if !same {
                 running.close.cancel();
@@ -153,7 +154,7 @@ impl<J: Journal> Organization<J> {
             let close = context.shutdown.child_token();
             let (ended, revised) = (CancellationToken::new(), Arc::new(Notify::new()));
             let running = Observed {
-                identity: Identity::of(&formation),
+                identity: self.identity(&formation),
                 revision: formation.revision,
                 revised: revised.clone(),
                 close: close.clone(),
@@ -170,6 +171,18 @@ impl<J: Journal> Organization<J> {
                 }
                 formation::run(context, formation).await
             });
+        }
+    }
+
+    fn identity(&self, formation: &Formation) -> Identity {
+        let rotation =
+            query::rotation(&*self.proposer.journal.view(), &formation.org_id, &formation.app_id);
+        Identity {
+            mesh_id: formation.mesh_id.clone(),
+            created_at: formation.created_at,
+            static_peers: formation.static_peers.clone(),
+            mesh_slot: formation.mesh_slot,
+            rotation: rotation.ok().map(|one| (one.generation, one.accepts_previous_secret())),
         }
     }
 }
@@ -190,15 +203,6 @@ struct Identity {
     created_at: u64,
     static_peers: Vec<String>,
     mesh_slot: Option<u16>,
-}
-
-impl Identity {
-    fn of(formation: &Formation) -> Self {
-        Self {
-            mesh_id: formation.mesh_id.clone(),
-            created_at: formation.created_at,
-            static_peers: formation.static_peers.clone(),
-            mesh_slot: formation.mesh_slot,
-        }
-    }
+    /// The generation of the genesis, and whether the previous secret is accepted. `None` if the read failed.
+    rotation: Option<(u64, bool)>,
 }

@@ -14,12 +14,15 @@ pub mod key_servers;
 pub mod kubernetes_mock;
 pub mod load;
 pub mod net;
+#[cfg(feature = "s3")]
+pub mod object_store;
 pub mod previous;
 pub mod provider;
 pub mod proxy;
 pub mod random;
 pub mod registers;
 pub mod response_dropper;
+pub mod runbook;
 pub mod sink_servers;
 pub mod steady;
 pub mod trace;

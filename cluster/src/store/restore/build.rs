@@ -30,8 +30,8 @@ use crate::wire::stored::{log_id, log_id_to_stored, stored_membership_to_stored,
 /// Entries that don't count as a node's data: the volume's `lost+found`, our marker files, the key of a
 /// single-node cluster, and the output of file sinks. A marker file still has its temporary name if its
 /// writer was killed.
-const NO_DATA: [&str; 7] =
-    ["lost+found", "LOCK", UNFINISHED, "UNFINISHED.tmp", "new", "kek", "sinks"];
+const NO_DATA: [&str; 8] =
+    ["lost+found", "LOCK", UNFINISHED, "UNFINISHED.tmp", "new", "kek", "sinks", "download"];
 
 /// The new cluster and its only node.
 pub(crate) struct Plan {

@@ -7,7 +7,8 @@ use super::work::{Entry, truncated};
 use crate::audit::{chain_name, chain_target, entry_hash};
 use crate::codec;
 use crate::command::{
-    Actor, ChangeIngress, Command, Extension, IngressChange, Origin, RuleChange, SeekTarget,
+    Actor, ChangeIngress, Command, DirectoryChange, Extension, IngressChange, Origin, Relearned,
+    RuleChange, SeekTarget,
 };
 use crate::ids::{AppId, Hash32, OrgId, TokenId};
 use crate::keys;
@@ -185,6 +186,23 @@ impl Subject {
             }
             Command::Extension(Extension::SendDeletions(c)) => {
                 formation(Action::DeleteFormation, &c.org_id, c.app_id.as_str())
+            }
+            Command::Extension(Extension::ChangeDirectory(c)) => match c.change {
+                DirectoryChange::Contact => return Ok(None),
+                DirectoryChange::Configure { .. } => {
+                    let target = format!("{}: trust", super::access::path("idp", &c.provider));
+                    (Action::ChangeScim, c.provider.org.clone(), target)
+                }
+            },
+            Command::Extension(Extension::ChangeTrust(c)) => {
+                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
+            }
+            Command::Extension(Extension::Relearn(c)) => {
+                let (action, node) = match &c.signed {
+                    Relearned::Certificate(signed) => (Action::IssueCertificate, &signed.node_id),
+                    Relearned::Revocation { node_id, .. } => (Action::RevokeCertificate, node_id),
+                };
+                certificate(action, &c.org_id, &c.app_id, node.as_str())
             }
             Command::Extension(Extension::SetAuditRetention(c)) => {
                 let chain = c.org_id.as_ref();

@@ -126,6 +126,9 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> 
         work.rows.delete(Space::Genesis, keys::application_key(org_id, app_id))?;
         super::content::reopen_decrypting_sinks(work, org_id)?;
     }
+    if query::previous_genesis(&work.rows, org_id, app_id)?.is_some() {
+        work.rows.delete(Space::Genesis, keys::previous_genesis(org_id, app_id))?;
+    }
     deleted_formations::record(work, org_id, app_id)?;
     cascade::delete_formation_rows(&mut work.rows, &keys::formation_range(org_id, app_id))?;
     let mut counters = query::counters(&work.rows, org_id)?;

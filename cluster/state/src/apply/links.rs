@@ -4,7 +4,7 @@ use super::work::{ApplyContext, Decided, found, reject};
 use crate::command::{ChangeLinks, LinkChange, PEERS_PER_COMMAND_MAX, ReportLinks};
 use crate::ids::{AppId, OrgId, PublicKey};
 use crate::outcome::Outcome;
-use crate::record::Peer;
+use crate::record::{LinkReport, Peer};
 use crate::rejection::Message;
 use crate::space::{Reader as _, Space};
 use crate::{keys, query};
@@ -18,7 +18,15 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: &ReportLinks) -> Deci
     work.parent_formation(org_id, app_id)?;
     for (device, report) in reports {
         if query::peer(&work.rows, org_id, app_id, &device.to_string())?.is_some() {
-            work.rows.put_record(Space::Peer, keys::link_report(org_id, app_id, device), report)?;
+            // The leader reports the generation only while the device is connected.
+            let known = query::link_report(&work.rows, org_id, app_id, device)?.secret_generation;
+            let secret_generation = report.secret_generation.max(known);
+            let report = LinkReport { secret_generation, ..report.clone() };
+            work.rows.put_record(
+                Space::Peer,
+                keys::link_report(org_id, app_id, device),
+                &report,
+            )?;
         }
     }
     Ok(Outcome::Done)

@@ -363,6 +363,11 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
                 deleted_formations::send_deletions(work, &command.org_id, &command.app_id)?;
                 Ok(Outcome::Done)
             }
+            Extension::ChangeDirectory(command) => access::change_directory(work, command),
+            Extension::ChangeTrust(command) => {
+                enrollment::change_trust(work, &actor.principal, command)
+            }
+            Extension::Relearn(command) => enrollment::relearn(work, &actor.principal, command),
             Extension::TrimAudit(command) => audit_retention::trim(work, actor, &command),
         },
     }

@@ -102,7 +102,9 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteOrganization) 
     }
     super::access::delete_grants(work, org, None)?;
     cascade::delete_organization_rows(&mut work.rows, &keys::organization_range(org))?;
-    for row in [keys::OwnedRow::Erasures, keys::OwnedRow::AuditRetention] {
+    for row in
+        [keys::OwnedRow::Erasures, keys::OwnedRow::AuditRetention, keys::OwnedRow::RestoredHead]
+    {
         work.rows.delete(Space::Cluster, row.key(Some(org)))?;
     }
     work.rows.delete(Space::Organization, keys::organization(org))?;

@@ -3,7 +3,7 @@
 use super::work::{ApplyContext, Decided, reject};
 use super::{audit, documents, formation, settings, slots};
 use crate::command::{
-    ACCESS_FROM, Actor, COVERAGE_FROM, DELIVERY_FROM, POLICIES_FROM, RaiseVersion,
+    ACCESS_FROM, Actor, COVERAGE_FROM, DELIVERY_FROM, POLICIES_FROM, RECOVERY_FROM, RaiseVersion,
 };
 use crate::keys;
 use crate::outcome::Outcome;
@@ -37,6 +37,9 @@ pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseV
     }
     if passed.contains(&COVERAGE_FROM) {
         work.rows.put_record(Space::Cluster, keys::bound_ids_from(), &(work.entry.now + 1))?;
+    }
+    if passed.contains(&RECOVERY_FROM) {
+        super::access::trust_all_directories(work)?;
     }
     settings::write(work, &ClusterSettings { version: command.version, ..settings })?;
     let target = format!("version/{}", command.version);

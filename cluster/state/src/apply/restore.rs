@@ -193,6 +193,7 @@ impl Restoration {
         for space in [Space::Session, Space::SessionSecret, Space::Approval] {
             overlay.delete_range(space, &keys::full_range(), &|_| true)?;
         }
+        record_heads(overlay)?;
         let as_of = query::clock(overlay)?.now;
         let now = as_of.max(facts.time_ms);
         let before = query::origin(overlay)?;
@@ -218,6 +219,33 @@ impl Restoration {
         };
         audit::append(overlay, &entry, None, new)
     }
+}
+
+/// Records where each organization's sequence stood, by which a sink recognizes what the old cluster wrote later.
+fn record_heads(overlay: &mut Overlay<'_>) -> Result<(), ReadError> {
+    let mut heads = Vec::new();
+    let mut keep = |key: &[u8], counters: OrganizationCounters| {
+        let head = counters.journal_last.saturating_sub(RAISE);
+        heads.extend(keys::organization_id(key).map(|org| (org, head)));
+        true
+    };
+    query::scan_records(
+        overlay,
+        Space::OrganizationCounters,
+        &keys::full_range(),
+        false,
+        &mut keep,
+    )?;
+    for (org, head) in heads {
+        if query::has_organization(overlay, &org)? {
+            overlay.put_record(
+                Space::Cluster,
+                keys::OwnedRow::RestoredHead.key(Some(&org)),
+                &head,
+            )?;
+        }
+    }
+    Ok(())
 }
 
 /// A callback that receives a row's key space, key and value.

@@ -85,6 +85,11 @@ pub(super) fn attempt(
 }
 
 impl ApplyContext<'_> {
+    /// Whether the cluster has reached a version.
+    pub(super) fn has_version(&self, version: u16) -> Result<bool, ReadError> {
+        Ok(version::current(&self.rows)? >= version)
+    }
+
     /// Returns the last-change metadata for records that this command writes; `None` while the cluster may
     /// include older builds, which don't record it.
     pub(super) fn last_change(&self) -> Result<Option<LastChange>, ReadError> {

@@ -2,11 +2,11 @@
 
 use minicbor::{Decode, Encode};
 
-use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM};
+use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM, RECOVERY_FROM};
 use super::{
-    ChangeCoverage, ChangeDocument, ChangeLinks, Command, ContinueErasure, Fence, ReportCoverage,
-    ReportLinks, SendDeletions, SetApplicationKey, SetAuditRetention, SetPolicies, SetSinkDecoding,
-    TrimAudit,
+    ChangeCoverage, ChangeDirectory, ChangeDocument, ChangeLinks, ChangeTrust, Command,
+    ContinueErasure, Fence, Relearn, ReportCoverage, ReportLinks, SendDeletions, SetApplicationKey,
+    SetAuditRetention, SetPolicies, SetSinkDecoding, TrimAudit,
 };
 use crate::ids::OrgId;
 
@@ -32,6 +32,12 @@ pub enum Extension {
     ChangeCoverage(#[n(0)] ChangeCoverage),
     #[n(10)]
     SendDeletions(#[n(0)] SendDeletions),
+    #[n(12)]
+    ChangeDirectory(#[n(0)] ChangeDirectory),
+    #[n(13)]
+    ChangeTrust(#[n(0)] ChangeTrust),
+    #[n(14)]
+    Relearn(#[n(0)] Relearn),
     // Leader-only commands.
     #[n(1)]
     ReportLinks(#[n(0)] ReportLinks),
@@ -55,6 +61,9 @@ impl Extension {
             Self::SetAuditRetention(c) => c.org_id.as_ref(),
             Self::ChangeCoverage(c) => Some(&c.org_id),
             Self::SendDeletions(c) => Some(&c.org_id),
+            Self::ChangeDirectory(c) => c.provider.org.as_ref(),
+            Self::ChangeTrust(c) => Some(&c.org_id),
+            Self::Relearn(c) => Some(&c.org_id),
             Self::ReportLinks(_)
             | Self::ContinueErasure(_)
             | Self::TrimAudit(_)
@@ -71,7 +80,10 @@ impl Extension {
             | Self::SetSinkDecoding(_)
             | Self::SetAuditRetention(_)
             | Self::ChangeCoverage(_)
-            | Self::SendDeletions(_) => None,
+            | Self::SendDeletions(_)
+            | Self::ChangeDirectory(_)
+            | Self::ChangeTrust(_)
+            | Self::Relearn(_) => None,
             Self::ReportCoverage(c) => Some(c.fence),
             Self::ContinueErasure(c) => Some(c.fence),
             Self::TrimAudit(c) => Some(c.fence),
@@ -82,6 +94,7 @@ impl Extension {
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
             Self::ChangeLinks(_) | Self::ReportLinks(_) => LINKS_FROM,
+            Self::ChangeDirectory(_) | Self::ChangeTrust(_) | Self::Relearn(_) => RECOVERY_FROM,
             Self::ChangeCoverage(_) | Self::SendDeletions(_) | Self::ReportCoverage(_) => {
                 COVERAGE_FROM
             }

@@ -110,6 +110,44 @@ pub struct PutEntry {
     pub removed: Vec<String>,
 }
 
+/// Changes how far a provider's directory is trusted. Since cluster version 9. Rejected with: `not_found`.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct ChangeDirectory {
+    /// The provider that provisions.
+    #[n(0)]
+    pub provider: ScopedId,
+    /// The change to make.
+    #[n(1)]
+    pub change: DirectoryChange,
+}
+
+impl ChangeDirectory {
+    /// Creates the command.
+    pub fn new(provider: ScopedId, change: DirectoryChange) -> Self {
+        Self { provider, change }
+    }
+}
+
+/// A change to a [`crate::record::DirectoryTrust`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub enum DirectoryChange {
+    /// Records that the provider has sent a request. Not audited.
+    #[n(0)]
+    Contact,
+    /// Replaces the settings.
+    #[n(1)]
+    Configure {
+        /// See [`crate::record::DirectoryTrust::trust_ms`].
+        #[n(0)]
+        trust_ms: u64,
+        /// See [`crate::record::DirectoryTrust::exempt`].
+        #[n(1)]
+        exempt: Vec<String>,
+    },
+}
+
 impl ChangeLifecycle {
     /// Returns the organization that is changed; `None` for the platform.
     pub fn owner(&self) -> Option<&OrgId> {

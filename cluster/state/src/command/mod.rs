@@ -27,6 +27,8 @@ mod link;
 mod membership;
 mod organization;
 mod origin;
+mod relearn;
+mod rotation;
 mod rule;
 mod sealing;
 mod settings;
@@ -75,11 +77,13 @@ pub use leader::{
     ClaimEpoch, CommitCursors, CursorAdvance, Fence, PEERS_PER_COMMAND_MAX, RaiseVersion,
     RecordPeers, TrimJournal,
 };
-pub use lifecycle::{ChangeLifecycle, PutEntry};
+pub use lifecycle::{ChangeDirectory, ChangeLifecycle, DirectoryChange, PutEntry};
 pub use link::{ChangeLinks, LinkChange, ReportLinks};
 pub use membership::{MemberRecord, MembershipChange, RecordMembership};
 pub use organization::{CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization};
 pub use origin::{Guard, Origin};
+pub use relearn::{Relearn, Relearned};
+pub use rotation::{ChangeTrust, REISSUED_MAX, Reissue, RotationStart, TrustChange};
 pub use rule::{ChangeRule, RuleChange};
 pub use sealing::{
     BeginRewrap, ExportCredentials, REWRAP_LATE_WRITES_MS, REWRAP_ROWS_PER_SECOND, ReportKeys,
@@ -93,8 +97,8 @@ pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 pub use version::{
     ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, COVERAGE_FROM, DELIVERY_FROM, DIVERGENCE_FROM,
     FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, LIFECYCLE_FROM, LINKS_FROM,
-    MESSAGE_IDS_FROM, ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, RELEASE_FROM, REPAIR_FROM,
-    SHARED_PORT_FROM,
+    MESSAGE_IDS_FROM, ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, RECOVERY_FROM, RELEASE_FROM,
+    REPAIR_FROM, SHARED_PORT_FROM,
 };
 
 use crate::ids::Hash32;

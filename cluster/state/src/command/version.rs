@@ -20,7 +20,8 @@
 //!               the shared port, adopted certificates, unsigned enrollment, checkpoints of documents,
 //!               history retention, stable identities of callers
 //!   version 9   measurements of links, their budgets, requests for checks, a quota of live documents,
-//!               collection policies, reasons of deletions, erasure, application keys, audit retention
+//!               collection policies, reasons of deletions, erasure, application keys, audit retention,
+//!               rotation of formations, renewal grace, relearning after a restore, trust in SCIM directories
 //! ```
 //!
 //! # Adding a command or a new form of one
@@ -98,6 +99,9 @@ pub const LINKS_FROM: u16 = 9;
 pub const POLICIES_FROM: u16 = 9;
 /// The first cluster version with sink options, records of what sinks lack, and bound event IDs.
 pub const COVERAGE_FROM: u16 = 9;
+/// The first cluster version in which formations rotate their credentials, expired devices can return, a restored
+/// cluster relearns from the mesh, and SCIM fails closed.
+pub const RECOVERY_FROM: u16 = 9;
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.

@@ -8,17 +8,18 @@
 //! Keys never include their key space byte; the store prepends it.
 
 mod coverage;
+mod directory;
 mod documents;
+mod rotation;
 
 use crate::codec::{Key, take_text};
 use crate::ids::{AppId, MeshNodeId, NodeId, OrgId, PublicKey, ScopedId, SinkId, TokenId};
-use crate::record::{
-    AuditMark, ClusterKey, DirectoryIndex, Due, EntryKind, Grantee, ImportKey, ImportSource,
-    RoleBinding,
-};
+use crate::record::{AuditMark, ClusterKey, Due, Grantee, ImportKey, ImportSource, RoleBinding};
 
 pub use coverage::*;
+pub use directory::*;
 pub use documents::*;
+pub use rotation::*;
 
 #[doc(hidden)]
 pub use crate::compat::keys::*;
@@ -42,6 +43,8 @@ pub enum OwnedRow {
     AuditRetention,
     /// The [`crate::record::AuditHead`] of the last entry that retention has removed. Outlives the organization.
     AuditFloor,
+    /// The organization's last sequence in the state that this cluster was restored from.
+    RestoredHead,
 }
 
 impl OwnedRow {
@@ -65,6 +68,7 @@ impl OwnedRow {
             Self::Erasures => "erasures",
             Self::AuditRetention => "audit_retention",
             Self::AuditFloor => "audit_floor",
+            Self::RestoredHead => "restored_head",
         })
     }
 }
@@ -143,53 +147,6 @@ pub fn grantee_range(grantee: &Grantee) -> KeyRange {
 /// Returns the range of the bindings of all people and groups of a provider.
 pub fn grantees_range(provider: &ScopedId) -> KeyRange {
     of_scoped(provider).range()
-}
-
-/// Returns the range of a provider's rows in the key spaces of accounts and directories.
-pub fn provider_range(provider: &ScopedId) -> KeyRange {
-    of_scoped(provider).range()
-}
-
-/// Returns the key of a person's account.
-pub fn account(provider: &ScopedId, subject: &str) -> Vec<u8> {
-    of_scoped(provider).text(subject).into_bytes()
-}
-
-/// Returns the key of a provisioned user or group.
-pub fn directory_entry(provider: &ScopedId, kind: EntryKind, id: &str) -> Vec<u8> {
-    of_scoped(provider).fixed(&[kind as u8]).text(id).into_bytes()
-}
-
-/// Returns the range of a provider's provisioned users or groups.
-pub fn directory_range(provider: &ScopedId, kind: EntryKind) -> KeyRange {
-    of_scoped(provider).fixed(&[kind as u8]).range()
-}
-
-/// Returns the key that lists an entry under a value in one of a directory's indexes.
-pub fn directory_index(
-    provider: &ScopedId,
-    index: DirectoryIndex,
-    value: &str,
-    id: &str,
-) -> Vec<u8> {
-    of_index(provider, index, value).text(id).into_bytes()
-}
-
-/// Returns the range of the entries that an index lists under a value.
-pub fn directory_index_range(provider: &ScopedId, index: DirectoryIndex, value: &str) -> KeyRange {
-    of_index(provider, index, value).range()
-}
-
-fn of_index(provider: &ScopedId, index: DirectoryIndex, value: &str) -> Key {
-    // Only ASCII is folded, because Unicode's tables differ between builds.
-    let (byte, value) = match index {
-        DirectoryIndex::Name(kind) => (kind as u8, value.to_ascii_lowercase()),
-        DirectoryIndex::ExternalId(kind) => (2 + kind as u8, value.to_owned()),
-        DirectoryIndex::Alias => (4, value.to_ascii_lowercase()),
-        DirectoryIndex::Members => (5, value.to_owned()),
-        DirectoryIndex::Groups => (6, value.to_owned()),
-    };
-    of_scoped(provider).fixed(&[byte]).text(&value)
 }
 
 /// Returns the key of a mesh ID.

@@ -1,9 +1,12 @@
 //! Reads of cluster-wide state.
 
 use super::record;
-use crate::keys;
+use crate::command::RECOVERY_FROM;
+use crate::ids::OrgId;
+use crate::keys::{self, OwnedRow};
 use crate::record::{
     ClusterClock, ClusterEpoch, ClusterKey, ClusterOrigin, ClusterSettings, IdempotencyRecord,
+    RELEARNING_MS,
 };
 use crate::space::{ReadError, Reader, Space};
 
@@ -30,6 +33,26 @@ pub fn clock(reader: &dyn Reader) -> Result<ClusterClock, ReadError> {
 /// Returns the origin of the state, or `None` if the cluster was bootstrapped empty.
 pub fn origin(reader: &dyn Reader) -> Result<Option<ClusterOrigin>, ReadError> {
     record(reader, Space::Cluster, &keys::cluster(ClusterKey::Origin))
+}
+
+/// Returns the Unix time in ms after which the state may lack certificates and revocations, if the cluster still
+/// relearns them at the time `now`.
+pub fn relearning_since(reader: &dyn Reader, now: u64) -> Result<Option<u64>, ReadError> {
+    let is_recent = |origin: &ClusterOrigin| now < origin.restored_at.saturating_add(RELEARNING_MS);
+    let Some(origin) = origin(reader)?.filter(is_recent) else { return Ok(None) };
+    if settings(reader)?.is_none_or(|settings| settings.version < RECOVERY_FROM) {
+        return Ok(None);
+    }
+    // An earlier restore may not have been followed by contact with every device.
+    Ok(origin.as_of.map(|as_of| match origin.generation {
+        1 => as_of,
+        _ => as_of.saturating_sub(RELEARNING_MS),
+    }))
+}
+
+/// Returns an organization's last sequence in the state that this cluster was restored from.
+pub fn restored_head(reader: &dyn Reader, org: &OrgId) -> Result<Option<u64>, ReadError> {
+    record(reader, Space::Cluster, &OwnedRow::RestoredHead.key(Some(org)))
 }
 
 /// Returns the stored result for a principal's idempotency key.

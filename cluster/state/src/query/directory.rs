@@ -5,8 +5,8 @@ use crate::codec::take_text;
 use crate::ids::ScopedId;
 use crate::keys;
 use crate::record::{
-    Account, Directory, DirectoryEntry, DirectoryIndex, EntryKind, Person, Provisioning,
-    SealedSecret,
+    Account, Directory, DirectoryEntry, DirectoryIndex, DirectoryTrust, EntryKind, Person,
+    Provisioning, SealedSecret,
 };
 use crate::space::{ReadError, Reader, Space};
 
@@ -35,6 +35,26 @@ pub fn account(
 /// Returns the accounts of all people who have signed in with a provider.
 pub fn accounts(reader: &dyn Reader, provider: &ScopedId) -> Result<Vec<Account>, ReadError> {
     records(reader, Space::Account, &keys::provider_range(provider), usize::MAX)
+}
+
+/// Returns how far a provider's directory is trusted; `None` before cluster version 9, or if it never had one.
+pub fn directory_trust(
+    reader: &dyn Reader,
+    provider: &ScopedId,
+) -> Result<Option<DirectoryTrust>, ReadError> {
+    record(reader, Space::DirectoryIndex, &keys::directory_trust(provider))
+}
+
+/// Whether the directory has a group with this name or external ID, or had one while a role was bound to it.
+pub fn governs_group(
+    reader: &dyn Reader,
+    provider: &ScopedId,
+    group: &str,
+) -> Result<bool, ReadError> {
+    let lists = |index| indexed_ids(reader, provider, index, group).map(|ids| !ids.is_empty());
+    Ok(lists(DirectoryIndex::Name(EntryKind::Group))?
+        || lists(DirectoryIndex::ExternalId(EntryKind::Group))?
+        || reader.has(Space::DirectoryIndex, &keys::former_group(provider, group))?)
 }
 
 /// Returns a user or group. A user may be deleted.
@@ -111,8 +131,51 @@ pub fn provisioning(reader: &dyn Reader, person: &Person) -> Result<Provisioning
         (DirectoryIndex::Alias, name),
     ];
     let by_index = lookups.iter().map(|(by, value)| indexed_entries(reader, provider, *by, value));
+    let matches = std::iter::once(Ok(Vec::from_iter(linked))).chain(by_index);
+    match directory_trust(reader, provider)? {
+        Some(_) => choose(reader, provider, matches),
+        None => choose_in_version_8(matches),
+    }
+}
+
+/// Chooses among the matching users, the most specific first.
+///
+/// An active user replaces one that was removed only if the provider has changed it since. So a new account can take
+/// over a leaver's address, but a removal never hands a person to another user.
+fn choose(
+    reader: &dyn Reader,
+    provider: &ScopedId,
+    matches: impl Iterator<Item = Result<Vec<DirectoryEntry>, ReadError>>,
+) -> Result<Provisioning, ReadError> {
+    let (mut removed, mut removed_at) = (None, 0);
+    for users in matches {
+        let (active, others): (Vec<_>, Vec<_>) =
+            users?.into_iter().partition(|user| user.content.is_active);
+        for user in &others {
+            let key = keys::deactivation(provider, &user.id);
+            let at = record(reader, Space::DirectoryIndex, &key)?.filter(|_| !active.is_empty());
+            removed_at = removed_at.max(at.unwrap_or(user.stamp.revision));
+        }
+        // A deactivated user comes first, because a person who is linked to it stays blocked.
+        let deactivated = others.iter().find(|user| !user.is_deleted);
+        removed = deactivated.map(|user| user.id.clone()).or(removed);
+        removed = removed.or_else(|| others.first().map(|user| user.id.clone()));
+        match active.as_slice() {
+            [user] if user.stamp.revision > removed_at => {
+                return Ok(Provisioning::Active(user.id.clone()));
+            }
+            [] if deactivated.is_none() => {}
+            _ => break,
+        }
+    }
+    Ok(removed.map_or(Provisioning::Unmanaged, Provisioning::Blocked))
+}
+
+fn choose_in_version_8(
+    matches: impl Iterator<Item = Result<Vec<DirectoryEntry>, ReadError>>,
+) -> Result<Provisioning, ReadError> {
     let mut deleted = None;
-    for users in std::iter::once(Ok(Vec::from_iter(linked))).chain(by_index) {
+    for users in matches {
         let (gone, users): (Vec<_>, Vec<_>) = users?.into_iter().partition(|user| user.is_deleted);
         deleted = deleted.or_else(|| gone.into_iter().next());
         if let Some(inactive) = users.iter().find(|user| !user.content.is_active) {

@@ -5,7 +5,7 @@ use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey, TokenId};
 use crate::keys;
 use crate::record::{
     AdmissionBasis, Certificate, Due, EnrollmentCounters, EnrollmentRequest, EnrollmentToken,
-    EnrollmentWindow, Revocation, source_network,
+    EnrollmentWindow, Identity, Revocation, source_network,
 };
 use crate::space::{ReadError, Reader, Space};
 
@@ -165,6 +165,16 @@ pub fn token(
     token: &TokenId,
 ) -> Result<Option<EnrollmentToken>, ReadError> {
     record(reader, Space::EnrollmentToken, &keys::token(org, token))
+}
+
+/// Returns who is accountable for an enrollment token; `None` if it was created before cluster version 9.
+pub fn token_creator(
+    reader: &dyn Reader,
+    token: &EnrollmentToken,
+) -> Result<Option<Identity>, ReadError> {
+    let key = keys::formation_token(&token.org_id, &token.app_id, &token.token_id);
+    let value = reader.get(Space::FormationToken, &key)?.filter(|value| !value.is_empty());
+    value.map(|value| super::decode(Space::FormationToken, &value)).transpose()
 }
 
 /// Returns at most `limit` tokens of a formation, ordered by ID, starting after `after`.

@@ -23,6 +23,7 @@ mod job;
 mod journal;
 mod membership;
 mod organization;
+mod rotation;
 mod rule;
 mod sealing;
 mod sink;
@@ -40,7 +41,10 @@ pub use audit::{
 pub use audit_retention::{
     audit_floor, audit_retention, audit_retentions, first_own_entry, removable_audit,
 };
-pub use cluster::{clock, epoch, idempotency_record, is_initialized, origin, settings};
+pub use cluster::{
+    clock, epoch, idempotency_record, is_initialized, origin, relearning_since, restored_head,
+    settings,
+};
 pub use content::{
     application_key, collection_policies, document_notes, document_requests, document_totals,
     erasing_organizations, erasures, has_event, live_documents, sink_decoding,
@@ -48,8 +52,8 @@ pub use content::{
 pub use coverage::{coverage, deleted_formations, discarded_event};
 pub use dead_letter::{dead_letter, dead_letter_event, dead_letters};
 pub use directory::{
-    account, accounts, directory_entry, indexed_entries, indexed_ids, provisioning, scan_directory,
-    session_secret,
+    account, accounts, directory_entry, directory_trust, governs_group, indexed_entries,
+    indexed_ids, provisioning, scan_directory, session_secret,
 };
 pub use document::{
     DocumentContent, arrival, change_hashes, device_name, document, documents,
@@ -58,7 +62,8 @@ pub use document::{
 pub use enrollment::{
     certificate, certificates, certificates_expiring, count_expiring, enrollment_counters,
     enrollment_request, enrollment_requests, enrollment_window, has_admitted_by_certificate,
-    node_of_key, requests_of_source, revocation, revocations, revoked_key, token, tokens,
+    node_of_key, requests_of_source, revocation, revocations, revoked_key, token, token_creator,
+    tokens,
 };
 pub use evidence::{
     admitted_by, audit_key, audit_mark, forwarding, forwarding_credentials, forwardings,
@@ -86,6 +91,7 @@ pub use organization::{
     counters, has_organization, organization, organization_row, organizations,
     organizations_with_events,
 };
+pub use rotation::{is_renewable, previous_genesis, renewal_grace, returning_node, rotation};
 pub use rule::{has_provider, rules, rules_revision};
 pub use sealing::{SealedRow, key_rewrap, node_keys, scan_sealed};
 pub use sink::{all_sinks, cursor, sink, sink_credentials, sink_history, sinks};

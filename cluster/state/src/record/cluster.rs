@@ -86,6 +86,9 @@ pub struct ClusterClock {
     pub forgotten_before: u64,
 }
 
+/// How long a restored cluster relearns certificates and revocations from its meshes, in ms: 90 days.
+pub const RELEARNING_MS: u64 = 90 * 24 * 3600 * 1000;
+
 /// The origin of the state. The row is absent if the cluster was bootstrapped empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterOrigin {

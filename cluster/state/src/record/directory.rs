@@ -33,6 +33,41 @@ pub struct Directory {
     pub stamp: Stamp,
 }
 
+/// The default of [`DirectoryTrust::trust_ms`]: 30 days.
+pub const DIRECTORY_TRUST_MS_DEFAULT: u64 = 30 * 24 * 3600 * 1000;
+
+/// How far a provider's directory is trusted. Since version 9, every directory has one, which outlives it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct DirectoryTrust {
+    /// Unix time in ms of a recent request by the provider, or at which its token was issued.
+    #[n(0)]
+    pub contacted_at: u64,
+    /// How long the directory is trusted without a request.
+    #[n(1)]
+    pub trust_ms: u64,
+    /// The subjects who may sign in although no user matches them.
+    #[n(2)]
+    pub exempt: Vec<String>,
+    /// Unix time in ms at which SCIM was last disabled; 0 if it never was. Earlier access tokens are rejected.
+    #[n(3)]
+    pub disabled_at: u64,
+}
+
+impl Default for DirectoryTrust {
+    fn default() -> Self {
+        let trust_ms = DIRECTORY_TRUST_MS_DEFAULT;
+        Self { contacted_at: 0, trust_ms, exempt: Vec::new(), disabled_at: 0 }
+    }
+}
+
+impl DirectoryTrust {
+    /// Returns the Unix time in ms from which the directory may have missed a change.
+    pub fn end(&self, directory: &Directory) -> u64 {
+        directory.secret.until.min(self.contacted_at.saturating_add(self.trust_ms))
+    }
+}
+
 /// The type of a directory entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]

@@ -43,6 +43,9 @@ pub struct LinkReport {
     /// Bytes spent on catching up and on checks in that hour.
     #[n(10)]
     pub budget_spent_bytes: u64,
+    /// The latest [`super::Rotation::secret_generation`] with which the device has authenticated.
+    #[n(11)]
+    pub secret_generation: Option<u64>,
 }
 
 impl LinkReport {

@@ -33,6 +33,7 @@ mod payload;
 mod policy;
 mod provider;
 mod role;
+mod rotation;
 mod rule;
 mod sealing;
 mod secret;
@@ -47,7 +48,7 @@ pub use certificate::{
 };
 pub use checkpoint::Checkpoint;
 pub use cluster::{
-    ClusterClock, ClusterEpoch, ClusterKey, ClusterOrigin, ClusterSettings, Upgrade,
+    ClusterClock, ClusterEpoch, ClusterKey, ClusterOrigin, ClusterSettings, RELEARNING_MS, Upgrade,
 };
 pub use coverage::{
     BACKFILLS_MAX, Backfill, BackfillScope, Coverage, Opening, PendingRepair, Skip, SkipReason,
@@ -68,8 +69,8 @@ pub use delivery::{
     ATTEMPTS_KEPT, Attempt, DeliveryFailure, Halt, HaltCause, REPAIRS_KEPT, Repair, SinkHistory,
 };
 pub use directory::{
-    ALIASES_MAX, DIRECTORY_ENTRIES_MAX, Directory, DirectoryEntry, DirectoryIndex, EntryContent,
-    EntryKind, Provisioning,
+    ALIASES_MAX, DIRECTORY_ENTRIES_MAX, DIRECTORY_TRUST_MS_DEFAULT, Directory, DirectoryEntry,
+    DirectoryIndex, DirectoryTrust, EntryContent, EntryKind, Provisioning,
 };
 pub use divergence::{
     ALTERNATIVE_BYTES_MAX, ALTERNATIVES_MAX, Alternative, Divergence, HOLDERS_MAX,
@@ -123,6 +124,7 @@ pub use role::{
     BINDINGS_MAX, Grant, GrantError, Grantee, PERSON_NAME_BYTES_MAX, Role, RoleBinding, Stamp,
     is_plain_name,
 };
+pub use rotation::Rotation;
 pub use rule::{
     AdmissionRule, Attestation, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX,
     RuleGrant, RuleTerms,

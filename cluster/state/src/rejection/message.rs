@@ -238,6 +238,11 @@ messages! {
     254 AuditAgeTooShort { 0 age_ms: u64 } => Invalid, INVALID_SETTINGS;
     255 TooManyBackfills => TooMany, QUOTA_EXCEEDED;
     256 NoPendingRepair => NotFound, NOT_FOUND;
+    257 RotationInProgress => Conflict, ROTATION_CONFLICT;
+    258 RotationNotInProgress => Conflict, ROTATION_CONFLICT;
+    259 RotationOutdated => Conflict, ROTATION_CONFLICT;
+    260 AuthorityReplaced => Unavailable, ROTATION_CONFLICT;
+    261 OpenFormationSharesSecret => Conflict, POLICY_FORBIDS;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

@@ -321,6 +321,17 @@ pub(super) fn render(message: &Message) -> String {
             "the sink already has {} unfinished backfills; retry when they have finished",
             crate::record::BACKFILLS_MAX;
         NoPendingRepair => "no repair of this sink is waiting for a decision; see `sink status`";
+        RotationInProgress =>
+            "a rotation of this formation is in progress; finish it first, or rotate in an emergency";
+        RotationNotInProgress => "no rotation of this formation is in progress";
+        RotationOutdated =>
+            "the formation's credentials or certificates changed while the rotation was prepared; \
+             try again";
+        AuthorityReplaced =>
+            "the formation's authority was replaced while the certificate was signed; try again";
+        OpenFormationSharesSecret =>
+            "the formation gives its secret to any device that enrolls, so a new one would lock \
+             nobody out; change its policy from open first";
         AuditAgeTooShort { age_ms } =>
             "audit entries must be kept for at least {} ms, not {age_ms}", crate::command::AUDIT_AGE_MS_MIN;
         StagedRowMalformed { id } => "could not decode staged payload {id} as a journal row";

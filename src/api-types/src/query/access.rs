@@ -57,3 +57,14 @@ pub struct SamlCertificateQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }
+
+/// Selects a user of an identity provider.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct PersonQuery {
+    /// The provider that the person signs in with: `ORG:ID`, or `ID` for a platform provider.
+    pub provider: String,
+    /// The person's name as in role bindings, or `sub:` followed by the subject.
+    pub name: String,
+}

@@ -188,3 +188,21 @@ pub struct SettingsPatch {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Who>,
 }
+
+/// What releasing a restored cluster does to one sink's destination.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ReleaseEffect {
+    /// The organization that owns the sink.
+    pub org_id: String,
+    /// The sink's ID.
+    pub sink_id: String,
+    /// The sink's name, if it has one.
+    pub name: Option<String>,
+    /// The sink's type, such as `Postgres`.
+    pub kind: String,
+    /// Where the sink delivers to. Contains no secrets.
+    pub destination: String,
+    /// What happens to the destination, in one or two sentences.
+    pub effect: String,
+}

@@ -55,3 +55,48 @@ pub struct ScimView {
 }
 
 redacted_debug!(ScimView { enabled, url, expires_at, users, groups });
+
+/// How far a provider's SCIM directory is trusted, and whom it doesn't match.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ScimTrust {
+    /// Whether the directory is trusted to be up to date. If not, its groups count only if the user's claims agree.
+    pub trusted: bool,
+    /// Unix time in ms at which the trust ends, unless the provider sends a request and the token is still valid.
+    pub trusted_until: u64,
+    /// Unix time in ms of the provider's last request, to within an hour; null before cluster version 9.
+    pub contacted_at: Option<u64>,
+    /// How long the directory is trusted without a request, in ms.
+    pub trust_ms: u64,
+    /// The subjects who may sign in although no user matches them.
+    pub exempt: Vec<String>,
+    /// The people who have signed in or tried to, and whom no single user matches. At most 1,000, most recent first.
+    pub unmatched: Vec<UnmatchedPerson>,
+}
+
+/// A person whom a SCIM directory doesn't match.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct UnmatchedPerson {
+    /// The provider's stable ID for the person.
+    pub subject: String,
+    /// The name that the person last signed in with.
+    pub name: String,
+    /// Unix time in ms at which the provider last confirmed the person.
+    pub last_seen: u64,
+    /// Whether the person is denied access. An exempt person isn't, and nobody is while the directory has no users.
+    pub denied: bool,
+}
+
+/// Changes to the trust in a SCIM directory. Omitted fields keep their values.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ScimTrustPatch {
+    /// How long the directory is trusted without a request, in ms; at most 365 days.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trust_ms: Option<u64>,
+    /// At most 100 subjects who may sign in although no user matches them. Replaces the current list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exempt: Option<Vec<String>>,
+}

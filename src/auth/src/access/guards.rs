@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_state::command::{
-    ChangeAccess, ChangeIngress, ChangeLifecycle, Extension, Guard, IngressChange, PutProvider,
-    SeekSink, SeekTarget, SetForwarding,
+    ChangeAccess, ChangeDirectory, ChangeIngress, ChangeLifecycle, DirectoryChange, Extension,
+    Guard, IngressChange, PutProvider, SeekSink, SeekTarget, SetForwarding, TrustChange,
 };
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::record::{
@@ -83,7 +83,7 @@ pub(crate) async fn guard_of(
             (Some(org_id), Some(GuardedAction::Change(description)))
         }
         Command::Extension(extension) => {
-            let description = content(store, extension).await?;
+            let description = of_extension(store, extension).await?;
             (extension.organization(), description.map(GuardedAction::Change))
         }
         Command::ChangeAccess(change) => {
@@ -108,7 +108,7 @@ pub(crate) async fn guard_of(
                 ChangeAccess::Lifecycle(ChangeLifecycle::EnableScim { provider, .. }) => {
                     Some(format!("issue a SCIM token for the provider {provider}"))
                 }
-                // This unblocks deactivated users, and restores the groups in their providers' claims.
+                // Afterward, the provider's claims decide alone.
                 ChangeAccess::Lifecycle(ChangeLifecycle::DisableScim(provider)) => {
                     Some(format!("disable SCIM for the provider {provider}"))
                 }
@@ -121,8 +121,8 @@ pub(crate) async fn guard_of(
     Ok(action.map(|action| Guard { org_id: org.cloned(), action }))
 }
 
-/// Describes a command that deletes documents or audit entries, or that reveals encrypted content.
-async fn content(store: &Store, extension: &Extension) -> Result<Option<String>, Error> {
+/// Describes a command that deletes or reveals content, or that changes whom the gateway trusts.
+async fn of_extension(store: &Store, extension: &Extension) -> Result<Option<String>, Error> {
     let state = async || store.read_linearizable(0).await;
     Ok(match extension {
         Extension::ChangeDocument(c) if c.action == DocumentAction::Erase => {
@@ -149,8 +149,37 @@ async fn content(store: &Store, extension: &Extension) -> Result<Option<String>,
                 c.max_age_ms.filter(|age_ms| stored.is_none_or(|stored| *age_ms < stored));
             shorter.map(|age_ms| format!("remove audit entries after {age_ms} ms"))
         }
+        Extension::ChangeDirectory(c) => directory(state().await?.reader(), c)?,
+        Extension::ChangeTrust(c) => match &c.change {
+            TrustChange::StartRotation(start) => {
+                let what = match (&start.previous_genesis, start.previous_authority) {
+                    (Some(_), Some(_)) => "secret and authority",
+                    (Some(_), None) => "secret",
+                    (None, _) => "authority",
+                };
+                let how =
+                    if start.is_emergency { ", and end the old credentials at once" } else { "" };
+                Some(format!("rotate the {what} of {}{how}", c.app_id))
+            }
+            TrustChange::FinishRotation(generation) => {
+                Some(format!("finish the rotation of {} to generation {generation}", c.app_id))
+            }
+            _ => None,
+        },
         _ => None,
     })
+}
+
+/// Describes a change that exempts more people from a directory, or trusts it for longer.
+fn directory(state: &dyn Reader, command: &ChangeDirectory) -> Result<Option<String>, Error> {
+    let DirectoryChange::Configure { trust_ms, exempt } = &command.change else { return Ok(None) };
+    let before = query::directory_trust(state, &command.provider)?.unwrap_or_default();
+    let is_wider =
+        *trust_ms > before.trust_ms || exempt.iter().any(|one| !before.exempt.contains(one));
+    Ok(is_wider.then(|| {
+        let (provider, exempt) = (&command.provider, quoted(&exempt.join(", ")));
+        format!("trust the SCIM directory of {provider} for {trust_ms} ms, and exempt {exempt}")
+    }))
 }
 
 /// Quotes text for a description. Long text is cut, with a hash that keeps different texts different.

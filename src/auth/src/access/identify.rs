@@ -8,14 +8,19 @@ use peat_gateway_config::Network;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{Hash32, ScopedId};
 use peat_gateway_state::record::{
-    ApiToken, GROUPS_MAX, Grant, Holder, PERSON_NAME_BYTES_MAX, Person, Provider, Provisioning,
-    Role, Session, is_plain_name,
+    ApiToken, GROUPS_MAX, Grant, Holder, PERSON_NAME_BYTES_MAX, Person, Provider, Role, Session,
+    is_plain_name,
 };
 use peat_gateway_state::{Reader, query};
 
-use super::standing::{REVALIDATION_PENDING, Revalidation, TokenStanding, bindings};
+use super::membership::Membership;
+use super::standing::{REVALIDATION_PENDING, Revalidation, TokenStanding};
 use super::{Authenticator, Caller, Credential, HeldGrant, Named, Purpose, SignedIn, Tokens};
 use crate::{Error, Kind};
+
+const REMOVED: &str = "the identity provider has deactivated or deleted this user through SCIM; contact its administrator";
+/// The age in ms that is assumed for an access token without an issue time.
+const UNDATED_TOKEN_AGE_MS: u64 = 24 * 3_600_000;
 
 impl Authenticator {
     /// Resolves a credential to a caller, reading with the requested consistency.
@@ -109,13 +114,13 @@ fn name_holder(error: Error, state: &dyn Reader, credential: &Credential) -> Err
     }
 }
 
-fn resolve(
+pub(super) fn resolve(
     state: &dyn Reader,
     credential: &Credential,
     policy: &Revalidation,
     now: u64,
 ) -> Result<Caller, Error> {
-    let (signed_in, until, session) = check(state, credential)?;
+    let (signed_in, until, session) = check(state, credential, now)?;
     if until <= now || session.as_ref().is_some_and(|session| session.idle_until() <= now) {
         return Err(expired_or_revoked());
     }
@@ -134,16 +139,16 @@ fn resolve(
         }
         SignedIn::Person(person) => {
             let provider = check_person(state, person)?;
-            let provisioning = query::provisioning(state, person)?;
-            if matches!(provisioning, Provisioning::Blocked(_)) {
-                return Err(auth_error(
-                    "the identity provider has deactivated or deleted this user through SCIM; contact its administrator",
-                ));
+            let membership = Membership::of(state, person, now)?;
+            match membership {
+                Membership::Removed => return Err(auth_error(REMOVED)),
+                Membership::Unmatched => return Err(unmatched(person)),
+                Membership::Claimed | Membership::Provisioned { .. } => {}
             }
             if let Some(session) = &session {
                 policy.check_session(session, &provider, now)?;
             }
-            let held = bindings(state, person, &provisioning)?;
+            let held = membership.bindings(state, person)?;
             (person.principal(), held.into_iter().map(Into::into).collect())
         }
     };
@@ -155,6 +160,7 @@ fn resolve(
 fn check(
     state: &dyn Reader,
     credential: &Credential,
+    now: u64,
 ) -> Result<(SignedIn, u64, Option<Session>), Error> {
     let (secret, address, admin_tokens) = match credential {
         Credential::Person { person, until } => {
@@ -168,6 +174,14 @@ fn check(
             {
                 return Err(auth_error(
                     "this access token was issued before its user was offboarded",
+                ));
+            }
+            // The directory may have been overriding the token's claims.
+            let issued_at = issued_at.unwrap_or(now.saturating_sub(UNDATED_TOKEN_AGE_MS));
+            let trust = query::directory_trust(state, &person.provider)?;
+            if trust.is_some_and(|trust| trust.disabled_at > 0 && issued_at <= trust.disabled_at) {
+                return Err(auth_error(
+                    "this access token was issued before SCIM was disabled; get a new one",
                 ));
             }
             return Ok((SignedIn::Person(person.clone()), *until, None));
@@ -254,6 +268,14 @@ fn check_person(state: &dyn Reader, person: &Person) -> Result<Provider, Error> 
         )));
     }
     Ok(provider)
+}
+
+fn unmatched(Person { provider, subject, name, .. }: &Person) -> Error {
+    auth_error(format!(
+        "no SCIM user matches {name:?} (subject {subject:?}), so the identity provider couldn't report that this user \
+         has left. An administrator must provision the user, or select a name claim that equals the SCIM userName; \
+         see `peat-gateway scim unmatched {provider}`"
+    ))
 }
 
 /// Returns the same error for expired, revoked and unknown credentials, so that guessing reveals nothing.

@@ -16,12 +16,15 @@ mod freshness;
 pub(crate) mod guards;
 mod identify;
 mod listing;
+pub(crate) mod membership;
 mod operations;
 pub mod roles;
 pub mod scim;
 mod secret;
 pub mod sessions;
 pub(crate) mod standing;
+#[cfg(test)]
+mod tests;
 mod usage;
 
 use std::sync::Arc;

@@ -5,13 +5,13 @@ use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
-    GROUPS_MAX, Grant, Grantee, Holder, Person, Provider, Provisioning, RoleBinding,
-    SUBJECT_PREFIX, Session, Stamp,
+    GROUPS_MAX, Grant, Grantee, Holder, Person, Provider, RoleBinding, SUBJECT_PREFIX, Session,
+    Stamp,
 };
 use peat_gateway_state::{Outcome, Reader, query};
 
 use super::listing::authorize_change;
-use super::standing::bindings;
+use super::membership::Membership;
 use super::{Listing, Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
 use crate::store::Store;
@@ -168,12 +168,12 @@ impl Roles {
         person = last.unwrap_or(person);
         person.groups = groups.unwrap_or(person.groups);
         let resource = Resource::of(org_id.as_ref(), app_id.as_ref());
-        let provisioning = match sees_sessions {
-            true => query::provisioning(state, &person)?,
-            false => Provisioning::Unmanaged,
+        let membership = match sees_sessions {
+            true => Membership::of(state, &person, unix_ms())?,
+            false => Membership::Claimed,
         };
-        let unknown = if provisioning == Provisioning::Unmanaged { unknown } else { "" };
-        let mut allowed_by = bindings(state, &person, &provisioning)?;
+        let unknown = if membership == Membership::Claimed { unknown } else { "" };
+        let mut allowed_by = membership.bindings(state, &person)?;
         allowed_by.retain(|RoleBinding { grant, .. }| {
             is_enabled
                 && may_read(grant.org_id.as_ref())
@@ -184,8 +184,8 @@ impl Roles {
             Some(RoleBinding { grantee, grant, .. }) => {
                 format!("{grantee} is {grant}, which includes {permission}")
             }
-            None if matches!(provisioning, Provisioning::Blocked(_)) => {
-                format!("{} is deactivated or deleted in SCIM", person.principal())
+            None if let Some(denial) = membership.denial() => {
+                format!("{} {denial}", person.principal())
             }
             None if !is_enabled => format!("the provider {} is disabled", person.provider),
             None => {

@@ -9,10 +9,10 @@ use peat_gateway_state::command::{
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
-    GrantError, Holder, Offboarded, Person, SESSION_IDLE_MS, SUBJECT_PREFIX, Session, TimedHash,
-    is_plain_name,
+    Account, ApiToken, EnrollmentToken, GrantError, Grantee, Holder, Identity, Offboarded, Person,
+    PersonId, SESSION_IDLE_MS, SUBJECT_PREFIX, Session, TimedHash, is_plain_name,
 };
-use peat_gateway_state::{Actor, Envelope, Outcome, Reader, query};
+use peat_gateway_state::{Actor, Envelope, Outcome, Reader, Space, keys, query};
 use zeroize::Zeroizing;
 
 use super::listing::authorize_change;
@@ -190,6 +190,24 @@ impl Sessions {
         }
     }
 
+    /// Lists the usable enrollment tokens that a person, or one of the person's API tokens, has created. Offboarding
+    /// leaves them, because devices in the field may depend on them.
+    ///
+    /// # Errors
+    /// `not_found` for a malformed provider ID.
+    pub async fn enrollment_tokens(
+        &self,
+        call: &Call,
+        provider: &str,
+        name: &str,
+    ) -> Result<Reply<Vec<EnrollmentToken>>, Error> {
+        let provider = authorize_provider(call, Operation::ReadAccess, provider.trim())?;
+        let name = name.trim().to_owned();
+        self.store
+            .read_blocking(call, move |state, _| created_tokens(state, &provider, &name))
+            .await
+    }
+
     /// Revokes sessions at their provider's request. The caller must have verified the provider's signature.
     ///
     /// # Errors
@@ -226,6 +244,57 @@ impl Sessions {
         items.retain(is_live);
         Ok(Reply { value: Page { items, more: false }, index: snapshot.index() })
     }
+}
+
+fn created_tokens(
+    state: &dyn Reader,
+    provider: &ScopedId,
+    name: &str,
+) -> Result<Vec<EnrollmentToken>, Error> {
+    let grantee = Grantee::person(provider.clone(), name);
+    let identity = |subject: &str| {
+        Identity::Person(PersonId { provider: provider.clone(), subject: subject.to_owned() })
+    };
+    let subject = name.strip_prefix(SUBJECT_PREFIX);
+    let mut identities = Vec::from_iter(subject.map(identity));
+    // A token from before cluster version 9 identifies its creator only by name.
+    let mut principals = vec![grantee.to_string()];
+    for Account { person, .. } in query::accounts(state, provider)? {
+        if subject == Some(&person.subject)
+            || Grantee::person(provider.clone(), &person.name) == grantee
+        {
+            identities.push(identity(&person.subject));
+            principals.push(person.principal());
+        }
+    }
+    let is_theirs = |creator: &Identity| identities.contains(creator);
+    let api_tokens = query::all_scoped::<ApiToken>(state)?.into_iter();
+    principals.extend(
+        api_tokens
+            .filter(|token| token.creator.as_ref().is_some_and(is_theirs))
+            .map(|token| token.principal()),
+    );
+    // The platform's people act in all organizations.
+    let range = provider.org.as_ref().map_or_else(keys::full_range, keys::organization_range);
+    let (mut usable, mut found, now) = (Vec::new(), Vec::new(), unix_ms());
+    query::scan_records(
+        state,
+        Space::EnrollmentToken,
+        &range,
+        false,
+        &mut |_, token: EnrollmentToken| {
+            usable.extend(token.is_usable_at(now).then_some(token));
+            true
+        },
+    )?;
+    for token in usable {
+        let is_match = match query::token_creator(state, &token)? {
+            Some(creator) => is_theirs(&creator),
+            None => principals.contains(&token.created_by),
+        };
+        found.extend(is_match.then_some(token));
+    }
+    Ok(found)
 }
 
 fn new_session(

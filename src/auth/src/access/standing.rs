@@ -2,14 +2,12 @@
 //! this against the replicated state, so access expires even if no leader is there to revoke it.
 
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::record::{
-    ApiToken, Directory, DirectoryIndex, EntryKind, Identity, Person, Provider, Provisioning,
-    RoleBinding, Session, SessionBasis,
-};
+use peat_gateway_state::record::{ApiToken, Identity, Person, Provider, Session, SessionBasis};
 use peat_gateway_state::{Reader, query};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
+use super::membership::Membership;
 use super::{Operation, Resource};
 use crate::{Error, Kind};
 
@@ -120,69 +118,30 @@ impl Revalidation {
             );
         };
         let until = account.confirmed_at.saturating_add(self.api_token_unverified_ms);
-        let provisioning = query::provisioning(state, &account.person)?;
-        let standing = match provisioning {
-            Provisioning::Blocked(_) => return suspended("its creator is deactivated in SCIM"),
-            _ if is_provisioned(state, &account.person, now)? => TokenStanding::Valid,
-            _ if now < until => TokenStanding::ValidUntil(until),
-            _ => {
-                return suspended("its creator has not signed in recently, and must sign in again");
-            }
-        };
-        let held = bindings(state, &account.person, &provisioning)?;
+        let membership = Membership::of(state, &account.person, now)?;
+        if let Some(denial) = membership.denial() {
+            return suspended(&format!("its creator {denial}"));
+        }
         let scope = Resource::of(token.grant.org_id.as_ref(), token.grant.app_id.as_ref());
-        let is_held = |operation| held.iter().any(|one| scope.is_allowed_by(&one.grant, operation));
-        match Operation::of(token.grant.role).all(is_held) {
-            true => Ok(standing),
-            false => suspended("its creator no longer has all permissions of the token's role"),
-        }
-    }
-}
-
-/// Whether SCIM would report it if the person left. It can't once its token has expired.
-pub(crate) fn is_provisioned(state: &dyn Reader, person: &Person, now: u64) -> Result<bool, Error> {
-    let directory = query::scoped::<Directory>(state, &person.provider)?;
-    Ok(directory.is_some_and(|directory| now < directory.secret.until)
-        && matches!(query::provisioning(state, person)?, Provisioning::Active(_)))
-}
-
-/// Returns the bindings of a person and of the person's groups. For a provisioned user, the directory decides
-/// about the groups that it knows, because it is updated between sign-ins.
-pub(super) fn bindings(
-    state: &dyn Reader,
-    person: &Person,
-    provisioning: &Provisioning,
-) -> Result<Vec<RoleBinding>, Error> {
-    let claimed = |person: &Person| {
-        let mut found = Vec::new();
-        for grantee in person.grantees() {
-            found.extend(query::bindings_of(state, &grantee)?);
-        }
-        Ok::<_, Error>(found)
-    };
-    let user = match provisioning {
-        Provisioning::Unmanaged => return claimed(person),
-        Provisioning::Blocked(_) => return Ok(Vec::new()),
-        Provisioning::Active(user) => user,
-    };
-    let provider = &person.provider;
-    let mut groups = Vec::new();
-    for group in query::indexed_entries(state, provider, DirectoryIndex::Groups, user)? {
-        groups.push(group.content.name);
-        groups.extend(group.content.external_id);
-    }
-    let is_in =
-        |index, group| query::indexed_ids(state, provider, index, group).map(|ids| !ids.is_empty());
-    for group in &person.groups {
-        if !is_in(DirectoryIndex::Name(EntryKind::Group), group)?
-            && !is_in(DirectoryIndex::ExternalId(EntryKind::Group), group)?
+        let covers_token = |person: &Person| {
+            let held = membership.bindings(state, person)?;
+            let is_held =
+                |operation| held.iter().any(|one| scope.is_allowed_by(&one.grant, operation));
+            Ok::<_, Error>(Operation::of(token.grant.role).all(is_held))
+        };
+        // The directory keeps only its own groups up to date. Claims are as old as the last confirmation.
+        if membership.is_current()
+            && covers_token(&Person { groups: Vec::new(), ..account.person.clone() })?
         {
-            groups.push(group.clone());
+            Ok(TokenStanding::Valid)
+        } else if !covers_token(&account.person)? {
+            suspended("its creator no longer has all permissions of the token's role")
+        } else if now < until {
+            Ok(TokenStanding::ValidUntil(until))
+        } else {
+            suspended("its creator has not signed in recently, and must sign in again")
         }
     }
-    groups.sort_unstable();
-    groups.dedup();
-    claimed(&Person { groups, ..person.clone() })
 }
 
 /// Returns a hash of the settings that decide whom a provider admits.

@@ -1,14 +1,16 @@
 //! Opens the session of a verified sign-in, with what its revalidation needs.
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::LIFECYCLE_FROM;
+use peat_gateway_state::Envelope;
+use peat_gateway_state::command::{ChangeLifecycle, LIFECYCLE_FROM};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{SESSION_LIFE_MS, SessionBasis, TimedHash};
 
 use super::cache::CachedProvider;
 use super::session_secret::SessionSecret;
 use super::{NewSession, SignIn, VerifiedIdentity, credential_rejected};
-use crate::access::standing::{is_provisioned, trust_hash};
+use crate::access::membership::Membership;
+use crate::access::standing::trust_hash;
 use crate::{Call, Error, Kind, Reply};
 
 /// The claim in which the SAML verifier reports `SessionNotOnOrAfter`, in Unix ms.
@@ -30,8 +32,15 @@ impl SignIn {
         let provider_end = claims.get(SAML_SESSION_END).and_then(serde_json::Value::as_u64);
         let snapshot = self.store.read_local().await?;
         let person = verified.into_person(snapshot.reader())?;
-        let is_provisioned = is_provisioned(snapshot.reader(), &person, now)?;
+        let membership = Membership::of(snapshot.reader(), &person, now)?;
         drop(snapshot);
+        if membership == Membership::Unmatched {
+            // The sign-in is about to be denied. An account lets administrators see who was.
+            let seen = ChangeLifecycle::Confirm { person: person.clone(), at: now };
+            self.store
+                .propose_envelope(&Envelope::new(self.store.node_actor(), seen.into()))
+                .await?;
+        }
         let name = person.name.clone();
         let (call, token, mut command) =
             self.sessions.prepare(call, person, proof, provider_session).await?;
@@ -47,7 +56,7 @@ impl SignIn {
                 }
             }
             let can_revalidate = secret.can_revalidate() && command.secret.is_some();
-            let unverified_end = (!can_revalidate && !is_provisioned).then(|| {
+            let unverified_end = (!can_revalidate && !membership.is_current()).then(|| {
                 now.saturating_add(self.providers.settings.revalidation.session_unverified_ms)
             });
             let ends_at = provider_end.into_iter().chain(unverified_end).min();

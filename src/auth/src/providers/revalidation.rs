@@ -18,7 +18,8 @@ use peat_gateway_state::{Command, Envelope, Reader, Space, keys, query};
 use super::cache::CachedProvider;
 use super::session_secret::SessionSecret;
 use super::{Proof, Providers, VerifiedIdentity, credential_rejected};
-use crate::access::standing::{has_current_trust, is_provisioned, trust_hash};
+use crate::access::membership::Membership;
+use crate::access::standing::{has_current_trust, trust_hash};
 use crate::access::{Credential, Revalidation};
 use crate::{Error, Kind};
 
@@ -112,7 +113,7 @@ impl Providers {
         };
         let provider = self.cache.for_people(&snapshot, &person.provider.to_string())?;
         let stored = query::session_secret(state, &id)?.filter(|_| basis.can_revalidate);
-        let is_provisioned = is_provisioned(state, &person, unix_ms())?;
+        let is_provisioned = Membership::of(state, &person, unix_ms())?.is_current();
         drop(snapshot);
         let (Some(provider), Some(stored)) = (provider, stored) else {
             let why =

@@ -153,10 +153,7 @@ impl Journal for ReplicatedJournal {
     }
 
     fn lineage(&self, org: &OrgId) -> Result<String, ReadError> {
-        let view = self.work.handle.local_view();
-        let cluster = query::settings(&view)?.map(|settings| settings.cluster_id);
-        let created_at = query::organization(&view, org)?.map(|found| found.created_at);
-        Ok(format!("{}-{}", hex::encode(cluster.unwrap_or_default()), created_at.unwrap_or(0)))
+        crate::lineage::of(&self.work.handle.local_view(), org)
     }
 
     fn history(&self, org: &OrgId, sink: &SinkId) -> Result<SinkHistory, ReadError> {

@@ -1,14 +1,19 @@
 //! `offboard` and `scim`: ending a person's access, by hand or from the identity provider.
 
 use clap::{Args, Subcommand};
-use peat_gateway_api_types::{OffboardingBody, OffboardingView, ScimTokenBody, ScimView};
+use peat_gateway_api_types::query::PersonQuery;
+use peat_gateway_api_types::{
+    OffboardingBody, OffboardingView, ScimTokenBody, ScimTrust, ScimTrustPatch, ScimView,
+    TokenView, UnmatchedPerson,
+};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
+use serde_json::Value;
 
 use super::Arguments;
-use crate::fields::{columns, field};
+use crate::fields::{columns, field, items};
 use crate::output::{self, Column, Format};
-use crate::{Connection, Context, Exit, Failure, amount};
+use crate::{Connection, Context, Exit, Failure, amount, exit_of};
 
 /// Arguments of `offboard`.
 #[derive(Args, Debug)]
@@ -23,6 +28,9 @@ pub struct Offboard {
     /// The provider's organization, instead of the ORG: prefix
     #[arg(long)]
     org: Option<String>,
+    /// Also revoke the enrollment tokens that the user created. Devices that have enrolled keep their certificates
+    #[arg(long)]
+    revoke_enrollment_tokens: bool,
 }
 
 #[derive(Subcommand, Debug)]
@@ -40,7 +48,23 @@ pub enum ScimVerb {
         /// Provider ID or display name, or ORG:ID
         provider: String,
     },
-    /// Delete a provider's SCIM token, users and groups. This unblocks deactivated users
+    /// List the people who have signed in or tried to, and whom no SCIM user matches
+    Unmatched {
+        /// Provider ID or display name, or ORG:ID
+        provider: String,
+    },
+    /// Show or set how long the directory is trusted without a request, and who may sign in without a SCIM user
+    Trust {
+        /// Provider ID or display name, or ORG:ID
+        provider: String,
+        /// How long the directory's groups count after the provider's last request, such as 7d; at most 365 days
+        #[arg(long = "for", value_name = "TIME", value_parser = amount::days)]
+        trusted_for: Option<u64>,
+        /// Subject who may sign in without a SCIM user; can be repeated. Replaces the list; '' empties it
+        #[arg(long, value_name = "SUBJECT")]
+        exempt: Option<Vec<String>>,
+    },
+    /// Delete a provider's SCIM token, users and groups. Its users must sign in again, and their claims then decide
     Disable {
         /// Provider ID or display name, or ORG:ID
         provider: String,
@@ -61,6 +85,30 @@ const ENDPOINT: &[Column] = columns! { ScimView:
     ("GROUPS", groups),
 };
 
+const TRUST: &[Column] = columns! { ScimTrust:
+    ("TRUSTED", trusted),
+    ("TRUSTED FOR", trust_ms),
+    ("TRUST ENDS", trusted_until),
+    ("LAST REQUEST", contacted_at),
+    ("EXEMPT", exempt),
+};
+
+const UNMATCHED: &[Column] = columns! { UnmatchedPerson:
+    ("NAME", name),
+    ("SUBJECT", subject),
+    ("LAST SEEN", last_seen),
+    ("DENIED", denied),
+};
+
+const TOKENS: &[Column] = columns! { TokenView:
+    ("ENROLLMENT TOKEN", token_id),
+    ("ORG", org_id),
+    ("FORMATION", app_id),
+    ("LABEL", label),
+    ("EXPIRES", expires_at),
+    ("REVOKED", revoked),
+};
+
 /// Returns `ORG:ID`, or the ID of a platform provider, for a provider's ID or display name.
 async fn qualified(context: &Context, org: Option<&str>, text: &str) -> Result<String, Failure> {
     let id = context.provider_id(org, text).await?;
@@ -71,14 +119,51 @@ async fn qualified(context: &Context, org: Option<&str>, text: &str) -> Result<S
 }
 
 pub(crate) async fn offboard(
-    Offboard { connection, name, provider, org }: Offboard,
+    Offboard { connection, name, provider, org, revoke_enrollment_tokens }: Offboard,
 ) -> Result<(), Failure> {
     let context = connection.connect(&Process)?;
     let org = context.optional_org(org).await?;
     let provider = qualified(&context, org.as_deref(), &provider).await?;
+    let mut person = PersonQuery::default();
+    (person.provider, person.name) = (provider.clone(), name.clone());
+    let listed = context.client.send(requests::list_created_tokens().query(&person)).await;
     let request = requests::offboard_person(&OffboardingBody { provider, name });
-    let revoked = context.client.send(request).await?.into_json();
-    Ok(output::write(&context.record(REVOKED, &revoked))?)
+    let mut revoked = context.client.send(request).await?.into_json();
+    let mut tokens = match listed {
+        Ok(tokens) => items(tokens.json()).to_vec(),
+        // The gateway may predate the list.
+        Err(error) if exit_of(&error) == Exit::NotFound && !revoke_enrollment_tokens => Vec::new(),
+        Err(error) => {
+            output::write(&context.record(REVOKED, &revoked))?;
+            return Err(error.into());
+        }
+    };
+    let mut result = Ok(());
+    if revoke_enrollment_tokens {
+        result = revoke_tokens(&context, &mut tokens).await;
+    } else if !tokens.is_empty() {
+        eprintln!(
+            "warning: the user's enrollment tokens still admit devices; pass --revoke-enrollment-tokens"
+        );
+    }
+    let mut table = String::new();
+    match context.format {
+        Format::Table if tokens.is_empty() => {}
+        Format::Table => table = format!("\n{}", output::rows(Format::Table, TOKENS, &tokens)),
+        Format::Json => revoked["enrollment_tokens"] = tokens.into(),
+    }
+    output::write(&(context.record(REVOKED, &revoked) + &table))?;
+    result
+}
+
+async fn revoke_tokens(context: &Context, tokens: &mut [Value]) -> Result<(), Failure> {
+    for token in tokens {
+        let [org, id] =
+            [field!(TokenView: org_id), field!(TokenView: token_id)].map(|one| one.decode(token));
+        let request = requests::revoke_token(org.unwrap_or_default(), id.unwrap_or_default());
+        *token = context.client.send(request).await?.into_json();
+    }
+    Ok(())
 }
 
 pub(crate) async fn scim(
@@ -88,6 +173,8 @@ pub(crate) async fn scim(
     let org = context.optional_org(org).await?;
     let (ScimVerb::Enable { provider, .. }
     | ScimVerb::Show { provider }
+    | ScimVerb::Unmatched { provider }
+    | ScimVerb::Trust { provider, .. }
     | ScimVerb::Disable { provider }) = &verb;
     let provider = qualified(&context, org.as_deref(), provider).await?;
     let text = match verb {
@@ -107,6 +194,20 @@ pub(crate) async fn scim(
         ScimVerb::Show { .. } => {
             let found = context.client.send(requests::get_scim(provider)).await?;
             context.record(ENDPOINT, &found.into_json())
+        }
+        ScimVerb::Unmatched { .. } => {
+            let trust = context.client.send(requests::get_scim_trust(provider)).await?.into_json();
+            return context.print_rows(UNMATCHED, field!(ScimTrust: unmatched).items(&trust));
+        }
+        ScimVerb::Trust { trusted_for: None, exempt: None, .. } => {
+            return context.show(requests::get_scim_trust(provider), TRUST).await;
+        }
+        ScimVerb::Trust { trusted_for, exempt, .. } => {
+            let mut patch = ScimTrustPatch::default();
+            patch.trust_ms = trusted_for;
+            patch.exempt =
+                exempt.map(|all| all.into_iter().filter(|one| !one.is_empty()).collect());
+            return context.show(requests::update_scim_trust(provider, &patch), TRUST).await;
         }
         ScimVerb::Disable { .. } => {
             return context.execute(requests::disable_scim(provider)).await;

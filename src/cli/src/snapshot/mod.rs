@@ -44,13 +44,14 @@ enum Verb {
     },
     /// Verify a snapshot and summarize its contents
     Inspect {
-        /// Snapshot file, or - for stdin
+        /// Snapshot file, - for stdin, or the s3:// URL of a backup or of its prefix
         #[arg(value_parser = path_argument())]
         file: PathBuf,
     },
     /// Create the data directory of a new cluster from a snapshot; runs offline
     Restore {
-        /// File written by `snapshot save` or by a scheduled backup
+        /// File written by `snapshot save` or by a scheduled backup, or the s3:// URL of a backup. A prefix selects its
+        /// newest backup
         #[arg(value_parser = path_argument())]
         file: PathBuf,
         /// Data directory of the new cluster's first node; must not contain data
@@ -64,6 +65,17 @@ enum Verb {
         #[arg(long)]
         release: bool,
     },
+}
+
+impl Arguments {
+    /// See [`crate::Command::snapshot_source`].
+    pub(super) fn source(&mut self) -> Option<(&mut PathBuf, Option<&Path>)> {
+        match &mut self.verb {
+            Verb::Save { .. } => None,
+            Verb::Inspect { file } => Some((file, None)),
+            Verb::Restore { file, data_dir, .. } => Some((file, Some(data_dir))),
+        }
+    }
 }
 
 /// Runs the subcommand.

@@ -151,6 +151,10 @@ async fn receive(mut stream: Stream, to: File) -> Result<Inspection, Failure> {
             "note: the cluster is newer than this build; inspect and restore the snapshot with the cluster's version"
         );
     }
+    eprintln!(
+        "note: the snapshot can't be restored without the cluster's key, which it doesn't contain; back up PEAT_KEK \
+         separately, or the file `kek` in the data directory if the node generated its key"
+    );
     Ok(inspection)
 }
 

@@ -80,11 +80,16 @@ fn every_operation_of_the_openapi_document_has_a_function_with_its_types() {
             documented.insert(format!("{name}{ids:?} {method} {path} {body} => {response}"));
         }
     }
-    let declared: BTreeSet<_> = (requests::ALL.iter())
-        .map(|Operation { name, ids, method, path, body, response }| {
-            format!("{name}{ids:?} {method} {path} {body} => {response}")
-        })
-        .collect();
+    let describe = |Operation { name, ids, method, path, body, response }: &Operation| {
+        format!("{name}{ids:?} {method} {path} {body} => {response}")
+    };
+    // A released function keeps its types, so the documented ones may be those of its namesake in `specs`.
+    let declaration = |operation: &Operation| {
+        let namesake =
+            requests::specs::ALL.iter().find(|one| one.name == operation.name).map(describe);
+        namesake.filter(|text| documented.contains(text)).unwrap_or_else(|| describe(operation))
+    };
+    let declared: BTreeSet<_> = requests::ALL.iter().map(declaration).collect();
     let differences: Vec<_> = documented.symmetric_difference(&declared).collect();
     assert!(differences.is_empty(), "{differences:#?}");
 }

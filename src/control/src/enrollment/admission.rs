@@ -7,17 +7,19 @@ use peat_gateway_state::command::{Entitlement, IssueCertificate, RequestEnrollme
 use peat_gateway_state::ids::{MeshNodeId, PublicKey, ScopedId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
-    Certificate, EnrollmentPolicy, EnrollmentRequest, EnrollmentToken, Formation, FormationStatus,
-    Grantee, Tier,
+    AdmissionBasis, Certificate, EnrollmentPolicy, EnrollmentRequest, EnrollmentToken, Formation,
+    FormationStatus, Grantee, Tier,
 };
 use peat_gateway_state::{Actor, Command, EntryPosition, Envelope, Outcome, apply, codec, query};
 use zeroize::Zeroizing;
 
 use super::attempts::DeviceRequest;
-use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
+use super::authority::{BACKDATED_MS, CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
 use super::tokens::{token_rejected, usable_token};
-use super::{Applicant, Enrollment, Evidence, FormationRef, attestation, check_new_name, node_id};
+use super::{
+    Applicant, Enrollment, Evidence, FormationRef, attestation, check_new_name, node_id, rotated,
+};
 use crate::{Error, Kind, Reply, Snapshot, unexpected};
 
 /// A device's tier unless a token or an operator sets another.
@@ -59,6 +61,21 @@ pub struct Enrolled {
     pub formation_secret: Option<Zeroizing<[u8; 32]>>,
     /// Unix time in ms after which to renew. `None` if the certificate never expires.
     pub renew_after: Option<u64>,
+}
+
+impl Enrolled {
+    pub(super) fn new(certificate: Certificate, mesh: Mesh, formation: &Formation) -> Self {
+        let Mesh { mesh_id, authority, formation_secret } = mesh;
+        let formation_secret =
+            formation.enrollment_settings().shares_secret.then_some(formation_secret);
+        Self {
+            renew_after: certificate.renew_after(),
+            certificate,
+            mesh_id,
+            authority,
+            formation_secret,
+        }
+    }
 }
 
 /// Whether a request shows that the device has the private key, by a claim or by the mesh protocol's signature.
@@ -132,6 +149,24 @@ impl Enrollment {
 
     /// Decides an enrollment. `claim` is verified before any state is revealed or anything is signed.
     pub(super) async fn admit(
+        &self,
+        applicant: &Applicant,
+        claim: Option<Claim>,
+        possession: Possession,
+    ) -> Result<Reply<Admission>, Error> {
+        let mut reply = match self.decide(applicant, claim.clone(), possession).await {
+            Err(error) if possession == Possession::Proven => {
+                return Box::pin(self.admit_returning(applicant, claim, error)).await;
+            }
+            decided => decided?,
+        };
+        if let Admission::Enrolled(enrolled) = &mut reply.value {
+            Box::pin(self.withhold_secret(enrolled)).await?;
+        }
+        Ok(reply)
+    }
+
+    async fn decide(
         &self,
         applicant: &Applicant,
         mut claim: Option<Claim>,
@@ -327,8 +362,11 @@ fn plan(
     // The cluster clock doesn't advance while there are no writes.
     let now = query::clock(reader)?.now.max(unix_ms());
     let own = query::certificate(reader, org, app, node)?.filter(|own| own.subject == *key);
-    if let Some(own) = own.filter(|own| own.is_valid_at(now) && possession == Possession::Proven) {
-        let is_due = own.is_due_at(now);
+    if let Some(own) = own.filter(|_| possession == Possession::Proven)
+        && query::is_renewable(reader, &own, now)?
+        && !presents_other_terms(snapshot, (scope, formation), applicant, &own, now)
+    {
+        let is_due = rotated::is_due(reader, &own, now)?;
         let own = Box::new(own);
         return Ok(if is_due { Plan::Renew(own) } else { Plan::Existing(own) });
     }
@@ -380,6 +418,28 @@ fn plan(
     }
 }
 
+/// Whether an enrolled device presents a new token that grants something else than its certificate. Devices repeat
+/// their first token when they renew, which must not undo an operator's decision.
+fn presents_other_terms(
+    snapshot: &Snapshot,
+    (scope, formation): (&FormationRef, &Formation),
+    applicant: &Applicant,
+    own: &Certificate,
+    now: u64,
+) -> bool {
+    let token =
+        applicant.token.as_ref().and_then(|text| usable_token(snapshot, scope, text, now).ok());
+    token.is_some_and(|token| {
+        let is_new = match &own.grounds {
+            AdmissionBasis::Token(first) => *first != token.token_id,
+            _ => token.created_at > own.issued_at.saturating_add(BACKDATED_MS),
+        };
+        is_new
+            && formation.enrollment_policy != EnrollmentPolicy::Strict
+            && (token.tier, token.permissions) != (own.tier, own.permissions)
+    })
+}
+
 /// Returns the same error for a token that `apply` rejected as for one rejected before the proposal.
 fn mask_token_error(error: Error) -> Error {
     if error.code == code::TOKEN_REFUSED {
@@ -395,13 +455,5 @@ fn actor(applicant: &Applicant, principal: String) -> Actor {
 }
 
 fn enrolled(certificate: Certificate, mesh: Mesh, formation: &Formation) -> Admission {
-    let Mesh { mesh_id, authority, formation_secret } = mesh;
-    let shares = formation.enrollment_settings().shares_secret;
-    Admission::Enrolled(Box::new(Enrolled {
-        renew_after: certificate.renew_after(),
-        certificate,
-        mesh_id,
-        authority,
-        formation_secret: shares.then_some(formation_secret),
-    }))
+    Admission::Enrolled(Box::new(Enrolled::new(certificate, mesh, formation)))
 }

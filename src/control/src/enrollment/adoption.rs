@@ -12,11 +12,11 @@ use base64::engine::general_purpose::STANDARD;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::announcement::CERTIFICATES;
 use peat_gateway_mesh::certificate::MeshCertificate;
-use peat_gateway_state::command::{Entitlement, RevokeCertificate};
+use peat_gateway_state::command::{Entitlement, Extension, Relearn, Relearned, RevokeCertificate};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::AdmissionBasis;
-use peat_gateway_state::{Actor, Command, Envelope, query};
+use peat_gateway_state::record::{AdmissionBasis, Revocation};
+use peat_gateway_state::{Actor, Command, Envelope, Reader, query};
 use serde_json::Value;
 
 use super::admission::dry_run;
@@ -28,6 +28,10 @@ use crate::{Error, Kind};
 /// Maximum stored size of a certificate's document, in bytes. A larger one isn't read.
 pub const DOCUMENT_BYTES_MAX: usize = 64 << 10;
 
+/// How long before a backup a certificate that it lacks may be dated, in ms. Certificates are backdated, and clocks
+/// differ.
+const SIGNING_SLACK_MS: u64 = 10 * 60_000;
+
 /// Returns the key of the document in which a device publishes its certificate.
 pub fn document_key(device: PublicKey) -> String {
     format!("{CERTIFICATES}:{device}")
@@ -37,6 +41,17 @@ pub fn document_key(device: PublicKey) -> String {
 pub fn published(content: &Value, device: PublicKey) -> Option<MeshCertificate> {
     let certificate = read(&STANDARD.decode(content.get("cert_data")?.as_str()?).ok()?).ok()?;
     (certificate.claims().subject_key == device.0).then_some(certificate)
+}
+
+/// Returns a stored document's content.
+pub(super) fn content(
+    reader: &dyn Reader,
+    (org, app): (&OrgId, &AppId),
+    key: &DocumentKey,
+) -> Result<Option<Value>, Error> {
+    let stored = query::document_state(reader, org, app, key)?;
+    let state = stored.and_then(|stored| peat_gateway_cdc::content::state(&stored).ok());
+    Ok(state.map(|state| state.to_json()))
 }
 
 impl Enrollment {
@@ -64,14 +79,12 @@ impl Enrollment {
         }
         let (org, app) = (org.clone(), app.clone());
         let found = snapshot.read_long(move |reader| {
-            let stored = query::document_state(reader, &org, &app, &key)?;
-            let state = stored.and_then(|stored| peat_gateway_cdc::content::state(&stored).ok());
-            Ok(state.and_then(|state| published(&state.to_json(), device)))
+            Ok(content(reader, (&org, &app), &key)?.and_then(|content| published(&content, device)))
         });
         Ok(found.await?.value)
     }
 
-    /// Stores a certificate whose signature has been verified. Does nothing unless the formation adopts
+    /// Stores a certificate whose signature has been verified. Does nothing unless the formation adopts or relearns
     /// certificates, its authority is the issuer, and the certificate is news.
     ///
     /// # Errors
@@ -86,21 +99,24 @@ impl Enrollment {
         let scope = FormationRef::new(org.clone(), app.clone());
         let signed = signed(certificate)?;
         let (node_id, subject) = (signed.node_id.clone(), signed.subject);
-        let sealed = {
+        let (sealed, is_relearned) = {
             let snapshot = self.store.read_linearizable(0).await?;
             let formation = scope.formation(&snapshot)?;
+            let since = query::relearning_since(snapshot.reader(), unix_ms())?;
+            let is_relearned = since
+                .is_some_and(|since| signed.issued_at.saturating_add(SIGNING_SLACK_MS) >= since);
             let own = query::certificate(snapshot.reader(), org, app, &node_id)?;
             let is_known = own.is_some_and(|own| {
-                own.subject == subject
-                    && (own.grounds != AdmissionBasis::Adopted || own.issued_at >= signed.issued_at)
+                let is_replaceable = is_relearned || own.grounds == AdmissionBasis::Adopted;
+                own.subject == subject && (!is_replaceable || own.issued_at >= signed.issued_at)
             });
             if is_known
-                || !formation.enrollment_settings().adopts()
+                || !(is_relearned || formation.enrollment_settings().adopts())
                 || certificate.claims().mesh_id != formation.mesh_id
             {
                 return Ok(());
             }
-            EncryptedGenesis::of(&scope, &formation, &snapshot)?
+            (EncryptedGenesis::of(&scope, &formation, &snapshot)?, is_relearned)
         };
         if self.authority.public_key(sealed).await? != signed.issuer {
             return Ok(());
@@ -113,7 +129,10 @@ impl Enrollment {
         };
         let snapshot = self.store.read_linearizable(0).await?;
         let reader = snapshot.reader();
-        let (command, refusal) = if query::revoked_key(reader, org, app, &node_id)?.is_some()
+        // After a restore, the certificate may be that of the revoked key's replacement.
+        let covers_key = |revoked| !is_relearned || revoked == Revocation::UNKNOWN_KEY;
+        let (command, refusal) = if query::revoked_key(reader, org, app, &node_id)?
+            .is_some_and(covers_key)
             && query::certificate(reader, org, app, &node_id)?.is_none()
             && query::revocation(reader, org, app, &subject)?.is_none()
         {
@@ -129,6 +148,9 @@ impl Enrollment {
             };
             let refusal = Error::new(Kind::Conflict, code::CERTIFICATE_REVOKED, detail);
             (Command::RevokeCertificate(revoke), Some(refusal))
+        } else if is_relearned {
+            let relearn = Relearn::new((scope.org, scope.app), Relearned::Certificate(signed));
+            (Extension::Relearn(relearn).into(), None)
         } else if signed.expires_at != 0 && signed.expires_at <= unix_ms() {
             let detail = format!("the certificate for '{node_id}' has expired; enroll again");
             return Err(Error::new(Kind::Conflict, code::CERTIFICATE_EXPIRED, detail));

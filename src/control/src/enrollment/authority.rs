@@ -17,7 +17,7 @@ use crate::cpu_pool::CpuPool;
 use crate::{Error, Snapshot, binding, seal_domain};
 
 /// Certificates are backdated by this many ms, because a device's clock may be slow.
-pub(super) const BACKDATED_MS: u64 = 60_000;
+pub(crate) const BACKDATED_MS: u64 = 60_000;
 
 /// The contents of a certificate to sign.
 #[derive(Clone, Debug)]
@@ -73,7 +73,7 @@ impl EncryptedGenesis {
 /// Signs certificates with the formations' root keys.
 #[derive(Clone)]
 pub(crate) struct Authority {
-    keyring: Keyring,
+    pub(super) keyring: Keyring,
     cpu_pool: CpuPool,
 }
 
@@ -116,7 +116,7 @@ impl Authority {
         .await
     }
 
-    async fn with_genesis<T: Send + 'static>(
+    pub(super) async fn with_genesis<T: Send + 'static>(
         &self,
         sealed: EncryptedGenesis,
         claim: Option<Claim>,

@@ -14,7 +14,8 @@ use super::attempts::DeviceRequest;
 use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
 use super::{
-    Authority, Enrollment, FormationRef, check_new_name, node_id, tier_from_wire, validity,
+    Authority, Enrollment, FormationRef, check_new_name, node_id, returning, rotated,
+    tier_from_wire, validity,
 };
 use crate::access::{Operation, Resource, authorize};
 use crate::store::Store;
@@ -343,19 +344,26 @@ impl Enrollment {
         self.cpu_pool.run(move |_| claim.check(unix_ms())).await?;
         let node = node_id(&claims.node_id)?;
         Box::pin(self.adopt((&scope.org, &scope.app), &presented, (source, request_id))).await?;
-        let (formation, current, sealed, index) = {
-            let snapshot = self.store.read_linearizable(0).await?;
-            let formation = scope.formation(&snapshot)?;
-            let current = query::certificate(snapshot.reader(), &scope.org, &scope.app, &node)?
-                .filter(|current| current.subject == key)
-                .ok_or_else(|| Error::not_found("certificate for", node.as_str()))?;
-            let sealed = EncryptedGenesis::of(&scope, &formation, &snapshot)?;
-            (formation, current, sealed, snapshot.index())
+        let snapshot = self.store.read_linearizable(0).await?;
+        let (formation, index, now) = (scope.formation(&snapshot)?, snapshot.index(), unix_ms());
+        let ids = (&scope.org, &scope.app);
+        let current = query::certificate(snapshot.reader(), ids.0, ids.1, &node)?
+            .filter(|own| own.subject == key);
+        let is_renewable = match &current {
+            Some(current) => query::is_renewable(snapshot.reader(), current, now)?,
+            None => false,
         };
-        let now = unix_ms();
-        if current.is_valid_at(now) && !current.is_due_at(now) {
+        if !is_renewable
+            && let Some(request) = self.record_return(ids, key, (source, request_id)).await?
+        {
+            return Err(returning::expired(&request));
+        }
+        let current = current.ok_or_else(|| Error::not_found("certificate for", node.as_str()))?;
+        if current.is_valid_at(now) && !rotated::is_due(snapshot.reader(), &current, now)? {
             return Ok(Reply { value: current, index });
         }
+        let sealed = EncryptedGenesis::of(&scope, &formation, &snapshot)?;
+        drop(snapshot);
         let device = (source.as_str(), request_id.as_str());
         let (_, renewed) = self.renew_current(scope, &formation, sealed, current, device).await?;
         Ok(renewed)
@@ -402,7 +410,7 @@ pub(super) fn read(encoded: &[u8]) -> Result<MeshCertificate, Error> {
 }
 
 /// Converts a certificate that was signed elsewhere.
-pub(super) fn signed(certificate: &MeshCertificate) -> Result<SignedCertificate, Error> {
+pub(crate) fn signed(certificate: &MeshCertificate) -> Result<SignedCertificate, Error> {
     let claims = certificate.claims();
     Ok(SignedCertificate {
         node_id: node_id(&claims.node_id)?,

@@ -14,6 +14,9 @@
 //! * [`requests`]: approval and denial by operators.
 //! * [`certificates`]: the inventory, renewal and revocation.
 //! * [`adoption`], [`unsigned`]: devices of the single-node gateway.
+//! * [`returning`]: devices whose certificate has expired.
+//! * [`rotated`]: who gets a formation's new secret.
+//! * [`relearning`]: what a restored cluster recovers from the mesh.
 //! * [`tokens`]: enrollment tokens and their format.
 //! * [`authority`]: signing with a formation's genesis.
 //! * [`proof`]: proof of possession of a device's key.
@@ -31,7 +34,10 @@ pub mod certificates;
 mod gateway_certificate;
 pub mod inbox;
 pub mod proof;
+mod relearning;
 pub mod requests;
+mod returning;
+mod rotated;
 mod rule_set;
 pub mod rules;
 pub mod tokens;
@@ -43,7 +49,7 @@ use std::sync::Arc;
 pub use admission::{Admission, Enrolled};
 pub use applicant::{Applicant, Evidence, ProviderCredentials};
 use attempts::EnrollmentLimiter;
-pub(super) use authority::Authority;
+pub(super) use authority::{Authority, BACKDATED_MS};
 pub use gateway_certificate::GatewayCertificates;
 pub(super) use rule_set::RuleSetCache;
 

@@ -23,6 +23,7 @@ pub struct Proof {
 }
 
 /// A device's unverified signature and the signed statement. Verify it on the CPU pool.
+#[derive(Clone)]
 pub(super) struct Claim {
     statement: String,
     key: PublicKey,

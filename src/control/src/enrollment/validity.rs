@@ -17,6 +17,10 @@ pub(super) fn of_renewal(
     current: &Certificate,
 ) -> Result<u64, Error> {
     let default_ms = formation.enrollment_settings().certificate_validity_ms;
+    // Only a rotation makes such a certificate due.
+    if current.expires_at == 0 {
+        return Ok(0);
+    }
     // A delegate's certificate might not be backdated, and the result must not be 0.
     let span_ms = current.expires_at.saturating_sub(current.issued_at);
     let own_ms = span_ms.saturating_sub(BACKDATED_MS).max(*VALIDITY_MS.start());

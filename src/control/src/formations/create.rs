@@ -23,7 +23,7 @@ use crate::{Call, Error, Kind, Reply, binding, org_id, seal_domain};
 /// Maximum number of attempts to generate a genesis with an unused 32-bit mesh ID. After that, the request
 /// fails with a conflict.
 const GENESIS_ATTEMPTS_MAX: usize = 8;
-/// The record version of a genesis, which never changes.
+/// The record version of a formation's first genesis.
 const GENESIS_VERSION: u64 = 1;
 
 impl Formations {
@@ -134,6 +134,12 @@ impl Formations {
             new.enrollment.get_or_insert_default().adopts_certificates.get_or_insert(true);
         }
         let genesis = self.decode_genesis(&app_id, genesis).await?;
+        let policy = match genesis.policy() {
+            Policy::Strict => EnrollmentPolicy::Strict,
+            // A genesis never opens a formation by itself.
+            Policy::Open | Policy::Controlled => EnrollmentPolicy::Controlled,
+        };
+        new.enrollment_policy.get_or_insert_with(|| policy.into());
         let seal_domain =
             seal_domain(&self.store.read_linearizable(call.consistency.min_index).await?)?;
         self.create_with(call, (&org_id, &app_id), &new, &genesis, seal_domain).await

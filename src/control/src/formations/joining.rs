@@ -17,10 +17,10 @@ use crate::{Error, Reply};
 /// Maximum number of cached identities. At the limit, all entries are cleared.
 const IDENTITIES_MAX: usize = 10_000;
 
-/// The gateway's endpoint ID and the devices' app ID, by mesh ID and creation time of the formation.
+/// The gateway's endpoint ID and the devices' app ID, by mesh ID and revision of the formation.
 type ByFormation = HashMap<(String, u64), (String, String)>;
 
-/// Spares each enrollment from decrypting the genesis. A formation's identity never changes.
+/// Spares each enrollment from decrypting the genesis. A rotation gives the formation a new revision.
 #[derive(Default)]
 pub(super) struct Identities(Mutex<ByFormation>);
 
@@ -77,7 +77,7 @@ impl Formations {
     }
 
     async fn mesh_gateway(&self, formation: &Formation) -> Result<MeshGateway, Error> {
-        let key = (formation.mesh_id.clone(), formation.created_at);
+        let key = (formation.mesh_id.clone(), formation.revision);
         let cached = self.identities.lock().get(&key).cloned();
         let (gateway_id, device_app_id) = match cached {
             Some(identity) => identity,

@@ -6,6 +6,8 @@ mod hosts;
 mod imported;
 mod joining;
 mod ports;
+pub(crate) mod rotation;
+mod rotation_status;
 mod shared_port;
 mod static_peers;
 mod transfers;

@@ -168,7 +168,11 @@ fn meshes_of(reader: &dyn Reader, key: &PublicKey, now_ms: u64) -> Result<Vec<St
             Some(node) => query::certificate(reader, &org_id, &app_id, &node)?,
             None => None,
         };
-        let certificate = certificate.filter(|certificate| certificate.subject == *key);
+        // A key that a rotation has replaced still has its node ID.
+        let is_rotating = || {
+            query::rotation(reader, &org_id, &app_id).is_ok_and(|one| one.accepts_previous_secret())
+        };
+        let certificate = certificate.filter(|found| found.subject == *key || is_rotating());
         let is_revoked = query::revocation(reader, &org_id, &app_id, key)?.is_some();
         if certificate.is_none() && !is_revoked {
             continue;

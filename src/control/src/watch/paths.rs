@@ -50,6 +50,7 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
     const USAGE: PathPattern = ("^/usage", ReadFormation);
     const HISTORY: PathPattern = ("~/history", ReadOrganization);
     const TOTALS: PathPattern = ("/document-totals", ReadFormation);
+    const ROTATION: PathPattern = ("~/rotation", ReadFormation);
     const DEVICES: PathPattern = ("/certificates", ReadCertificate);
     const INBOX: PathPattern = ("/enrollments*", ReadEnrollment);
     const KEYS: PathPattern = ("/cluster/keys*", ReadKeys);
@@ -78,6 +79,8 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
                 ("~/peers", ReadFormation),
                 ("~/links", ReadFormation),
                 ("~/policies", ReadFormation),
+                ("~/gateway", ReadFormation),
+                ROTATION,
                 TOTALS,
                 INBOX,
                 USAGE,
@@ -85,7 +88,14 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
         ),
         Space::Peer => (
             Owner::Formation,
-            &[("~/peers", ReadFormation), ("~/links*", ReadFormation), DEVICES, USAGE, TOTALS],
+            &[
+                ("~/peers", ReadFormation),
+                ("~/links*", ReadFormation),
+                ROTATION,
+                DEVICES,
+                USAGE,
+                TOTALS,
+            ],
         ),
         Space::Certificate => (
             Owner::Formation,
@@ -93,6 +103,7 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
                 ("~/certificates*", ReadCertificate),
                 ("~/peers", ReadCertificate),
                 ("~/links", ReadCertificate),
+                ROTATION,
                 DEVICES,
             ],
         ),

@@ -160,8 +160,7 @@ impl Keyring {
     /// Activates the key that encrypted the cluster's key check. Returns `false` if this keyring doesn't
     /// have that key.
     pub fn activate(&self, key_check: &[u8]) -> bool {
-        let name = sealed_with(key_check);
-        let Some(at) = self.0.keys.iter().position(|key| Some(&key.name) == name.as_ref()) else {
+        let Some(at) = sealed_with(key_check).and_then(|name| self.position(&name)) else {
             return false;
         };
         self.0.sealing.store(at, Ordering::Relaxed);
@@ -219,6 +218,16 @@ impl Keyring {
         }
     }
 
+    /// Returns the name of this node's key for what the named key has encrypted: that key, or its replica.
+    pub fn own_name(&self, name: &str) -> Option<&str> {
+        Some(&self.0.keys.get(self.position(name)?)?.name)
+    }
+
+    /// The first match wins, so that the configured replica is used even if the original is also listed.
+    fn position(&self, name: &str) -> Option<usize> {
+        self.0.keys.iter().position(|key| key.stands_for(name))
+    }
+
     fn sealing(&self) -> &Key {
         let at = self.0.sealing.load(Ordering::Relaxed);
         self.0.keys.get(at).expect("the active index always refers to a key")
@@ -264,7 +273,7 @@ impl Keyring {
         let keys = &self.0.keys;
         let parsed =
             Envelope::parse(envelope).map_err(|fault| decrypt_error(binding, fault.to_string()))?;
-        if let Some(key) = keys.iter().find(|key| key.has_sealed(&parsed)) {
+        if let Some(key) = self.position(&name_of(&parsed)).and_then(|at| keys.get(at)) {
             return Ok((key, parsed));
         }
         if keys.iter().all(|key| matches!(key.provider, Provider::Plaintext)) {

@@ -44,7 +44,7 @@ impl Keyring {
             return self.seal_under(to, binding, &secret).await.map(Some);
         }
         let (from, parsed) = self.parse(binding, envelope)?;
-        if from.name == to.name && to.is_newest(parsed.wrapped_key) {
+        if to.has_sealed(&parsed) && to.is_newest(parsed.wrapped_key) {
             return Ok(None);
         }
         let data_key = self.data_key(from, binding, &parsed, DATA_KEY_AGE_MAX).await?;

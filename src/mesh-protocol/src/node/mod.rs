@@ -41,6 +41,7 @@ use std::time::Duration;
 use iroh::{EndpointId, SecretKey};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
 
 use crate::endpoint::{BindError, MeshEndpoint, PeerAddress};
 use crate::formation_key::{FormationKey, FormationKeyError};
@@ -200,6 +201,22 @@ impl MeshNode {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Reconnects with another secret and other peers. The device keeps its documents, its port and its endpoint ID.
+    ///
+    /// # Errors
+    /// Same as [`MeshNode::set_online`].
+    pub async fn rejoin(
+        &mut self,
+        formation_secret: Zeroizing<[u8; 32]>,
+        peers: Vec<PeerAddress>,
+    ) -> Result<(), NodeError> {
+        let was_online = self.online.is_some();
+        self.go_offline().await;
+        self.key = FormationKey::from_secret(&*self.config.formation_id, &formation_secret)?;
+        self.config = Arc::new(NodeConfig { formation_secret, peers, ..(*self.config).clone() });
+        self.set_online(was_online).await
     }
 
     /// Stops the workload, if any. The device keeps running.

@@ -93,6 +93,8 @@ catalog! { NODE:
             "Duration of the last scrub.";
     }
     "Backups" {
+        SNAPSHOT_INTERVAL = GAUGE "peat_snapshot_interval_seconds" [] ALL,
+            "Interval between this node's scheduled snapshots; 0 if it saves none.";
         SNAPSHOT_LAST_SUCCESS = GAUGE "peat_snapshot_last_success_timestamp_seconds" [] BACKUPS,
             "Unix time at which this node last saved a snapshot; 0 before the first.";
         SNAPSHOT_LAST_DURATION = GAUGE "peat_snapshot_last_duration_seconds" [] BACKUPS,
@@ -100,7 +102,7 @@ catalog! { NODE:
         SNAPSHOT_LAST_BYTES = GAUGE "peat_snapshot_last_bytes" [] BACKUPS,
             "Size of the last snapshot.";
         SNAPSHOT_SAVED = COUNTER "peat_snapshot_saved_total" [] BACKUPS,
-            "Snapshots that this node saved to its backup directory.";
+            "Snapshots that this node saved to its backup directory or bucket.";
         SNAPSHOT_FAILURES = COUNTER "peat_snapshot_failures_total" [] BACKUPS,
             "Snapshots that this node could not save.";
     }

@@ -1,73 +1,62 @@
-//! Enforces membership: closes the links of devices that are no longer admitted, and announces revocations
-//! to the other devices.
+//! Enforces membership: closes the links of devices that are no longer admitted, and learns of certificates and
+//! revocations from the mesh.
 
 use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use peat_gateway_mesh::announcement;
-use peat_gateway_mesh::frame::Frame;
-use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use tokio::sync::watch;
 
 use super::links::Roster;
 use super::rounds::Rounds;
-use crate::journal::Journal;
 use crate::journal::admission_status::AdmissionStatus;
-use crate::journal::proposer::{RestartRequired, blocking};
+use crate::journal::proposer::RestartRequired;
 use crate::link::access::Access;
 use crate::link::connection::{CloseReason, LinkHandle};
 use crate::link::duplicate_keys::{DuplicateKeyDetector, KeyUsage};
 use crate::link::peer_errors::FormationPeerErrors;
-use crate::reply::LinkId;
 
 /// How often connected devices' access is checked. A revocation must take effect within a second.
-const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A formation's revocations, encoded as the documents that the mesh protocol defines for them.
-#[derive(Default)]
-struct Revocations {
-    /// The revocation counter at the time the list was read.
-    known: Option<u64>,
-    subjects: BTreeSet<PublicKey>,
-    /// The encoded revocations, in the order in which they became known.
-    frames: Vec<Frame>,
-    /// The number of frames already sent on each open link.
-    sent: HashMap<LinkId, usize>,
-}
+/// How often a restored cluster looks for certificates and revocations in the journaled documents, at first and at most.
+const RELEARN_INTERVAL: (Duration, Duration) =
+    (Duration::from_millis(500), Duration::from_secs(10));
+/// In between, the interval is one part in this many of the time since the formation was opened.
+const RELEARN_DIVISOR: u32 = 100;
 
 /// Enforces membership on one formation's links. Runs concurrently with the observation, so that a large
 /// document can't delay a revocation.
-pub(super) struct Membership<J> {
-    journal: J,
-    formation_id: (OrgId, AppId),
+pub(super) struct Membership {
     access: Access,
     peer_errors: FormationPeerErrors,
     roster: watch::Receiver<Roster>,
     detector: DuplicateKeyDetector,
-    revocations: Revocations,
 }
 
-impl<J: Journal> Membership<J> {
-    /// Creates the checker with an empty list of revocations.
+impl Membership {
     pub(super) fn new(
-        journal: J,
-        formation_id: (OrgId, AppId),
         access: Access,
         peer_errors: FormationPeerErrors,
         roster: watch::Receiver<Roster>,
     ) -> Self {
-        let (detector, revocations) = Default::default();
-        Self { journal, formation_id, access, peer_errors, roster, detector, revocations }
+        Self { access, peer_errors, roster, detector: DuplicateKeyDetector::default() }
     }
 
-    /// Checks the links periodically while there are any. Returns only if the committed state can't be read.
-    pub(super) async fn enforce(self) -> RestartRequired {
-        // Adoption waits for the key provider and for a quorum, which must not delay a revocation.
+    /// Checks the links periodically while there are any, and runs `announcing`. Returns only if the committed state
+    /// can't be read.
+    pub(super) async fn enforce(
+        self,
+        announcing: impl Future<Output = RestartRequired>,
+    ) -> RestartRequired {
+        // The other tasks wait for the key provider and for a quorum, which must not delay closing a link.
         let adopting = adopt_connected(self.access.clone(), self.roster.clone());
+        let relearning = relearn(self.access.clone());
         tokio::select! {
             error = self.check_periodically() => error,
+            error = announcing => error,
             never = adopting => match never {},
+            never = relearning => match never {},
         }
     }
 
@@ -111,34 +100,19 @@ impl<J: Journal> Membership<J> {
         if let Some(keys) = self.detector.check(&usages, tokio::time::Instant::now()) {
             self.peer_errors.record_duplicate_keys(&keys);
         }
-        self.announce_revocations(links).await
-    }
-
-    /// Sends each connected device the revocations that it hasn't been sent yet.
-    async fn announce_revocations(&mut self, links: &Roster) -> Result<(), RestartRequired> {
-        let (org, app) = self.formation_id.clone();
-        let (journal, known) = (self.journal.clone(), self.revocations.known);
-        let read = blocking(move || journal.revocations(&org, &app, known)).await?;
-        if let Some((newest, all)) = read {
-            self.revocations.known = Some(newest);
-            for revoked in all {
-                if self.revocations.subjects.insert(revoked.subject) {
-                    let subject = &revoked.subject.0;
-                    let frame = announcement::revoke(subject, &revoked.reason, revoked.revoked_at);
-                    self.revocations.frames.push(frame);
-                }
-            }
-        }
-        let Revocations { frames, sent, .. } = &mut self.revocations;
-        sent.retain(|link, _| links.contains_key(link));
-        for (link, open) in links {
-            let before = sent.insert(*link, frames.len()).unwrap_or(0);
-            for frame in &frames[before..] {
-                open.outbox.request(frame.clone());
-            }
-        }
         Ok(())
     }
+}
+
+/// Relearns what a restored cluster's backup lacks from the documents that devices deliver.
+async fn relearn(access: Access) -> Infallible {
+    let (started, mut seen) = (tokio::time::Instant::now(), HashMap::new());
+    while access.relearns().await {
+        access.relearn_journaled(&mut seen).await;
+        let (shortest, longest) = RELEARN_INTERVAL;
+        tokio::time::sleep((started.elapsed() / RELEARN_DIVISOR).clamp(shortest, longest)).await;
+    }
+    std::future::pending().await
 }
 
 /// Adopts the certificates of devices that were admitted without one, once their documents are journaled.

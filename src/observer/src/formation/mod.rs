@@ -15,6 +15,7 @@ mod membership;
 mod observation_task;
 mod opening;
 mod progress;
+mod revocations;
 mod rounds;
 mod stored_peers;
 mod work_queue;
@@ -22,12 +23,15 @@ mod work_queue;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_state::ids::PublicKey;
-use peat_gateway_state::record::Formation;
+use peat_gateway_state::query;
+use peat_gateway_state::record::{Formation, Peer};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::device::DeviceSummary;
 use crate::journal::Journal;
 use crate::journal::proposer::{RestartRequired, blocking};
 use crate::link::access::Access;
@@ -35,6 +39,7 @@ use crate::link::connection::{ARRIVALS_MAX, LinkServer};
 use crate::link::dialing::{self, DialContext};
 use crate::link::enrollment::EnrollmentHandler;
 use crate::link::own_certificate::OwnCertificate;
+use crate::link::targets::{Targets, targets};
 pub(crate) use admission::Admission;
 pub(crate) use context::FormationContext;
 #[cfg(test)]
@@ -42,7 +47,7 @@ pub(crate) use frames::observe;
 use links::Links;
 use membership::Membership;
 use observation_task::ObservationTask;
-use opening::open_with_retries;
+use opening::{Opened, open_with_retries};
 use progress::{Progress, Summaries};
 use stored_peers::PeerWriter;
 
@@ -58,24 +63,25 @@ pub(crate) async fn run<J: Journal>(
     formation: Formation,
 ) -> Result<(), RestartRequired> {
     let _tracked = context.proposer.metrics.gaps.track(&context.proposer.org, &formation.app_id);
-    let Some((endpoint, key, secret)) = open_with_retries(&context, &formation).await else {
+    let Some(opened) = open_with_retries(&context, &formation).await else {
         return Ok(());
     };
+    let (credentials, endpoint) = (opened.credentials.clone(), opened.credentials.endpoint.clone());
     let (org, app) = (context.proposer.org.clone(), formation.app_id.clone());
     let metrics = context.proposer.metrics.clone();
     let _observed = metrics.count_formation();
-    let (stored_peers, stored_summaries) = {
+    let (stored_peers, stored_summaries, origin) = {
         let (journal, org, app) = (context.proposer.journal.clone(), org.clone(), app.clone());
         let read = move || {
             let peers = journal.stored_peers(&org, &app)?;
             let summaries = stored_peers::read_summaries(&journal, (&org, &app), &peers)?;
-            Ok((peers, summaries))
+            Ok((peers, summaries, query::origin(&*journal.view())?))
         };
         blocking(read).await?
     };
     // With the identity that all tenants share, only devices that have authenticated here are dialed.
     let static_peers = if formation.uses_shared_port() { &[] } else { &formation.static_peers[..] };
-    let (targets, unnamed) = dialing::targets(static_peers, &stored_peers, &secret, endpoint.id());
+    let (targets, unnamed) = select_targets(opened, static_peers, &stored_peers, &stored_summaries);
     for peer in unnamed {
         tracing::warn!(
             %org, %app, peer,
@@ -106,7 +112,7 @@ pub(crate) async fn run<J: Journal>(
     let certifying_shutdown = links_shutdown.clone();
     tokio::spawn(async move { certifying_shutdown.run_until_cancelled(certifying).await });
     let peer_errors = context.observer.peer_errors.of(&org, &app, metrics.gaps.of(&org, &app));
-    let access = Access::new(
+    let mut access = Access::new(
         context.proposer.journal.clone(),
         context.observer.enrollment.clone(),
         context.observer.rejections.clone(),
@@ -114,14 +120,18 @@ pub(crate) async fn run<J: Journal>(
         (org.clone(), app.clone()),
         endpoint.id(),
     );
+    if origin
+        .is_some_and(|origin| stored_peers.iter().all(|peer| peer.last_seen <= origin.restored_at))
+    {
+        access.expect_first_contact();
+    }
     let mut server = LinkServer::new(arrivals);
     // Documents count too, because a leader may have crashed before it persisted its peers.
     if !stored_peers.is_empty() || formation.documents > 0 {
         server.record_failover();
     }
     let dial_context = DialContext {
-        endpoint: endpoint.clone(),
-        key: Arc::new(key),
+        credentials: credentials.clone(),
         server,
         peer_errors: peer_errors.clone(),
         certificate: certificate.clone(),
@@ -137,21 +147,27 @@ pub(crate) async fn run<J: Journal>(
         access: access.clone(),
         peers: context.observer.peers.clone(),
         summaries: summaries.clone(),
+        credentials: credentials.clone(),
     };
     let persisting =
         tokio::spawn(links_shutdown.clone().run_until_cancelled_owned(writer.run(stored_peers)));
     let links = Links::new(context.observer.clone(), formation_id.clone(), announcement);
     let progress = Progress::new(context.observer.clone(), formation_id.clone(), summaries);
     let journal = context.proposer.journal.clone();
-    let membership =
-        Membership::new(journal, formation_id, access, peer_errors.clone(), links.roster());
+    let announcing = revocations::announce(
+        journal,
+        context.observer.enrollment.clone(),
+        formation_id,
+        links.roster(),
+    );
+    let membership = Membership::new(access, peer_errors.clone(), links.roster());
     let task_context = FormationContext { shutdown: links_shutdown.clone(), ..context.clone() };
     let observing =
         ObservationTask::new(task_context, app.clone(), (links, progress), stored_summaries, inbox);
     let mut observing = AbortOnDropHandle::new(tokio::spawn(observing.run()));
     let outcome = tokio::select! {
         joined = &mut observing => joined.unwrap_or_else(|error| Err(RestartRequired(error.to_string()))),
-        failure = membership.enforce() => {
+        failure = membership.enforce(announcing) => {
             links_shutdown.cancel();
             // The observation must stop before its peers are cleared. Only the first failure is reported.
             drop(observing.await);
@@ -164,7 +180,7 @@ pub(crate) async fn run<J: Journal>(
     // Closing doesn't wait long for unresponsive devices, because the next leader dials them anyway.
     let dialing_abort = dialing.abort_handle();
     let closing = timeout(CLOSE_TIMEOUT, async {
-        endpoint.close().await;
+        credentials.close().await;
         drop((dialing.await, persisting.await));
     });
     if closing.await.is_err() {
@@ -173,4 +189,31 @@ pub(crate) async fn run<J: Journal>(
         tracing::debug!(%org, %app, "timed out closing connections");
     }
     outcome
+}
+
+/// Returns the devices to dial and the static peers that can't be, and records who has the previous secret.
+fn select_targets(
+    Opened { credentials, secret, previous_secret }: Opened,
+    static_peers: &[String],
+    stored_peers: &[Peer],
+    summaries: &[(PublicKey, DeviceSummary)],
+) -> (Targets, Vec<String>) {
+    let own = credentials.endpoint.id();
+    let (mut found, unnamed) = targets(static_peers, stored_peers, &secret, own);
+    for (key, summary) in summaries {
+        if let Ok(id) = EndpointId::from_bytes(&key.0)
+            && found.get(&id).is_none_or(|target| !target.is_named)
+        {
+            credentials
+                .record(id, summary.report.secret_generation.unwrap_or(0) < credentials.generation);
+        }
+    }
+    if let Some(previous) = previous_secret {
+        let (before, _) = targets(static_peers, stored_peers, &previous, own);
+        for (id, target) in before.into_iter().filter(|(_, target)| target.is_named) {
+            credentials.record(id, true);
+            found.insert(id, target);
+        }
+    }
+    (found, unnamed)
 }

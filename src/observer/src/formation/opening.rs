@@ -9,13 +9,17 @@ use peat_gateway_control::formations::Formations;
 use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::endpoint::{BindError, MeshEndpoint};
 use peat_gateway_mesh::formation_key::FormationKey;
+use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::identity::{self, SecretKey};
+use peat_gateway_mesh::previous_secret::PreviousSecret;
+use peat_gateway_state::query;
 use peat_gateway_state::record::Formation;
 use tokio::time::sleep;
 use zeroize::Zeroizing;
 
 use super::context::FormationContext;
 use crate::journal::Journal;
+use crate::link::credentials::Credentials;
 use crate::node_state::NodeState;
 
 /// Initial backoff before retrying a formation that failed to open. Doubles with each attempt.
@@ -30,12 +34,21 @@ const OPEN_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
 /// How long a restarting formation waits for its previous port.
 const PORT_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A formation whose endpoint is bound.
+pub(super) struct Opened {
+    pub(super) credentials: Credentials,
+    /// The shared key, from which the IDs of static peers are derived.
+    pub(super) secret: Zeroizing<Vec<u8>>,
+    /// The previous shared key, while a rotation accepts it.
+    pub(super) previous_secret: Option<Zeroizing<Vec<u8>>>,
+}
+
 /// Decrypts the genesis and binds the endpoint, retrying until both succeed. Logs each new error once.
 /// Returns `None` at shutdown.
 pub(super) async fn open_with_retries<J: Journal>(
     context: &FormationContext<J>,
     formation: &Formation,
-) -> Option<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>)> {
+) -> Option<Opened> {
     let (org, app) = (&context.proposer.org, &formation.app_id);
     let mut delays = OPEN_BACKOFF.build();
     let mut last_reason = None;
@@ -62,25 +75,51 @@ pub(super) async fn open_with_retries<J: Journal>(
 async fn open<J: Journal>(
     context: &FormationContext<J>,
     formation: &Formation,
-) -> Result<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>), String> {
+) -> Result<Opened, String> {
     let (org, app) = (&context.proposer.org, &formation.app_id);
-    let (key, secret) = {
-        let genesis = context.proposer.journal.genesis(org, app).await?;
+    let NodeState { ports, formations, rejections, node_name, .. } = &context.observer;
+    let secrets = |genesis: Genesis| {
         let key = FormationKey::from_secret(genesis.mesh_name(), &genesis.formation_secret());
-        (key.map_err(|error| error.to_string())?, genesis.shared_key())
+        Ok::<_, String>((key.map_err(|error| error.to_string())?, genesis.shared_key()))
     };
-    if formation.uses_shared_port() {
-        let NodeState { ports, formations, rejections, .. } = &context.observer;
-        let endpoint = ports.shared().join(formations, rejections, &formation.mesh_id).await?;
-        return Ok((endpoint, key, secret));
+    // A rotation after this read restarts the formation.
+    let rotation = query::rotation(&*context.proposer.journal.view(), org, app)
+        .map_err(|error| chain(&error))?;
+    let (key, secret) = secrets(context.proposer.journal.genesis(org, app).await?)?;
+    let before = match rotation.secret_generation {
+        0 => None,
+        _ => formations.previous_genesis(org, app).await.map_err(|error| chain(&error))?,
+    };
+    let (mut previous, mut previous_secret) = (None, None);
+    if let Some((key, secret)) = before.map(secrets).transpose()? {
+        let key = rotation.accepts_previous_secret().then_some(key);
+        let identity = identity::endpoint_secret(secret.as_slice(), node_name);
+        previous_secret = key.is_some().then_some(secret);
+        previous = match formation.uses_shared_port() {
+            true => key.map(PreviousSecret::with_same_id),
+            false => {
+                let bound = PreviousSecret::with_own_id(
+                    identity,
+                    key,
+                    formations.mesh_addresses().bind.ip(),
+                );
+                Some(bound.await.map_err(|error| chain(&error))?)
+            }
+        };
     }
-    let identity = identity::endpoint_secret(secret.as_slice(), &context.observer.node_name);
-    let endpoint = bind(context, formation, &identity).await.map_err(|error| chain(&error))?;
-    if let Some(address) = endpoint.local_addrs().first() {
-        context.observer.ports.note(org, app, address.port());
-        context.observer.formations.bound_ports().record(formation, address.port()).await;
-    }
-    Ok((endpoint, key, secret))
+    let endpoint = if formation.uses_shared_port() {
+        ports.shared().join(formations, rejections, &formation.mesh_id).await?
+    } else {
+        let identity = identity::endpoint_secret(secret.as_slice(), node_name);
+        let endpoint = bind(context, formation, &identity).await.map_err(|error| chain(&error))?;
+        if let Some(address) = endpoint.local_addrs().first() {
+            ports.note(org, app, address.port());
+            formations.bound_ports().record(formation, address.port()).await;
+        }
+        endpoint
+    };
+    let credentials = Credentials::new(endpoint, key, previous, rotation.secret_generation);
+    Ok(Opened { credentials, secret, previous_secret })
 }
 
 /// Binds the endpoint to the formation's assigned port if ports are fixed, or to the port that it first got if

@@ -22,6 +22,7 @@ use crate::journal::Journal;
 use crate::journal::admission_status::AdmissionStatus;
 use crate::journal::proposer::Proposer;
 use crate::link::access::Access;
+use crate::link::credentials::Credentials;
 use crate::link::peers::{ConnectedPeer, Peers};
 
 /// How often all connected devices are written to the state.
@@ -58,6 +59,7 @@ pub(super) struct PeerWriter<J> {
     pub(super) access: Access,
     pub(super) peers: Peers,
     pub(super) summaries: Summaries,
+    pub(super) credentials: Credentials,
 }
 
 /// A device as it was last written.
@@ -108,7 +110,12 @@ impl<J: Journal> PeerWriter<J> {
                     peer.last_seen = peer.last_seen.max(summary.heard_at);
                 }
             }
-            let current = (peer, summary.map(|summary| summary.report));
+            let mut report = summary.map(|summary| summary.report);
+            if let Some(report) = report.as_mut().filter(|_| is_connected.contains(&key)) {
+                let id = peer.peer_id.parse().ok();
+                report.secret_generation = id.and_then(|id| self.credentials.generation_of(id));
+            }
+            let current = (peer, report);
             let is_due = written.get(&key).is_none_or(|before| match is_connected.contains(&key) {
                 true => is_periodic || differs_notably(before, &current),
                 false => *before != current,
@@ -181,9 +188,13 @@ fn is_tracked(peer: &Peer) -> bool {
 /// Whether a connected device has changed in more than its counters, or its check has made progress.
 fn differs_notably((before, report_before): &Written, (after, report): &Written) -> bool {
     let check = |report: &Option<LinkReport>| {
-        report
-            .as_ref()
-            .map(|one| (one.is_checking.then_some(one.budget_spent_bytes), one.checked_at))
+        report.as_ref().map(|one| {
+            (
+                one.is_checking.then_some(one.budget_spent_bytes),
+                one.checked_at,
+                one.secret_generation,
+            )
+        })
     };
     *before != Peer { last_seen: before.last_seen, ..after.clone() }
         || check(report_before) != check(report)

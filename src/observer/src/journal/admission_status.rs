@@ -17,6 +17,8 @@ pub(crate) enum AdmissionStatus {
     Revoked,
     /// The key's certificate has expired.
     Expired,
+    /// The device's secret, or the authority that signed its certificate, has been rotated.
+    Outdated,
     /// The key was never certified, and the formation requires a certificate.
     Uncertified,
 }
@@ -34,7 +36,13 @@ impl AdmissionStatus {
             Self::Revoked => {
                 Some("its certificate was revoked; if that was a mistake, enroll it with a new key")
             }
-            Self::Expired => Some("its certificate has expired; enroll it again"),
+            Self::Expired => Some(
+                "its certificate has expired; approve its return (`enrollment list`), or enroll it again",
+            ),
+            Self::Outdated => Some(
+                "the formation's credentials were rotated; it must renew its certificate, or be given the new settings \
+                 (`formation rotation`)",
+            ),
             Self::Uncertified => Some(
                 "it has no certificate, and the formation requires one: enroll it (`token create`), certify a peat-node \
                  by name (`certificate certify`), or admit devices without certificates (`formation update --mesh-access secret`)",
@@ -64,11 +72,19 @@ pub(crate) fn check(
         Some(node) => query::certificate(reader, org, app, &node)?,
         None => None,
     };
-    let certificate = certificate.filter(|certificate| certificate.subject == *key);
+    let rotation = query::rotation(reader, org, app)?;
+    // Until a rotation is finished, a key that it has replaced stands for its successor.
+    let certificate = certificate
+        .filter(|certificate| certificate.subject == *key || rotation.accepts_previous_secret());
     let status_without_certificate = match certificate {
-        Some(certificate) if certificate.is_valid_at(now_ms) => {
-            return Ok(AdmissionStatus::Admitted);
+        Some(certificate) if certificate.revoked_at.is_some() => {
+            return Ok(AdmissionStatus::Revoked);
         }
+        Some(certificate) if certificate.is_valid_at(now_ms) => match rotation.trusts(&certificate)
+        {
+            true => return Ok(AdmissionStatus::Admitted),
+            false => AdmissionStatus::Outdated,
+        },
         Some(_) => AdmissionStatus::Expired,
         None => AdmissionStatus::Uncertified,
     };
@@ -80,7 +96,7 @@ pub(crate) fn check(
         Some(MeshAccess::Secret) => false,
         Some(MeshAccess::Certified) => true,
         Some(MeshAccess::Automatic) | None
-            if status_without_certificate == AdmissionStatus::Expired =>
+            if status_without_certificate != AdmissionStatus::Uncertified =>
         {
             true
         }

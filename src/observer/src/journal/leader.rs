@@ -17,7 +17,7 @@ use super::Journal;
 use super::admission_status::{self, AdmissionStatus};
 
 /// Maximum number of revoked keys per formation that are announced to devices. Each is a document in the
-/// mesh. Beyond this limit, a new formation should be created.
+/// mesh. The gateway itself enforces all of them.
 const ANNOUNCED_REVOCATIONS_MAX: usize = 10_000;
 
 /// The leader's journal. Proposes commands as a leader task and reads the locally applied state, which

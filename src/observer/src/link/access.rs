@@ -6,6 +6,7 @@
 //!   every half second, all connected devices ────┴─► Access ──► committed certificates and revocations
 //! ```
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -15,12 +16,12 @@ use peat_gateway_control::{Caller, Kind};
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_mesh::link::{Link, LinkEvent};
-use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::space::ReadError;
 
 use super::enrollment::source;
 use super::peer_errors::FormationPeerErrors;
-use super::probation;
+use super::probation::{FirstContact, Probation};
 use crate::journal::Journal;
 use crate::journal::admission_status::AdmissionStatus;
 
@@ -34,6 +35,7 @@ pub(crate) struct Access {
     enrollment: Arc<Enrollment>,
     rejections: RejectionLog,
     formation_id: (OrgId, AppId),
+    first_contact: Option<Arc<FirstContact>>,
 }
 
 impl Access {
@@ -51,7 +53,12 @@ impl Access {
         let check = Arc::new(move |key, is_connected| {
             journal.admission_status(&org, &app, &own, &key, is_connected)
         });
-        Self { check, peer_errors, enrollment, rejections, formation_id }
+        Self { check, peer_errors, enrollment, rejections, formation_id, first_contact: None }
+    }
+
+    /// Records that no device has connected since the cluster was restored.
+    pub(crate) fn expect_first_contact(&mut self) {
+        self.first_contact = Some(Arc::default());
     }
 
     /// Returns whether a device may connect, and reports a rejection. Denies access if the state can't be read.
@@ -77,7 +84,7 @@ impl Access {
 
     /// Returns whether a device isn't admitted, but would be if it had a certificate to adopt.
     async fn awaits_adoption(&self, peer: EndpointId) -> bool {
-        self.adopts().await
+        (self.adopts().await || self.relearns().await)
             && matches!(
                 self.admission_status(peer).await,
                 Some(AdmissionStatus::Uncertified | AdmissionStatus::Expired)
@@ -87,13 +94,57 @@ impl Access {
     /// Like [`Access::admits`], but first adopts the device's certificate if that can admit it. Returns what the
     /// device has sent in the meantime, or `None` if it is rejected.
     pub(crate) async fn admit_link(&self, link: &mut Link) -> Option<Vec<LinkEvent>> {
-        let (peer, address, mut received) = (link.peer_id(), link.remote_address(), Vec::new());
+        let ((org, app), peer, address) =
+            (&self.formation_id, link.peer_id(), link.remote_address());
+        let mut probation = Probation::new(link);
         if self.awaits_adoption(peer).await
-            && let Some(certificate) = probation::certificate_of(link, &mut received).await
+            && let Some(certificate) = probation.certificate().await
         {
             self.adopt(&certificate, address).await;
         }
-        self.admits(peer, address).await.then_some(received)
+        if let Some(first_contact) = &self.first_contact
+            && self.relearns().await
+        {
+            let relearn = |document| async move {
+                if let Err(error) = self.enrollment.relearn_revocation((org, app), &document).await
+                {
+                    tracing::debug!(%org, %app, %error, "failed to relearn a revocation");
+                }
+            };
+            first_contact.hold(&mut probation, relearn).await;
+        }
+        if self.admits(peer, address).await {
+            return Some(probation.into_received());
+        }
+        // TLS has proved the key, so a device that has no way to enroll can still ask to return.
+        let (key, request_id) = (PublicKey(*peer.as_bytes()), ulid::Ulid::generate().to_string());
+        let device = (&*source(address), &*request_id);
+        if let Err(error) = self.enrollment.record_return((org, app), key, device).await {
+            tracing::debug!(%org, %app, %peer, %error, "failed to record the return of an expired device");
+        }
+        None
+    }
+
+    /// Reports a device that has dialed with a secret that a rotation has ended, if the formation would admit it with
+    /// the new one. Anyone can dial, and a lost device is meant to stay out.
+    pub(crate) async fn report_ended_secret(&self, peer: EndpointId) {
+        let status = self.admission_status(peer).await;
+        if matches!(status, Some(AdmissionStatus::Admitted | AdmissionStatus::Outdated)) {
+            self.report_rejection(peer, AdmissionStatus::Outdated, None);
+        }
+    }
+
+    /// Returns whether the cluster was restored recently enough to relearn from the mesh.
+    pub(crate) async fn relearns(&self) -> bool {
+        self.enrollment.relearns().await
+    }
+
+    /// Relearns from the journaled documents that have changed since they were last `seen`.
+    pub(crate) async fn relearn_journaled(&self, seen: &mut HashMap<DocumentKey, u64>) {
+        let (org, app) = &self.formation_id;
+        if let Err(error) = self.enrollment.relearn_journaled((org, app), seen).await {
+            tracing::warn!(%org, %app, %error, "failed to relearn certificates and revocations; retrying");
+        }
     }
 
     /// Returns whether the formation adopts certificates.
@@ -175,6 +226,9 @@ impl Access {
             AdmissionStatus::Revoked => ("key_revoked", "the device's certificate is revoked"),
             AdmissionStatus::Expired => {
                 ("certificate_expired", "the device's certificate has expired")
+            }
+            AdmissionStatus::Outdated => {
+                ("certificate_required", "the device's credentials were rotated")
             }
             _ => ("certificate_required", "the device has no certificate"),
         };

@@ -7,7 +7,7 @@
 //! An attempt sends several kilobytes into a link that other devices may share, so attempts get rarer the longer a
 //! device stays away.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -21,10 +21,9 @@ use peat_gateway_mesh::endpoint::{
 };
 use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::handshake::HandshakeError;
-use peat_gateway_mesh::identity::{self, EndpointId};
+use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_mesh::link::Link;
 use peat_gateway_net::guard::{Guard, ResolveError};
-use peat_gateway_state::record::{Peer, PeerDialect};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -32,9 +31,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::access::Access;
 use super::connection::{CloseReason, Direction, LinkServer, reject_link};
+use super::credentials::Credentials;
 use super::crossing::{Crossing, Crossings};
 use super::own_certificate::OwnCertificate;
 use super::peer_errors::FormationPeerErrors;
+use super::targets::{Target, Targets};
 
 /// Initial backoff before redialing a device. Doubles with each attempt.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(200);
@@ -61,75 +62,6 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of devices that are reported for connecting without authenticating. Bounded because
 /// anyone can connect.
 const SILENT_REPORTED_MAX: usize = 64;
-
-/// A device to dial.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Target {
-    /// The device's candidate addresses, as `host:port`.
-    pub(crate) addresses: Vec<String>,
-    /// How the device authenticates, if known.
-    pub(crate) dialect: Option<Dialect>,
-    /// Whether its endpoint ID was derived from the formation's secret and its name.
-    pub(crate) is_named: bool,
-    /// Whether an organization entered it, which makes it subject to the outbound policy. Other devices are dialed only
-    /// at the address that they connected from.
-    pub(crate) is_static: bool,
-}
-
-/// Devices to dial, by endpoint ID.
-pub(crate) type Targets = BTreeMap<EndpointId, Target>;
-
-/// Returns the devices to dial. A static peer is `name@host:port` or `<64 hex>@host:port`.
-///
-/// Entries without a name or ID are returned separately, because dialing requires an endpoint ID. Devices
-/// that use peat-protocol and initiated the connection aren't dialed, because that would block their other
-/// incoming connections.
-pub(crate) fn targets(
-    static_peers: &[String],
-    stored_peers: &[Peer],
-    secret: &[u8],
-    own: EndpointId,
-) -> (Targets, Vec<String>) {
-    let mut found = Targets::new();
-    let mut unnamed = Vec::new();
-    for text in static_peers {
-        let named = text.split_once('@').filter(|(name, _)| !name.is_empty());
-        let Some((name, address)) = named else {
-            unnamed.push(text.clone());
-            continue;
-        };
-        // 64 hex characters are an ID. Anything else is a name from which the ID is derived.
-        let (id, is_named) = match (name.len(), name.parse::<EndpointId>()) {
-            (64, Ok(id)) => (id, false),
-            _ => (identity::endpoint_id(secret, name), true),
-        };
-        let target = found.entry(id).or_default();
-        target.addresses.push(address.to_owned());
-        target.is_named |= is_named;
-        target.is_static = true;
-    }
-    for peer in stored_peers {
-        let Ok(id) = peer.peer_id.parse::<EndpointId>() else { continue };
-        let dialect = peer.dialect.map(from_record);
-        if dialect == Some(Dialect::Named) && !found.contains_key(&id) {
-            continue;
-        }
-        let target = found.entry(id).or_default();
-        target.addresses.extend(peer.addresses.iter().cloned());
-        target.dialect = dialect;
-    }
-    found.remove(&own);
-    (found, unnamed)
-}
-
-fn from_record(dialect: PeerDialect) -> Dialect {
-    match dialect {
-        PeerDialect::Versioned => Dialect::Versioned,
-        PeerDialect::Unversioned => Dialect::Unversioned,
-        PeerDialect::Named => Dialect::Named,
-        PeerDialect::Keyless => Dialect::Keyless,
-    }
-}
 
 /// What is known about a device's incoming links.
 #[derive(Clone, Default)]
@@ -171,8 +103,7 @@ impl Drop for InboundGuard {
 /// The state shared by a formation's dialing tasks. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct DialContext {
-    pub(crate) endpoint: MeshEndpoint,
-    pub(crate) key: Arc<FormationKey>,
+    pub(crate) credentials: Credentials,
     pub(crate) server: LinkServer,
     pub(crate) peer_errors: FormationPeerErrors,
     pub(crate) certificate: OwnCertificate,
@@ -189,19 +120,20 @@ pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<
         let inbound = dialed.lock().entry(id).or_default().subscribe();
         tasks.spawn(dial(context.clone(), dialed.clone(), (id, target), inbound));
     }
-    let DialContext { endpoint, key, shutdown, .. } = &context;
-    let mut acceptor = endpoint
-        .acceptor((**key).clone())
+    let DialContext { credentials, shutdown, .. } = &context;
+    let mut acceptor = credentials
+        .acceptor()
         .with_enrollment(enrollment)
         .with_screen(Arc::new(dialed.crossings.clone()));
     loop {
         let accepted = tokio::select! {
             () = shutdown.cancelled() => break,
-            accepted = acceptor.accept_identified() => accepted,
+            accepted = acceptor.accept_with_secret() => accepted,
         };
         match accepted {
             None => break,
-            Some(Ok(link)) => {
+            Some(Ok((link, has_previous_secret))) => {
+                credentials.record(link.peer_id(), has_previous_secret);
                 let (id, mut all) = (link.peer_id(), dialed.lock());
                 let is_new = !all.contains_key(&id);
                 let guard = InboundGuard::enter(all.entry(id).or_default().clone());
@@ -210,6 +142,9 @@ pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<
                     tasks.spawn(dial(context.clone(), dialed.clone(), target, guard.0.subscribe()));
                 }
                 tasks.spawn(serve_inbound(context.clone(), guard, link));
+            }
+            Some(Err((_, LinkError::NotCertified { peer }))) => {
+                context.access.report_ended_secret(peer).await;
             }
             // A peer that sends nothing is either an old device that must be dialed, or an outsider. A dialed
             // peer receives the response to a challenge of its choice, which would let an outsider into the
@@ -304,6 +239,13 @@ async fn dial_with_backoff(
         if !target.is_static && (target.addresses.is_empty() || lost_at.elapsed() > ABSENCE_MAX) {
             return;
         }
+        let Some(caller) = context.credentials.for_dialing(id) else {
+            match target.is_static {
+                true => sleep(REDIAL_DELAY_MAX).await,
+                false => return,
+            }
+            continue;
+        };
         // An absent device's certificate may expire, which matters only once it is back.
         if !context.access.may_dial(id, target.is_static).await {
             sleep(REDIAL_DELAY_MAX).await;
@@ -319,7 +261,7 @@ async fn dial_with_backoff(
                 sleep(REDIAL_DELAY_MIN).await;
                 continue;
             }
-            connected = connect(context, id, target) => connected,
+            connected = connect(context, caller, id, target) => connected,
             _ = async { drop(rival.wait_for(|inbound| inbound.open > 0).await) } => continue,
         };
         match connected {
@@ -359,7 +301,11 @@ async fn dial_with_backoff(
                     context.certificate.request_issuance();
                 }
                 // A named peer's ID is derived from the secret, so this is how a wrong secret fails.
-                if target.is_named && error.is_identity_mismatch() {
+                // During a rotation, it is dialed under the IDs of both secrets.
+                if target.is_named
+                    && !context.credentials.is_rotating()
+                    && error.is_identity_mismatch()
+                {
                     context.peer_errors.handshake_failed(id, &error);
                 }
                 match is_unexplained {
@@ -391,13 +337,14 @@ fn is_timeout(error: &LinkError) -> bool {
 
 async fn connect(
     context: &DialContext,
+    (endpoint, key): (&MeshEndpoint, &FormationKey),
     id: EndpointId,
     target: &Target,
 ) -> Result<Link, LinkError> {
     let peer = PeerAddress { id, sockets: resolve(context, id, target).await };
     match target.dialect {
-        Some(dialect) => context.endpoint.connect(&peer, &context.key, dialect).await,
-        None => context.endpoint.connect_guessing(&peer, &context.key, target.is_named).await,
+        Some(dialect) => endpoint.connect(&peer, key, dialect).await,
+        None => endpoint.connect_guessing(&peer, key, target.is_named).await,
     }
 }
 
@@ -440,41 +387,6 @@ async fn resolve(context: &DialContext, id: EndpointId, target: &Target) -> Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn stored_peer(id: EndpointId, dialect: Option<PeerDialect>) -> Peer {
-        let addresses = vec!["192.0.2.1:5".to_owned()];
-        Peer {
-            peer_id: id.to_string(),
-            addresses,
-            last_seen: 1,
-            dialect,
-            documents_behind: None,
-            link: None,
-            uncertified: None,
-        }
-    }
-
-    #[test]
-    fn known_devices_are_dialed_in_their_dialect_except_inbound_peat_protocol_devices() {
-        let secret = [7; 32];
-        let id = |name: &str| identity::endpoint_id(&secret, name);
-        let known = [
-            stored_peer(id("old"), Some(PeerDialect::Unversioned)),
-            stored_peer(id("device"), Some(PeerDialect::Named)),
-            stored_peer(id("wanted-device"), Some(PeerDialect::Named)),
-            stored_peer(id("gateway"), None),
-        ];
-        let static_peers = ["wanted-device@192.0.2.9:7", "192.0.2.9:7", "@192.0.2.9:7"];
-        let static_peers = static_peers.map(str::to_owned);
-        let (found, unnamed) = targets(&static_peers, &known, &secret, id("gateway"));
-        assert_eq!(unnamed, ["192.0.2.9:7", "@192.0.2.9:7"]);
-        assert_eq!(
-            found.keys().copied().collect::<BTreeSet<_>>(),
-            [id("old"), id("wanted-device")].into()
-        );
-        assert_eq!(found[&id("old")].dialect, Some(Dialect::Unversioned));
-        assert!(found[&id("wanted-device")].is_named);
-    }
 
     #[tokio::test(start_paused = true)]
     async fn device_is_dialed_at_its_last_address_once_it_has_had_time_to_redial() {

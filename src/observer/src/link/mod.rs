@@ -2,6 +2,7 @@
 
 pub(super) mod access;
 pub(super) mod connection;
+pub(super) mod credentials;
 mod crossing;
 pub(super) mod dialing;
 pub(super) mod duplicate_keys;
@@ -11,5 +12,6 @@ pub(super) mod own_certificate;
 pub(super) mod peer_errors;
 pub(super) mod peers;
 pub(super) mod ports;
-mod probation;
+pub(super) mod probation;
 pub(super) mod shared_port;
+pub(super) mod targets;

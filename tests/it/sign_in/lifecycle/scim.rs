@@ -197,3 +197,52 @@ async fn the_token_reaches_only_its_own_directory(fixture: &Fixture, scim: &Clie
     assert_eq!(fixture.cli("scim disable sso").code, 0);
     assert_eq!(fixture.cli("scim show sso").json()["enabled"], false);
 }
+
+#[test]
+fn scim_fails_closed() {
+    Fixture::run(1, async |fixture| {
+        fixture.add_corp().await;
+        let issued = fixture.cli("scim enable corp --org acme").json();
+        let scim = Client { api: fixture.cluster.api(0), token: text(&issued["secret"]) };
+        let api = &scim.api;
+        let roles =
+            async |token: &str| whoami(api, token).await.json()["grants"].as_array().map(Vec::len);
+
+        // Ann's claims still name the group after the directory has removed her, and then the group.
+        let ann_id = scim.create("Users", json!({"userName": "ann@example.com"})).await;
+        let group = json!({"displayName": "admins", "members": [{"value": ann_id}]});
+        let group = format!("Groups/{}", scim.create("Groups", group).await);
+        let ann = fixture.corp_session("ann").await;
+        let api_token = field(&new_token(api, &ann, "anns").await, "secret");
+        fixture.cli("formation create field --org acme").json();
+        let token = json!({"app_id": "field", "label": "by ann"});
+        field(&call(api, &ann, "POST /orgs/acme/tokens", token).await, "token");
+        scim.patch(&group, json!({"op": "Remove", "path": "members"})).await;
+        assert_response(&scim.send("DELETE", &group, Value::Null).await, 204, "");
+        assert_eq!(roles(&ann).await, Some(0));
+        assert_response(&whoami(api, &api_token).await, 401, "suspended");
+
+        // The directory couldn't report that Bob has left.
+        assert_response(&fixture.try_corp("bob").await, 401, "no SCIM user matches");
+        let unmatched = fixture.cli("scim unmatched acme:corp").json();
+        assert_eq!(
+            (&unmatched[0]["subject"], &unmatched[0]["denied"]),
+            (&json!("bob"), &json!(true))
+        );
+        assert_eq!(
+            fixture.cli("scim trust acme:corp --exempt bob").json()["exempt"],
+            json!(["bob"])
+        );
+        fixture.corp_session("bob").await;
+
+        let offboard = |options: &str| {
+            fixture.cli(&format!("offboard sub:ann --provider acme:corp{options}")).json()["enrollment_tokens"].clone()
+        };
+        assert_eq!(
+            (&offboard("")[0]["label"], &offboard("")[0]["revoked"]),
+            (&json!("by ann"), &json!(false))
+        );
+        assert_eq!(offboard(" --revoke-enrollment-tokens")[0]["revoked"], true);
+        assert_eq!(offboard(""), json!([]));
+    });
+}

@@ -1,8 +1,8 @@
 //! Changing a provider's SCIM directory.
 
-use super::{accounts, rows};
+use super::{accounts, directory_trust, rows};
 use crate::apply::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use crate::command::{Actor, PutEntry};
+use crate::command::{Actor, PutEntry, RECOVERY_FROM};
 use crate::ids::{Hash32, ScopedId};
 use crate::outcome::Outcome;
 use crate::record::{
@@ -26,12 +26,19 @@ pub(super) fn enable(
         Some(before) => Directory { secret, stamp, ..before },
         None => Directory { provider, secret, users: 0, groups: 0, deleted_users: 0, stamp },
     };
+    if work.has_version(RECOVERY_FROM)? {
+        directory_trust::record_contact(work, &directory.provider)?;
+    }
     rows::put(work, &directory.provider, &directory)
 }
 
 pub(super) fn disable(work: &mut ApplyContext<'_>, provider: &ScopedId) -> Decided<()> {
     rows::existing::<Directory>(work, provider)?;
-    delete_rows(work, provider)
+    delete_rows(work, provider)?;
+    if work.has_version(RECOVERY_FROM)? {
+        directory_trust::record_disabled(work, provider)?;
+    }
+    Ok(())
 }
 
 pub(super) fn delete_rows(work: &mut ApplyContext<'_>, provider: &ScopedId) -> Decided<()> {
@@ -55,6 +62,12 @@ pub(super) fn put(work: &mut ApplyContext<'_>, actor: &Actor, command: PutEntry)
         let before = existing(work, &provider, kind, &id)?;
         check_revision(replaces_revision, before.stamp.revision)?;
         unindex(work, &provider, kind, &before)?;
+        if kind == EntryKind::Group
+            && (&before.content.name, &before.content.external_id)
+                != (&content.name, &content.external_id)
+        {
+            directory_trust::record_former_group(work, &provider, &before.content)?;
+        }
         (created_at, was_active) = (before.created_at, before.content.is_active);
         // Entra ID renames a user when it is deleted there, and the old name must stay blocked.
         if !content.is_active {
@@ -83,6 +96,7 @@ pub(super) fn put(work: &mut ApplyContext<'_>, actor: &Actor, command: PutEntry)
             }
         }
     } else if was_active && !entry.content.is_active {
+        directory_trust::record_deactivation(work, &provider, &entry.id)?;
         return offboard(work, &provider, &entry).map(Outcome::Offboarded);
     }
     Ok(Outcome::Done)
@@ -102,6 +116,7 @@ pub(super) fn delete(
             set_member(work, provider, id, &user, false)?;
         }
         unindex(work, provider, kind, &entry)?;
+        directory_trust::record_former_group(work, provider, &entry.content)?;
         work.rows.delete(Space::DirectoryEntry, keys::directory_entry(provider, kind, id))?;
         directory.groups = directory.groups.saturating_sub(1);
         rows::put(work, provider, &directory)?;
@@ -109,6 +124,9 @@ pub(super) fn delete(
     }
     for group in query::indexed_ids(&work.rows, provider, DirectoryIndex::Groups, id)? {
         set_member(work, provider, &group, id, false)?;
+    }
+    if entry.content.is_active {
+        directory_trust::record_deactivation(work, provider, id)?;
     }
     // Only the identifiers are kept, which block the person's sign-in.
     entry.content = EntryContent { is_active: false, attributes: String::new(), ..entry.content };

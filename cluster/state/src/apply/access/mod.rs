@@ -4,6 +4,7 @@ mod accounts;
 mod api_tokens;
 mod approvals;
 mod directory;
+mod directory_trust;
 mod expiry;
 mod lifecycle;
 mod parties;
@@ -15,11 +16,13 @@ mod sessions;
 mod subject;
 
 pub(super) use approvals::consume_approval;
+pub(super) use directory_trust::{change_directory, trust_all_directories};
 pub(super) use expiry::consume_credential;
+pub(super) use parties::accountable;
 pub(super) use providers::refresh_providers;
 pub(super) use roles::delete_grants;
 pub(super) use rules::{change_rule, check_attestation, delete_rules};
-pub(super) use subject::subject;
+pub(super) use subject::{path, subject};
 
 use super::work::{ApplyContext, Decided};
 use crate::command::{Actor, ChangeAccess};

@@ -14,7 +14,7 @@ use crate::{keys, query};
 const SPONSORS_MAX: usize = 64;
 
 /// Returns the identity that is accountable for a request: the caller, or the creator of the caller's API token.
-pub(super) fn accountable(work: &ApplyContext<'_>, origin: &Origin) -> Decided<Identity> {
+pub(in crate::apply) fn accountable(work: &ApplyContext<'_>, origin: &Origin) -> Decided<Identity> {
     let creator = match &origin.identity {
         Identity::Token(id) => rows::existing::<ApiToken>(work, id)?.creator,
         Identity::Admin | Identity::Person(_) => None,

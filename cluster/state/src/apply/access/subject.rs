@@ -104,7 +104,7 @@ fn lifecycle_subject(
     }))
 }
 
-fn path(kind: &str, id: &ScopedId) -> String {
+pub(in crate::apply) fn path(kind: &str, id: &ScopedId) -> String {
     match &id.org {
         Some(org) => format!("{kind}/{org}/{}", id.id),
         None => format!("{kind}/{}", id.id),

@@ -5,6 +5,7 @@
 
 mod admission;
 mod fields;
+mod recovery;
 
 use self::fields::{AuditedRecord, Fields};
 use super::chain::set_mark;
@@ -148,7 +149,7 @@ fn given(command: &Command) -> Vec<AuditDetail> {
             };
             c.device.map(key).into_iter().chain([change]).collect()
         }
-        Command::Extension(extension) => of_content(extension),
+        Command::Extension(extension) => of_extension(extension),
         Command::ImportAudit(c) => vec![AuditDetail::new("entries", c.entries.len())],
         Command::ChangeAccess(change) => match &**change {
             ChangeAccess::Lifecycle(ChangeLifecycle::PutEntry(c)) => vec![
@@ -163,8 +164,8 @@ fn given(command: &Command) -> Vec<AuditDetail> {
     }
 }
 
-/// Returns the details of a request about documents, their decoding or the audit log's retention.
-fn of_content(extension: &Extension) -> Vec<AuditDetail> {
+/// Returns the details of a request that was added after version 8.
+fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
     let detail = AuditDetail::new;
     match extension {
         Extension::SetPolicies(c) if c.policies.is_empty() => {
@@ -204,6 +205,9 @@ fn of_content(extension: &Extension) -> Vec<AuditDetail> {
             c.change.details().into_iter().map(|(name, value)| detail(name, value)).collect()
         }
         Extension::SendDeletions(_) => vec![detail("deletions", "sent".to_owned())],
+        Extension::ChangeDirectory(c) => recovery::of_directory(&c.change),
+        Extension::ChangeTrust(c) => recovery::of_trust(&c.change),
+        Extension::Relearn(c) => recovery::of_relearned(&c.signed),
         Extension::ChangeLinks(_)
         | Extension::ReportCoverage(_)
         | Extension::ReportLinks(_)

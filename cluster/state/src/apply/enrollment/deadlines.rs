@@ -6,6 +6,7 @@
 
 use super::{FormationScope, request_rows};
 use crate::apply::work::ApplyContext;
+use crate::command::RECOVERY_FROM;
 use crate::ids::PublicKey;
 use crate::keys;
 use crate::query;
@@ -70,6 +71,11 @@ fn purge_certificates(
         let node = crate::ids::MeshNodeId::from_trusted(node);
         if let Some(certificate) = query::certificate(&work.rows, org, app, &node)? {
             scope.remove(work, &certificate)?;
+            if certificate.revoked_at.is_none() && work.has_version(RECOVERY_FROM)? {
+                // A device that returns after this can still ask an operator to readmit it.
+                let key = keys::purged_key(org, app, &certificate.subject);
+                work.rows.put_record(Space::Peer, key, &node)?;
+            }
         }
     }
     Ok(())

@@ -1,11 +1,12 @@
 //! Issuing a certificate. The entitlement, such as a token use, is consumed atomically with it.
 
 use super::{
-    FormationScope, active_formation, check_identity, check_signed, deadlines, request_rows,
+    FormationScope, active_formation, check_authority, check_identity, check_signed, deadlines,
+    request_rows,
 };
 use crate::apply::access::{check_attestation, consume_credential};
 use crate::apply::work::{ApplyContext, Decided, reject, truncated};
-use crate::command::{Entitlement, IssueCertificate, SignedCertificate};
+use crate::command::{Entitlement, IssueCertificate, RECOVERY_FROM, SignedCertificate};
 use crate::ids::{Hash32, MeshNodeId, OrgId, PublicKey, TokenId};
 use crate::keys;
 use crate::outcome::Outcome;
@@ -31,12 +32,16 @@ pub(in crate::apply) fn issue(
     let organization = work.parent_organization(&org_id)?;
     let formation = active_formation(work, scope)?;
     check_signed(work, &signed)?;
+    check_authority(work, scope, &signed)?;
     let mut counters = deadlines::settle(work, scope)?;
     let stored_certificate = check_identity(work, scope, &signed.subject, &signed.node_id)?;
     let now = work.entry.now;
     let own =
         stored_certificate.as_ref().filter(|certificate| certificate.subject == signed.subject);
-    if let Some(own) = own.filter(|own| is_kept(own, &signed, &entitlement, now)) {
+    let is_current = work.has_version(RECOVERY_FROM)?;
+    if let Some(own) = own.filter(|own| is_kept(own, &signed, &entitlement, now))
+        && !(is_current && changes_terms(own, &signed, &entitlement))
+    {
         return Ok(Outcome::Certificate(Box::new(own.clone())));
     }
     let entitlement = match entitlement {
@@ -52,6 +57,11 @@ pub(in crate::apply) fn issue(
         consume_entitlement(work, scope, &formation, &signed, own, entitlement, &mut counters)?;
     if let Some(fulfilled) = keyless_request(work, scope, &signed)? {
         request_rows::remove(work, scope, &fulfilled, &mut counters)?;
+    }
+    // A returning device may have found a credential while its request was pending.
+    let pending = query::enrollment_request(&work.rows, &org_id, &app_id, &signed.subject)?;
+    if let Some(pending) = pending.filter(|request| is_current && request.denied.is_none()) {
+        request_rows::remove(work, scope, &pending, &mut counters)?;
     }
     let counted =
         stored_certificate.as_ref().is_some_and(|certificate| certificate.is_valid_at(now));
@@ -103,6 +113,13 @@ fn is_kept(own: &Certificate, new: &SignedCertificate, by: &Entitlement, now: u6
         // The device is retrying after a lost response.
         _ => own.is_valid_at(now),
     }
+}
+
+/// Whether a key presents another token than it enrolled with, which grants something else.
+fn changes_terms(own: &Certificate, new: &SignedCertificate, by: &Entitlement) -> bool {
+    let Entitlement::Token { token_id, .. } = by else { return false };
+    !matches!(&own.grounds, AdmissionBasis::Token(first) if first == token_id)
+        && (own.tier, own.permissions) != (new.tier, new.permissions)
 }
 
 /// Rejects a new key for a revoked node ID, if it may belong to the revoked device.

@@ -11,16 +11,20 @@
 
 mod deadlines;
 mod issue;
+mod relearn;
 mod renew;
 mod request_rows;
 mod requests;
 mod revoke;
+mod rotation;
 mod tokens;
 
 pub(super) use issue::issue;
+pub(super) use relearn::relearn;
 pub(super) use renew::renew;
 pub(super) use requests::{deny, reopen, request};
 pub(super) use revoke::revoke;
+pub(super) use rotation::change_trust;
 pub(super) use tokens::{create_token, delete_token, revoke_token};
 
 use super::work::{ApplyContext, Decided, echo, reject};
@@ -127,6 +131,16 @@ fn check_signed(work: &ApplyContext<'_>, signed: &SignedCertificate) -> Decided<
         return reject(Message::SignerClockAhead { ahead_ms });
     }
     Ok(())
+}
+
+/// Rejects a certificate that was signed just before a rotation replaced its authority.
+fn check_authority(
+    work: &ApplyContext<'_>,
+    scope: FormationScope<'_>,
+    signed: &SignedCertificate,
+) -> Decided<()> {
+    let replaced = query::rotation(&work.rows, scope.org, scope.app)?.previous_authority;
+    if replaced == Some(signed.issuer) { reject(Message::AuthorityReplaced) } else { Ok(()) }
 }
 
 fn check_node_id(node: &MeshNodeId) -> Decided<()> {

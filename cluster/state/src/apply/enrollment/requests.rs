@@ -9,7 +9,7 @@ use super::{
     FormationScope, active_formation, check_identity, check_node_id, check_reason, deadlines,
 };
 use crate::apply::work::{ApplyContext, Decided, reject};
-use crate::command::{DenyEnrollment, ReopenEnrollment, RequestEnrollment};
+use crate::command::{DenyEnrollment, RECOVERY_FROM, ReopenEnrollment, RequestEnrollment};
 use crate::ids::PublicKey;
 use crate::outcome::Outcome;
 use crate::query;
@@ -30,7 +30,10 @@ pub(in crate::apply) fn request(
     let formation = active_formation(work, scope)?;
     // A request without a key is made by an authorized caller, on behalf of a device.
     let is_keyless = subject == keyless_subject(&node_id);
-    if formation.enrollment_policy != EnrollmentPolicy::Strict && !is_keyless {
+    let is_returning = work.has_version(RECOVERY_FROM)?
+        && query::returning_node(&work.rows, (&org_id, &app_id), &subject, work.entry.now)?
+            .is_some_and(|former| former == node_id);
+    if formation.enrollment_policy != EnrollmentPolicy::Strict && !is_keyless && !is_returning {
         let policy = formation.enrollment_policy;
         return reject(Message::PolicyForbidsRequests { policy });
     }

@@ -27,7 +27,8 @@ pub(in crate::apply) fn revoke(
     let mut counters = deadlines::settle(work, scope)?;
     let newest = query::certificate(&work.rows, org_id, app_id, node_id)?;
     if newest.is_none()
-        && formation.enrollment_settings().adopts()
+        && (formation.enrollment_settings().adopts()
+            || query::relearning_since(&work.rows, work.entry.now)?.is_some())
         && revoke_before_contact(work, scope, principal, command)?
     {
         return Ok(Outcome::Revoked { certificate: None, others: 0 });
@@ -72,7 +73,7 @@ pub(in crate::apply) fn revoke(
     Ok(Outcome::Revoked { certificate: certificate.map(Box::new), others })
 }
 
-/// Revokes a device whose certificate has not been adopted yet, by its node ID and, if known, its key. Returns
+/// Revokes a device whose certificate has not been adopted or relearned yet, by its node ID and, if known, its key. Returns
 /// `false` if the formation already knows the key.
 fn revoke_before_contact(
     work: &mut ApplyContext<'_>,
@@ -146,7 +147,7 @@ fn signed_by(
 }
 
 /// Marks a certificate as revoked.
-fn mark_revoked(
+pub(super) fn mark_revoked(
     work: &mut ApplyContext<'_>,
     scope: FormationScope<'_>,
     certificate: &mut Certificate,
@@ -161,7 +162,7 @@ fn mark_revoked(
 }
 
 /// Records the revocation of a key.
-fn record_revocation(
+pub(super) fn record_revocation(
     work: &mut ApplyContext<'_>,
     scope: FormationScope<'_>,
     certificate: &Certificate,

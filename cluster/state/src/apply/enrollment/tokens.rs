@@ -1,8 +1,10 @@
 //! Applies the commands that create, revoke and delete enrollment tokens.
 
 use super::{FormationScope, deadlines};
+use crate::apply::access::accountable;
 use crate::apply::work::{ApplyContext, Decided, echo, found, reject, truncated};
-use crate::command::{CreateToken, DeleteToken, RevokeToken};
+use crate::codec;
+use crate::command::{CreateToken, DeleteToken, RECOVERY_FROM, RevokeToken};
 use crate::ids::{OrgId, TokenId};
 use crate::keys;
 use crate::outcome::Outcome;
@@ -31,7 +33,13 @@ pub(in crate::apply) fn create_token(
     counters.tokens += 1;
     scope.write_counters(work, &counters)?;
     let key = keys::formation_token(scope.org, scope.app, &command.token_id);
-    work.rows.put(Space::FormationToken, key, Vec::new())?;
+    let creator = match work.origin {
+        Some(origin) if work.has_version(RECOVERY_FROM)? => {
+            codec::encode(&accountable(work, origin)?)
+        }
+        _ => Vec::new(),
+    };
+    work.rows.put(Space::FormationToken, key, creator)?;
     let token = EnrollmentToken {
         token_id: command.token_id,
         org_id: command.org_id,
@@ -83,7 +91,7 @@ fn existing(work: &ApplyContext<'_>, org: &OrgId, token: &TokenId) -> Decided<En
     found(record, || Message::TokenNotFound { token: echo(token.as_str()) })
 }
 
-fn write(work: &mut ApplyContext<'_>, token: EnrollmentToken) -> Decided {
+pub(super) fn write(work: &mut ApplyContext<'_>, token: EnrollmentToken) -> Decided {
     let key = keys::token(&token.org_id, &token.token_id);
     work.rows.put_record(Space::EnrollmentToken, key, &token)?;
     Ok(Outcome::Token(Box::new(token)))

@@ -19,11 +19,13 @@ mod ingress;
 mod lifecycle;
 mod links;
 mod peat_node;
+mod recovery;
 mod rejections;
 mod repairs;
 mod samples;
 mod sealing;
 mod skips;
+mod tenants;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -39,49 +41,9 @@ use peat_gateway_state::{
 
 pub(crate) use self::enrollment::commands as enrollment_commands;
 use self::samples::{Samples, variant_name};
+use self::tenants::{formation, organization, quotas};
 use crate::samples::commands;
 use crate::support::make::{self, app, doc, hash, org, sink_id};
-
-fn quotas() -> OrganizationQuotas {
-    OrganizationQuotas {
-        max_formations: 1,
-        max_peers_per_formation: 2,
-        max_documents_per_formation: 3,
-        max_cdc_sinks: 4,
-        max_enrollments_per_hour: 5,
-        max_journal_bytes: 1 << 40,
-    }
-}
-
-fn organization() -> Organization {
-    Organization {
-        org_id: org("acme"),
-        display_name: "Acme".into(),
-        quotas: quotas(),
-        created_at: 1,
-        revision: 2,
-        changed: None,
-        history_retention: None,
-    }
-}
-
-fn formation() -> Formation {
-    Formation {
-        org_id: org("acme"),
-        app_id: app("alpha"),
-        mesh_id: "0A1B2C3D".into(),
-        enrollment_policy: EnrollmentPolicy::Strict,
-        status: FormationStatus::Suspended,
-        created_at: 1,
-        revision: 2,
-        static_peers: vec!["host:1".into()],
-        documents: 3,
-        enrollment: None,
-        mesh_slot: None,
-        changed: None,
-        shared_port: None,
-    }
-}
 
 pub(crate) fn kinds() -> Vec<SinkKind> {
     vec![
@@ -292,6 +254,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
     links::add(samples, fence);
     content::add(samples, fence);
     skips::add(samples, fence);
+    recovery::add(samples);
     samples.add("full", &change());
     let bodies = [
         change(),

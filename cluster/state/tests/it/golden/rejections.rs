@@ -239,5 +239,10 @@ fn messages() -> Vec<Message> {
         AuditAgeTooShort { age_ms: 1 },
         TooManyBackfills,
         NoPendingRepair,
+        RotationInProgress,
+        RotationNotInProgress,
+        RotationOutdated,
+        AuthorityReplaced,
+        OpenFormationSharesSecret,
     ]
 }

@@ -1,6 +1,7 @@
 //! A provider's SCIM endpoint: its token, and the users and groups that the provider pushes with it.
 
 mod reading;
+mod trust;
 mod writing;
 
 use peat_gateway_host::clock::unix_ms;
@@ -91,7 +92,7 @@ impl Scim {
         Ok(Reply { value: ScimEndpoint { url: self.url(&provider), directory, secret }, index })
     }
 
-    /// Deletes a provider's token, users and groups.
+    /// Deletes a provider's token, users and groups. Its people must sign in again.
     ///
     /// # Errors
     /// `not_found`, `approval_required`.
@@ -125,6 +126,11 @@ impl Scim {
         let principal = format!("idp/{provider}");
         if stored.secret.until <= unix_ms() {
             return Err(rejected().presented_by(&principal, secret.id.org.as_ref()));
+        }
+        let trust = query::directory_trust(snapshot.reader(), &secret.id)?;
+        drop(snapshot);
+        if let Some(trust) = trust {
+            self.record_contact(&secret.id, &trust).await;
         }
         Ok(ScimRequest {
             store: self.store.clone(),

@@ -12,7 +12,7 @@ use super::checkpoint::{Checkpoint, DocumentWitness, EventWitness, Incomplete, W
 use super::documents::Event;
 use super::positions::{self, Key};
 use super::sql::Sql;
-use super::takeover::{self, Claim, Past};
+use super::takeover::{self, Claim, Past, Remaining, Restored};
 use crate::sinks::{Documents, Failure, Loss, OpenContext};
 
 /// After counting another gateway's rows, the sink waits this many times as long before it counts again.
@@ -26,6 +26,7 @@ pub(super) struct Monitor {
     org: String,
     writer: String,
     documents: Documents,
+    restored: Option<Restored>,
     state: Mutex<State>,
 }
 
@@ -35,7 +36,7 @@ struct State {
     /// A loss is reported until the destination is reopened.
     loss: Option<Failure>,
     /// The number of another gateway's rows, and when to count them again.
-    foreign_rows: Option<(i64, Instant)>,
+    foreign_rows: Option<(Remaining, Instant)>,
     /// The sequences of the events whose transactions haven't committed.
     unwritten: BTreeSet<i64>,
 }
@@ -76,7 +77,8 @@ pub(super) struct Written {
 impl Monitor {
     /// Returns `None` for a destination that can't be repaired.
     pub(super) fn new(context: &OpenContext<'_>, schema: &str) -> Option<Self> {
-        let lineage = positions::lineage_token(context.lineage.as_ref()?);
+        let (own, ancestry) = crate::lineage::split(context.lineage.as_ref()?);
+        let lineage = positions::lineage_token(own);
         let committed = (context.checkpoint.as_ref())
             .and_then(|text| serde_json::from_str::<Checkpoint>(text).ok())
             .filter(|checkpoint| checkpoint.schema == schema);
@@ -102,6 +104,7 @@ impl Monitor {
             org: context.org.to_string(),
             writer: context.writer.clone(),
             documents,
+            restored: ancestry.map(Into::into),
             state,
         })
     }
@@ -153,7 +156,9 @@ impl Monitor {
                 Verdict::Unclaimed => {
                     sql.commit().await?;
                     let past = self.state().past;
-                    Claim { org, writer: &self.writer, lineage, past }.establish(sql).await?;
+                    Claim { org, writer: &self.writer, lineage, past, restored: self.restored }
+                        .establish(sql)
+                        .await?;
                 }
                 Verdict::Incomplete(table, kept) => {
                     let generation = (Key::Generation(org), positions::random_token());
@@ -220,13 +225,10 @@ impl Monitor {
         };
         sql.commit().await?;
         self.accept(intact.checkpoint, &[]);
-        let count = if intact.has_foreign_rows { self.foreign_rows(sql).await? } else { 0 };
-        let warning = format!(
-            "{}.documents has rows from an earlier cluster or organization that this gateway hasn't overwritten: {count}. \
-             If they remain after the sink has caught up, `sink verify --repair` marks them as deleted",
-            sql.schema
-        );
-        Ok(Vec::from_iter((count > 0).then_some(warning)))
+        match intact.has_foreign_rows {
+            true => Ok(self.foreign_rows(sql).await?.warnings(&sql.schema)),
+            false => Ok(Vec::new()),
+        }
     }
 
     async fn compare(&self, sql: &Sql) -> Result<Verdict, Failure> {
@@ -366,12 +368,12 @@ impl Monitor {
         Ok(())
     }
 
-    async fn foreign_rows(&self, sql: &Sql) -> Result<i64, Failure> {
+    async fn foreign_rows(&self, sql: &Sql) -> Result<Remaining, Failure> {
         let (counted, started) = (self.state().foreign_rows, Instant::now());
         if let Some((count, _)) = counted.filter(|(_, next)| started < *next) {
             return Ok(count);
         }
-        let count = takeover::remaining_rows(sql, &self.org).await?;
+        let count = takeover::remaining_rows(sql, &self.org, self.restored).await?;
         self.state().foreign_rows =
             Some((count, started + started.elapsed() * RECOUNT_DELAY_FACTOR));
         Ok(count)

@@ -6,6 +6,7 @@
 //! | `SINK/ROUND:late` | The number of transactions that wrote something without raising that sequence. |
 //! | `ORG:generation` | A token that changes when rows are found missing, so that every sink in the schema repairs. |
 //! | `ORG:lineage` | A token for the history that the organization's sequences belong to. |
+//! | `ORG:family` | If that lineage began with a restore, a token for the cluster that it descends from. |
 //! | `ORG:takeover` | A token for the latest change of lineage, or 0 once no rows from before it remain. |
 //! | `ORG:retired:LINEAGE` | -1 if another lineage has replaced this one. |
 //!
@@ -42,6 +43,7 @@ pub(super) enum Key<'k> {
     Late(&'k str),
     Generation(&'k str),
     Lineage(&'k str),
+    Family(&'k str),
     Takeover(&'k str),
     Retired(&'k str, i64),
 }
@@ -54,6 +56,7 @@ impl Key<'_> {
             Key::Late(writer) => format!("{writer}:late"),
             Key::Generation(org) => format!("{org}:generation"),
             Key::Lineage(org) => format!("{org}:lineage"),
+            Key::Family(org) => format!("{org}:family"),
             Key::Takeover(org) => format!("{org}:takeover"),
             Key::Retired(org, lineage) => format!("{org}:retired:{lineage:x}"),
         }

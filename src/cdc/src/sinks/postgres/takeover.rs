@@ -1,11 +1,18 @@
 //! Takes over rows that were written under another lineage: by an earlier cluster, before a restore, or for an
 //! earlier organization of the same name.
 //!
-//! Their sequences are unrelated to this gateway's, so their `content_sequence` is set to -1, which any event
+//! An unrelated cluster's sequences mean nothing here, so their `content_sequence` is set to -1, which any event
 //! overwrites. Their content is kept, because it may be the only copy.
+//!
+//! After a restore, the sequences up to the backup's are this gateway's own, and higher ones mark rows that are newer
+//! than its documents. Those rows keep a sequence that is above the backup's and below every new one. So a snapshot
+//! doesn't roll them back, and the next change from a device overwrites them.
+
+use peat_gateway_state::apply::restore::RAISE;
 
 use super::positions::{self, Key};
 use super::sql::{Sql, column};
+use crate::lineage::Ancestry;
 use crate::sinks::Failure;
 
 const HISTORY: &str = "
@@ -13,20 +20,73 @@ const HISTORY: &str = "
            EXISTS (SELECT FROM {schema}.positions WHERE split_part(writer, '/', 1) = split_part($2, '/', 1)),
            EXISTS (SELECT FROM {schema}.positions WHERE sequence > 0)";
 
-/// Marks one page and returns its last key. One statement for a large table would time out.
+/// Lowers the sequences of one page to `$4`, and returns its last key. One statement for a large table would time out.
 const MARK: &str = "
     WITH page AS (
         SELECT org_id, app_id, document_id FROM {schema}.documents
         WHERE org_id = $1 AND (org_id, app_id, document_id) > ($1, $2, $3)
         ORDER BY org_id, app_id, document_id LIMIT 5000
     ), marked AS (
-        UPDATE {schema}.documents kept SET content_sequence = -1 FROM page
+        UPDATE {schema}.documents kept SET content_sequence = $4::bigint FROM page
         WHERE (kept.org_id, kept.app_id, kept.document_id) = (page.org_id, page.app_id, page.document_id)
-          AND content_sequence >= 0)
+          AND content_sequence > $4::bigint)
     SELECT app_id::text, document_id::text FROM page ORDER BY page.app_id DESC, page.document_id DESC LIMIT 1";
 
 const COUNT: &str = "
-    SELECT count(*) FROM {schema}.documents WHERE org_id = $1 AND content_sequence < 0 AND NOT deleted";
+    SELECT count(*) FILTER (WHERE content_sequence < 0),
+           count(*) FILTER (WHERE content_sequence > $2::bigint AND content_sequence <= $3::bigint)
+    FROM {schema}.documents WHERE org_id = $1 AND NOT deleted";
+
+/// A restored organization's [`Ancestry`], in the terms of the tables.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Restored {
+    parent: i64,
+    family: i64,
+    /// The last sequence in the backup.
+    head: i64,
+    /// The sequence before this cluster's first.
+    ceiling: i64,
+}
+
+impl From<Ancestry<'_>> for Restored {
+    fn from(Ancestry { parent, family, head }: Ancestry<'_>) -> Self {
+        let [parent, family] = [parent, family].map(positions::lineage_token);
+        Self {
+            parent,
+            family,
+            head: head.cast_signed(),
+            ceiling: head.saturating_add(RAISE).cast_signed(),
+        }
+    }
+}
+
+/// The numbers of rows from before a takeover that are neither overwritten nor deleted.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Remaining {
+    unrelated: i64,
+    newer: i64,
+}
+
+impl Remaining {
+    pub(super) fn warnings(self, schema: &str) -> Vec<String> {
+        let Self { unrelated, newer } = self;
+        let mut warnings = Vec::new();
+        if unrelated > 0 {
+            warnings.push(format!(
+                "{schema}.documents has rows from an earlier cluster or organization that this gateway hasn't \
+                 overwritten: {unrelated}. If they remain after the sink has caught up, `sink verify --repair` marks \
+                 them as deleted"
+            ));
+        }
+        if newer > 0 {
+            warnings.push(format!(
+                "{schema}.documents has rows that are newer than the backup that this gateway was restored from: \
+                 {newer}. They are kept until devices send those documents; `sink verify --repair` rolls them back"
+            ));
+        }
+        warnings
+    }
+}
 
 /// What a sink knows about its own past.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,6 +105,7 @@ pub(super) struct Claim<'c> {
     pub(super) writer: &'c str,
     pub(super) lineage: i64,
     pub(super) past: Past,
+    pub(super) restored: Option<Restored>,
 }
 
 impl Claim<'_> {
@@ -56,8 +117,12 @@ impl Claim<'_> {
         loop {
             sql.begin().await?;
             positions::lock(sql, &[Key::Generation(org)]).await?;
-            let [owner, retired] =
-                positions::read(sql, [Key::Lineage(org), Key::Retired(org, lineage)]).await?;
+            let [owner, retired, family] = positions::read(
+                sql,
+                [Key::Lineage(org), Key::Retired(org, lineage), Key::Family(org)],
+            )
+            .await?;
+            let own_family = (Key::Family(org), self.restored.unwrap_or_default().family);
             if retired != 0 {
                 // Two running gateways would otherwise overwrite each other's rows indefinitely.
                 return Err(Failure::down(format!(
@@ -73,17 +138,25 @@ impl Claim<'_> {
             if owner != 0 {
                 positions::write(sql, &[(Key::Retired(org, owner), -1)]).await?;
             } else if after.is_none() && !self.finds_foreign_rows(sql).await? {
-                positions::write(sql, &[(Key::Lineage(org), lineage)]).await?;
+                positions::write(sql, &[(Key::Lineage(org), lineage), own_family]).await?;
                 return sql.commit().await;
             }
             let (app, key) = after.clone().unwrap_or_default();
-            let page = sql.query("mark another gateway's rows", MARK, &[org, &app, &key]).await?;
+            let related = self.restored.filter(|restored| match owner {
+                0 => self.past == Past::OtherLineage,
+                _ => owner == restored.parent || family == restored.family,
+            });
+            let ceiling = related.map_or(-1, |restored| restored.ceiling).to_string();
+            let page = sql
+                .query("mark another gateway's rows", MARK, &[org, &app, &key, &ceiling])
+                .await?;
             if let Some(last) = page.first() {
                 after = Some((column(last, 0)?, column(last, 1)?));
             } else {
                 let takeover = if after.is_some() { positions::random_token() } else { 0 };
                 let values = [
                     (Key::Lineage(org), lineage),
+                    own_family,
                     (Key::Takeover(org), takeover),
                     (Key::Generation(org), positions::random_token()),
                 ];
@@ -108,12 +181,24 @@ impl Claim<'_> {
     }
 }
 
-/// Counts the marked rows that aren't deleted. Ends the takeover if there are none, because counting scans the table.
-pub(super) async fn remaining_rows(sql: &Sql, org: &str) -> Result<i64, Failure> {
+/// Counts the rows that remain. Ends the takeover if there are none, because counting scans the table.
+pub(super) async fn remaining_rows(
+    sql: &Sql,
+    org: &str,
+    restored: Option<Restored>,
+) -> Result<Remaining, Failure> {
     sql.begin().await?;
     positions::lock(sql, &[Key::Generation(org)]).await?;
-    let count = column(&sql.query_one("count another gateway's rows", COUNT, &[org]).await?, 0)?;
-    if count == 0 {
+    let Restored { head, ceiling, .. } = restored.unwrap_or_default();
+    let row = sql
+        .query_one(
+            "count another gateway's rows",
+            COUNT,
+            &[org, &head.to_string(), &ceiling.to_string()],
+        )
+        .await?;
+    let count = Remaining { unrelated: column(&row, 0)?, newer: column(&row, 1)? };
+    if count == Remaining::default() {
         positions::write(sql, &[(Key::Takeover(org), 0)]).await?;
     }
     sql.commit().await?;

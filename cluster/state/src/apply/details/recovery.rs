@@ -1,0 +1,48 @@
+//! The details of requests about rotations, relearning and the trust in a directory.
+
+use crate::command::{DirectoryChange, Relearned, TrustChange};
+use crate::record::AuditDetail;
+
+pub(super) fn of_directory(change: &DirectoryChange) -> Vec<AuditDetail> {
+    match change {
+        DirectoryChange::Contact => Vec::new(),
+        DirectoryChange::Configure { trust_ms, exempt } => {
+            let exempt = exempt.iter().map(|subject| AuditDetail::new("exempt", subject));
+            std::iter::once(AuditDetail::new("trust_ms", trust_ms)).chain(exempt).collect()
+        }
+    }
+}
+
+pub(super) fn of_trust(change: &TrustChange) -> Vec<AuditDetail> {
+    match change {
+        TrustChange::StartRotation(start) => vec![
+            AuditDetail::new("rotation", if start.is_emergency { "emergency" } else { "started" }),
+            AuditDetail::new("generation", start.genesis.record_version),
+            AuditDetail::new("secret", start.previous_genesis.is_some()),
+            AuditDetail::new("authority", start.previous_authority.is_some()),
+            AuditDetail::new("reissued", start.reissued.len()),
+        ],
+        TrustChange::FinishRotation(generation) => {
+            vec![
+                AuditDetail::new("rotation", "finished"),
+                AuditDetail::new("generation", generation),
+            ]
+        }
+        TrustChange::SetRenewalGrace(ms) => vec![AuditDetail::new("renewal_grace_ms", ms)],
+    }
+}
+
+pub(super) fn of_relearned(signed: &Relearned) -> Vec<AuditDetail> {
+    let (key, signed_at, reason) = match signed {
+        Relearned::Certificate(signed) => (signed.subject, signed.issued_at, ""),
+        Relearned::Revocation { subject, revoked_at, reason, .. } => {
+            (*subject, *revoked_at, reason.as_str())
+        }
+    };
+    vec![
+        AuditDetail::new("relearned", true),
+        AuditDetail::new("public_key", key),
+        AuditDetail::new("signed_at", signed_at),
+        AuditDetail::new("reason", reason),
+    ]
+}

@@ -1,0 +1,130 @@
+//! Rotating a formation's secret and authority (ADR 0065). Each step is one command, so a failover can't interrupt it.
+
+use super::{FormationScope, deadlines, issue::stored, tokens};
+use crate::apply::formation;
+use crate::apply::work::{ApplyContext, Decided, reject, truncated};
+use crate::command::{ChangeTrust, Reissue, RotationStart, TrustChange};
+use crate::outcome::Outcome;
+use crate::record::{EnrollmentPolicy, EnrollmentToken, Formation, Rotation};
+use crate::rejection::Message;
+use crate::space::Space;
+use crate::{keys, query};
+
+pub(in crate::apply) fn change_trust(
+    work: &mut ApplyContext<'_>,
+    principal: &str,
+    ChangeTrust { org_id, app_id, change }: ChangeTrust,
+) -> Decided {
+    let scope = FormationScope { org: &org_id, app: &app_id };
+    let formation = work.parent_formation(&org_id, &app_id)?;
+    let before = query::rotation(&work.rows, &org_id, &app_id)?;
+    let rotation = match change {
+        TrustChange::StartRotation(new) => {
+            start(work, scope, (&formation, before), *new, principal)?
+        }
+        TrustChange::FinishRotation(_) if !before.is_in_progress() => {
+            return reject(Message::RotationNotInProgress);
+        }
+        TrustChange::FinishRotation(generation) if generation != before.generation => {
+            return reject(Message::RotationOutdated);
+        }
+        TrustChange::FinishRotation(_) => finished(before, work.entry.now),
+        TrustChange::SetRenewalGrace(ms) => {
+            work.rows.put_record(Space::Peer, keys::renewal_grace(&org_id, &app_id), &ms)?;
+            return Ok(Outcome::Done);
+        }
+    };
+    work.rows.put_record(Space::Peer, keys::rotation(&org_id, &app_id), &rotation)?;
+    // The new revision makes the leader reopen the formation.
+    let (revision, changed) = (work.entry.index, work.last_change()?);
+    formation::write(work, Formation { revision, changed, ..formation })
+}
+
+fn finished(rotation: Rotation, now: u64) -> Rotation {
+    Rotation { finished_at: Some(now), trusted_from: rotation.authority_index, ..rotation }
+}
+
+fn start(
+    work: &mut ApplyContext<'_>,
+    scope: FormationScope<'_>,
+    (formation, before): (&Formation, Rotation),
+    new: RotationStart,
+    principal: &str,
+) -> Decided<Rotation> {
+    let FormationScope { org, app } = scope;
+    let RotationStart { genesis, previous_genesis, previous_authority, is_emergency, reissued } =
+        new;
+    if before.is_in_progress() && !is_emergency {
+        return reject(Message::RotationInProgress);
+    }
+    let generation = genesis.record_version;
+    if query::genesis(&work.rows, org, app)?.is_none_or(|old| old.record_version + 1 != generation)
+    {
+        return reject(Message::RotationOutdated);
+    }
+    let (index, now) = (work.entry.index, work.entry.now);
+    let mut rotation = Rotation {
+        generation,
+        started_at: now,
+        started_by: truncated(principal).to_owned(),
+        finished_at: None,
+        previous_authority,
+        index,
+        ..before
+    };
+    work.rows.put_record(Space::Genesis, keys::formation(org, app), &genesis)?;
+    if let Some(previous) = previous_genesis {
+        if formation.enrollment_policy == EnrollmentPolicy::Open
+            && formation.enrollment_settings().shares_secret
+        {
+            return reject(Message::OpenFormationSharesSecret);
+        }
+        work.rows.put_record(Space::Genesis, keys::previous_genesis(org, app), &previous)?;
+        rotation.secret_generation = generation;
+        for token in query::tokens(&work.rows, org, app, None, usize::MAX)? {
+            if token.is_usable_at(now) {
+                tokens::write(work, EnrollmentToken { revoked: true, ..token })?;
+            }
+        }
+    }
+    if previous_authority.is_some() {
+        rotation.authority_index = index;
+    }
+    deadlines::settle(work, scope)?;
+    for one in reissued {
+        reissue(work, scope, one, principal)?;
+    }
+    Ok(if is_emergency { finished(rotation, now) } else { rotation })
+}
+
+/// Replaces a certificate, unless it has been revoked or has expired since the proposer read it.
+fn reissue(
+    work: &mut ApplyContext<'_>,
+    scope: FormationScope<'_>,
+    Reissue { serial, certificate: signed }: Reissue,
+    principal: &str,
+) -> Decided<()> {
+    let FormationScope { org, app } = scope;
+    let current = query::certificate(&work.rows, org, app, &signed.node_id)?;
+    let Some(current) = current.filter(|current| current.is_valid_at(work.entry.now)) else {
+        return Ok(());
+    };
+    if current.serial != serial || current.expires_at != signed.expires_at {
+        return reject(Message::RotationOutdated);
+    }
+    let holder = query::node_of_key(&work.rows, org, app, &signed.subject)?;
+    if let Some(node) = holder.filter(|holder| *holder != signed.node_id) {
+        return reject(Message::KeyTaken { key: signed.subject, node });
+    }
+    if query::revocation(&work.rows, org, app, &signed.subject)?.is_some() {
+        return reject(Message::KeyRevoked { key: signed.subject });
+    }
+    scope.remove(work, &current)?;
+    // The old key keeps its node ID. That admits it until the rotation is finished, and keeps it from ever enrolling:
+    // anyone with the old secret can derive it.
+    let name = current.node_id.as_str().as_bytes().to_vec();
+    work.rows.put(Space::CertificateSubject, keys::subject(org, app, &current.subject), name)?;
+    let generation = current.generation.saturating_add(1);
+    let successor = stored(work, scope, signed, generation, current.grounds, principal);
+    Ok(scope.write(work, &successor)?)
+}

@@ -1,0 +1,59 @@
+//! Golden bytes of rotation, relearning and the trust in a directory.
+
+use peat_gateway_state::command::*;
+use peat_gateway_state::record::*;
+
+use super::Samples;
+use crate::callers::id;
+use crate::support::enroll::{key, node, signed};
+use crate::support::make::{app, org, sealed};
+
+pub(super) fn add(samples: &mut Samples) {
+    let formation = || (org("acme"), app("alpha"));
+    let mut rotation = Rotation::default();
+    (rotation.generation, rotation.started_at, rotation.started_by) = (1, 2, "admin".into());
+    (rotation.finished_at, rotation.secret_generation, rotation.previous_authority) =
+        (Some(3), 4, Some(key(5)));
+    (rotation.authority_index, rotation.trusted_from, rotation.index) = (6, 7, 8);
+    samples.add("full", &rotation);
+    let reissue = Reissue::new(1, signed("n1", 1));
+    samples.add("full", &reissue);
+    let mut start = RotationStart::new(sealed(2));
+    (start.previous_genesis, start.previous_authority) = (Some(sealed(1)), Some(key(5)));
+    (start.is_emergency, start.reissued) = (true, vec![reissue]);
+    samples.add("full", &start);
+    samples.add_variants(&[
+        TrustChange::StartRotation(Box::new(start)),
+        TrustChange::FinishRotation(1),
+        TrustChange::SetRenewalGrace(2),
+    ]);
+
+    let revocation = Relearned::Revocation {
+        subject: key(1),
+        node_id: node("n1"),
+        revoked_at: 2,
+        reason: "lost".into(),
+    };
+    samples.add_variants(&[Relearned::Certificate(signed("n1", 1)), revocation.clone()]);
+
+    let mut trust = DirectoryTrust::default();
+    (trust.contacted_at, trust.trust_ms, trust.exempt, trust.disabled_at) =
+        (1, 2, vec!["one".into()], 3);
+    samples.add("full", &trust);
+    samples.add_variants(&[
+        DirectoryChange::Contact,
+        DirectoryChange::Configure { trust_ms: 1, exempt: trust.exempt },
+    ]);
+
+    let directory = ChangeDirectory::new(id("acme:login"), DirectoryChange::Contact);
+    let trust = ChangeTrust::new(formation(), TrustChange::FinishRotation(1));
+    let relearn = Relearn::new(formation(), revocation);
+    samples.add("full", &directory);
+    samples.add("full", &trust);
+    samples.add("full", &relearn);
+    samples.add_variants(&[
+        Extension::ChangeDirectory(directory),
+        Extension::ChangeTrust(trust),
+        Extension::Relearn(relearn),
+    ]);
+}

@@ -1,0 +1,148 @@
+//! Encrypted snapshots in an S3-compatible bucket.
+//!
+//! ```text
+//!   a view ──► encrypted ──► multipart upload ──► downloaded, decrypted and verified ──► the oldest are deleted
+//! ```
+//!
+//! Nothing is written to the node's disk, so a backup also works while that disk is full.
+
+mod client;
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+
+use object_store::ObjectMeta;
+use peat_gateway_cluster::backup;
+use peat_gateway_config::BucketUrl;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_keys::Keyring;
+use peat_gateway_keys::ring::sealed_with;
+use peat_gateway_keys::stream::{Encryptor, Header};
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+
+use super::BackupFile;
+use super::fetch::{ENCRYPTED_EXTENSION, decrypt};
+use super::save::{Job, OwnFiles, Saved};
+use client::Client;
+
+/// Returns the job's node's snapshots, oldest first. Blocks.
+pub(super) fn list(url: &BucketUrl, job: &Job) -> io::Result<Vec<BackupFile>> {
+    own_objects(&Client::new(url, job.stop.clone())?, &OwnFiles::of(job))
+}
+
+fn own_objects(client: &Client, own: &OwnFiles) -> io::Result<Vec<BackupFile>> {
+    let describe = |object: &ObjectMeta| {
+        let name = object.location.filename()?;
+        let index = own.index_in(name.strip_suffix(ENCRYPTED_EXTENSION)?)?;
+        let saved_at = object.last_modified.timestamp_millis();
+        Some(BackupFile { name: name.to_owned(), index, bytes: object.size, saved_at })
+    };
+    Ok(client.list()?.iter().filter_map(describe).collect())
+}
+
+/// Saves a snapshot, and returns it with the snapshots that remain. Blocks.
+pub(super) fn save(
+    url: &BucketUrl,
+    keyring: &Keyring,
+    job: Job,
+) -> io::Result<(Saved, Vec<BackupFile>)> {
+    let settings = job
+        .settings
+        .as_ref()
+        .ok_or_else(|| io::Error::other("the cluster is not initialized yet"))?;
+    if !keyring.activate(&settings.key_check) {
+        let active = sealed_with(&settings.key_check).unwrap_or_default();
+        return Err(io::Error::other(format!(
+            "the cluster's secrets are encrypted with {active}, which isn't a configured key, so the backup couldn't \
+             be restored elsewhere; run `peat-gateway keys rotate`"
+        )));
+    }
+    let (client, own) = (Client::new(url, job.stop.clone())?, OwnFiles::of(&job));
+    let (name, index, keep) = (job.name() + ENCRYPTED_EXTENSION, job.index, job.keep);
+    let verify = || {
+        let snapshot = decrypt(client.download(&name)?, keyring)?;
+        match backup::inspect_stream(snapshot, &mut |_| {}).map_err(io::Error::other)? {
+            found if found.applied_index == index => Ok(found.bytes),
+            _ => Err(io::Error::other("it has an unexpected index")),
+        }
+    };
+    let mut snapshots = own_objects(&client, &own)?;
+    // If the state hasn't changed, a failed upload must not replace the good one.
+    if !(snapshots.iter().any(|one| one.name == name) && verify().is_ok()) {
+        let generating = Box::pin(Header::generate(keyring, settings.seal_domain));
+        let (header, key) = Handle::current().block_on(generating).map_err(io::Error::other)?;
+        client.upload(&name, |to| {
+            let mut encryptor = Encryptor::new(to, &header, key)?;
+            (job.write)(&mut encryptor).map_err(io::Error::other)?;
+            encryptor.finish()
+        })?;
+        if let Err(error) = verify() {
+            // It would count toward the retention, and a restore would choose it.
+            drop(client.delete(&name));
+            return Err(io::Error::other(format!(
+                "the snapshot that was just uploaded can't be read back: {error}"
+            )));
+        }
+        snapshots = own_objects(&client, &own)?;
+    }
+    let newest = snapshots.iter_mut().find(|one| one.name == name);
+    let newest = newest.ok_or_else(|| {
+        io::Error::other("the server doesn't list the snapshot that was just uploaded")
+    })?;
+    newest.saved_at = unix_ms().cast_signed();
+    let (bytes, removed) = (newest.bytes, snapshots.len().saturating_sub(keep));
+    for old in snapshots.drain(..removed).filter(|old| old.name != name) {
+        client.delete(&old.name).map_err(|error| {
+            io::Error::other(format!(
+                "the snapshot was saved, but {} couldn't be deleted: {error}",
+                old.name
+            ))
+        })?;
+    }
+    Ok((Saved { path: format!("{url}/{name}").into(), bytes, removed }, snapshots))
+}
+
+/// Passes `read` the name and content of the backup at a URL, or of the newest one under a prefix. Blocks.
+pub(super) fn open<T>(
+    url: &BucketUrl,
+    read: impl FnOnce(&str, &mut dyn Read) -> io::Result<T>,
+) -> io::Result<T> {
+    let (mut prefix, mut name) = (url.clone(), None);
+    if url.path.ends_with(ENCRYPTED_EXTENSION) {
+        let (folder, last) = url.path.rsplit_once('/').unwrap_or(("", &url.path));
+        (prefix.path, name) = (folder.to_owned(), Some(last.to_owned()));
+    }
+    let client = Client::new(&prefix, CancellationToken::new())?;
+    let name = match name {
+        Some(name) => name,
+        None => newest(&client.list()?)?,
+    };
+    read(&name, &mut client.download(&name)?)
+}
+
+/// Chooses by log index, because a node that is cut off keeps uploading an old state. Between clusters, only the operator
+/// can choose: the one that uploaded last may be an empty replacement.
+fn newest(objects: &[ObjectMeta]) -> io::Result<String> {
+    let mut newest = BTreeMap::new();
+    for object in objects {
+        let name = object.location.filename().filter(|name| name.ends_with(ENCRYPTED_EXTENSION));
+        let cluster = name.and_then(|name| name.strip_prefix("peat-")?.split('-').next());
+        newest.extend(cluster.zip(name.map(|name| (name, object))));
+    }
+    match newest.into_values().collect::<Vec<_>>().as_slice() {
+        [(name, _)] => Ok((*name).to_owned()),
+        [] => Err(io::Error::other(
+            "there are no backups under this prefix; check PEAT_BACKUP_DIR of the old cluster",
+        )),
+        several => {
+            let line = |(name, object): &(&str, &ObjectMeta)| {
+                format!("\n  {name} ({}, {} bytes)", object.last_modified, object.size)
+            };
+            let lines: String = several.iter().map(line).collect();
+            Err(io::Error::other(format!(
+                "the prefix has backups of several clusters; add one of these names to it:{lines}"
+            )))
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Parses the URL of a place in an S3-compatible bucket.
+
+use std::fmt;
+use std::path::Path;
+
+use reqwest::Url;
+
+/// `s3://BUCKET/PATH`, optionally with `region` and `endpoint` in the query. It never contains a secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BucketUrl {
+    /// The bucket's name.
+    pub bucket: String,
+    /// An object or a prefix, without slashes at either end.
+    pub path: String,
+    /// The bucket's region, unless the environment decides.
+    pub region: Option<String>,
+    /// The URL of the server, unless the environment decides.
+    pub endpoint: Option<String>,
+}
+
+impl BucketUrl {
+    /// Parses a location. Returns `None` for a local path.
+    ///
+    /// # Errors
+    /// The location looks like a URL, but isn't a valid S3 URL. The message doesn't repeat it, in case it has a secret.
+    pub fn parse(location: &Path) -> Result<Option<Self>, String> {
+        let text = location.to_string_lossy();
+        let is_scheme = |scheme: &str| {
+            scheme.starts_with(|first: char| first.is_ascii_alphabetic())
+                && scheme.chars().all(|one| one.is_ascii_alphanumeric() || "+-.".contains(one))
+        };
+        let Some((scheme, rest)) = text.split_once(":/").filter(|(scheme, _)| is_scheme(scheme))
+        else {
+            return Ok(None);
+        };
+        if !scheme.eq_ignore_ascii_case("s3") {
+            return Err(format!(
+                "the scheme {scheme}:// isn't supported; use a local path or s3://BUCKET/PREFIX"
+            ));
+        }
+        let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
+        if place.contains('@') {
+            return Err("the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".into());
+        }
+        let mut segments = place.split('/').filter(|segment| !segment.is_empty());
+        let is_plain = |name: &str| {
+            !matches!(name, "" | "." | "..")
+                && name.chars().all(|one| one.is_ascii_alphanumeric() || "-_.=".contains(one))
+        };
+        if !place.starts_with('/') || !segments.clone().all(is_plain) {
+            return Err("the URL must be s3://BUCKET/PREFIX, with only letters, digits, '-', '_', '.' and '=' in names".into());
+        }
+        let bucket =
+            segments.next().ok_or("the URL has no bucket; use s3://BUCKET/PREFIX")?.to_owned();
+        let mut url = Self {
+            bucket,
+            path: segments.collect::<Vec<_>>().join("/"),
+            region: None,
+            endpoint: None,
+        };
+        let query = Url::parse(&format!("s3:?{query}")).map_err(|error| error.to_string())?;
+        for (name, value) in query.query_pairs() {
+            match &*name.to_ascii_lowercase() {
+                "region" if is_plain(&value) => url.region = Some(value.to_ascii_lowercase()),
+                "endpoint" if is_endpoint(&value) => {
+                    url.endpoint = Some(value.trim_end_matches('/').to_owned())
+                }
+                _ => {
+                    return Err(
+                        "the URL's query takes only region=REGION and endpoint=https://HOST:PORT"
+                            .into(),
+                    );
+                }
+            }
+        }
+        Ok(Some(url))
+    }
+}
+
+fn is_endpoint(text: &str) -> bool {
+    !text.contains(['@', '?', '#'])
+        && Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https"))
+}
+
+impl fmt::Display for BucketUrl {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "s3://{}/{}", self.bucket, self.path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<Option<BucketUrl>, String> {
+        BucketUrl::parse(Path::new(text))
+    }
+
+    #[test]
+    fn location_is_a_path_a_bucket_or_an_error() {
+        for path in ["/backups", "backups", "./s3://b", "/mnt/a:/b", "c:d"] {
+            assert_eq!(parse(path), Ok(None), "{path}");
+        }
+        for url in ["s3://b/x/y", "S3://b/x/y/", "s3://b//x/y?"] {
+            assert_eq!(parse(url).unwrap().unwrap().to_string(), "s3://b/x/y");
+        }
+        let url = parse("s3://b?region=EU-west-1&endpoint=http://store:9000/").unwrap().unwrap();
+        assert_eq!(url.region.as_deref(), Some("eu-west-1"));
+        assert_eq!((url.path.as_str(), url.endpoint.as_deref()), ("", Some("http://store:9000")));
+        for wrong in [
+            "gs://b/canary",
+            "file:///canary",
+            "https://canary",
+            "s3:/canary",
+            "s3://",
+            "s3://k:canary@b",
+            "s3://b/../canary",
+            "s3://b?secret=canary",
+            "s3://b?endpoint=canary",
+            "s3://b?endpoint=https://k:canary@h",
+        ] {
+            assert!(!parse(wrong).unwrap_err().contains("canary"), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Reports which devices have moved to the credentials of a formation's latest rotation.
+
+use std::collections::BTreeSet;
+
+use peat_gateway_api_types::{RotatingDevice, RotationView};
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::record::{AdmissionBasis, Peer, Rotation};
+use peat_gateway_state::{Reader, query};
+
+use super::Formations;
+use super::rotation::is_named_after_key;
+use crate::access::{Operation, Resource, authorize};
+use crate::formation_ref::FormationRef;
+use crate::{Call, Error, Reply};
+
+/// Maximum number of devices that are listed. The counts cover all.
+const LISTED_MAX: usize = 5000;
+
+impl Formations {
+    /// Returns a formation's latest rotation.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn rotation(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+    ) -> Result<Reply<RotationView>, Error> {
+        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
+        self.rotation_since(call, FormationRef::parse(org, app)?, 0).await
+    }
+
+    pub(super) async fn rotation_since(
+        &self,
+        call: &Call,
+        scope: FormationRef,
+        index: u64,
+    ) -> Result<Reply<RotationView>, Error> {
+        let formation = Resource::Formation(scope.org.as_str(), scope.app.as_str());
+        let sees_devices = call.caller.may(Operation::ReadCertificate, formation);
+        let snapshot = match index {
+            0 => self.store.read(call).await?,
+            _ => self.store.read_since(index).await?,
+        };
+        scope.formation(&snapshot)?;
+        let gateway = self.mesh_node_name.clone();
+        let read = move |reader: &dyn Reader| {
+            let rotation = query::rotation(reader, &scope.org, &scope.app)?;
+            let mut view = RotationView::default();
+            view.generation = rotation.generation.max(1);
+            if rotation.generation == 0 {
+                return Ok(view);
+            }
+            let mut devices = certified(reader, &scope, &rotation)?;
+            devices.retain(|device| device.node_id.as_deref() != Some(&*gateway));
+            devices.extend(uncertified(reader, &scope, &rotation)?);
+            devices.sort_by_key(|device| device.moved);
+            view.waiting = devices.partition_point(|device| !device.moved) as u64;
+            view.moved = devices.len() as u64 - view.waiting;
+            devices.truncate(if sees_devices { LISTED_MAX } else { 0 });
+            view.devices = devices;
+            (view.in_progress, view.finished_at) =
+                (rotation.is_in_progress(), rotation.finished_at);
+            (view.secret, view.authority) =
+                (rotation.rotates_secret(), rotation.previous_authority.is_some());
+            (view.started_at, view.started_by) =
+                (Some(rotation.started_at), Some(rotation.started_by));
+            Ok(view)
+        };
+        snapshot.read_long(read).await
+    }
+}
+
+/// Whether a key has connected with the current secret, if that was ever replaced.
+fn has_current_secret(
+    reader: &dyn Reader,
+    FormationRef { org, app, .. }: &FormationRef,
+    rotation: &Rotation,
+    key: &PublicKey,
+) -> Result<bool, Error> {
+    let used = query::link_report(reader, org, app, key)?.secret_generation;
+    Ok(used.unwrap_or(0) == rotation.secret_generation)
+}
+
+fn certified(
+    reader: &dyn Reader,
+    scope: &FormationRef,
+    rotation: &Rotation,
+) -> Result<Vec<RotatingDevice>, Error> {
+    let (FormationRef { org, app, .. }, mut devices) = (scope, Vec::new());
+    for certificate in query::certificates(reader, org, app, None, usize::MAX)? {
+        if certificate.revoked_at.is_some() {
+            continue;
+        }
+        let mut device = RotatingDevice::default();
+        let is_renewed = !rotation.outdates(&certificate);
+        // A renewal delivers the secret, but an operator's certificate says nothing about what its device has.
+        let was_issued =
+            certificate.grounds == AdmissionBasis::Operator || certificate.serial == rotation.index;
+        device.renews = !(is_named_after_key(&certificate) || was_issued && is_renewed);
+        device.moved = is_renewed
+            && (!was_issued || has_current_secret(reader, scope, rotation, &certificate.subject)?);
+        device.endpoint_id = certificate.subject.to_string();
+        device.last_seen =
+            query::peer(reader, org, app, &device.endpoint_id)?.map(|peer| peer.last_seen);
+        device.node_id = Some(certificate.node_id.to_string());
+        devices.push(device);
+    }
+    Ok(devices)
+}
+
+fn uncertified(
+    reader: &dyn Reader,
+    scope: &FormationRef,
+    rotation: &Rotation,
+) -> Result<Vec<RotatingDevice>, Error> {
+    let FormationRef { org, app, .. } = scope;
+    let (mut peers, mut moved_addresses) = (Vec::<(Peer, bool)>::new(), BTreeSet::new());
+    for peer in query::peers(reader, org, app)? {
+        let Some(key) = PublicKey::from_hex(&peer.peer_id) else { continue };
+        let has_moved = has_current_secret(reader, scope, rotation, &key)?;
+        moved_addresses.extend(peer.addresses.iter().filter(|_| has_moved).cloned());
+        if query::node_of_key(reader, org, app, &key)?.is_none()
+            && query::revocation(reader, org, app, &key)?.is_none()
+        {
+            peers.push((peer, has_moved));
+        }
+    }
+    // A device's endpoint ID changes with the secret, so only its address shows that it is the same device.
+    peers.retain(|(peer, has_moved)| {
+        *has_moved || !peer.addresses.iter().any(|address| moved_addresses.contains(address))
+    });
+    let describe = |(peer, has_moved): (Peer, bool)| {
+        let mut device = RotatingDevice::default();
+        (device.endpoint_id, device.last_seen) = (peer.peer_id, Some(peer.last_seen));
+        device.moved = has_moved;
+        device
+    };
+    Ok(peers.into_iter().map(describe).collect())
+}

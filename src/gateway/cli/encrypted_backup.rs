@@ -1,0 +1,50 @@
+//! Lets `snapshot inspect` and `snapshot restore` read a backup that is encrypted with the server's keys.
+
+use std::fs;
+
+use peat_gateway_backup::{Decrypted, Encrypted};
+use peat_gateway_cli::runtime::on_all_cores;
+use peat_gateway_cli::{Command, Exit, Failure};
+use peat_gateway_config::Flags;
+
+use crate::serve::keyring;
+
+/// The folder for the decrypted snapshot, which a restore tolerates in a data directory. In a container, nothing else may
+/// be writable.
+const FOLDER: &str = "download";
+
+/// If the command reads an encrypted backup, makes it read a decrypted file, which exists until the result is dropped.
+pub(super) fn decrypt_source(command: &mut Command) -> Result<Option<Decrypted>, Failure> {
+    let Some((source, data_dir)) = command.snapshot_source() else { return Ok(None) };
+    let found = Encrypted::find(source).map_err(|problem| Failure::new(Exit::Usage, problem))?;
+    let Some(backup) = found else { return Ok(None) };
+    let keyring = keyring::configured(&super::load(&Flags::default())?)?.ok_or_else(|| {
+        let remedy = "the backup is encrypted; set the old cluster's PEAT_KEK_FILE, PEAT_VAULT_ADDR or PEAT_KMS_KEY_ARN";
+        Failure::new(Exit::Configuration, remedy)
+    })?;
+    let folder = match data_dir {
+        Some(data_dir) => {
+            fs::create_dir_all(data_dir)?;
+            // An interrupted attempt leaves its snapshot behind. Anything else there isn't ours to delete.
+            let folder = data_dir.join(FOLDER);
+            let left =
+                fs::read_dir(&folder).into_iter().flatten().flatten().map(|entry| entry.path());
+            left.filter(|path| path.extension().is_some_and(|one| one == "snapshot"))
+                .try_for_each(fs::remove_file)?;
+            drop(fs::remove_dir(&folder));
+            folder
+        }
+        None => std::env::temp_dir().join(format!("peat-gateway-{FOLDER}-{}", std::process::id())),
+    };
+    let decrypting =
+        async { tokio::task::spawn_blocking(move || backup.decrypt_into(&folder, &keyring)).await };
+    let decrypted = on_all_cores(decrypting)?.map_err(std::io::Error::other)?.map_err(|error| {
+        Failure::new(
+            Exit::Failed,
+            format!("could not read the backup at {}: {error}", source.display()),
+        )
+    })?;
+    *source = decrypted.path();
+    eprintln!("decrypted {}", source.file_name().unwrap_or_default().display());
+    Ok(Some(decrypted))
+}

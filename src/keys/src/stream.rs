@@ -1,0 +1,245 @@
+//! Encryption of a backup, which is too large for an envelope.
+//!
+//! ```text
+//!   "PBAK" │ 1 │ seal domain (16) │ u16 LE n │ envelope of the stream key (n) │ chunk │ chunk │ … │ last chunk
+//!
+//!   chunk = AES-256-GCM(stream key, 64 KiB) │ tag (16)        nonce = 0 (3) │ u64 BE chunk number │ is last (1)
+//! ```
+//!
+//! This is the STREAM construction. Only the last chunk is shorter than 64 KiB, and it may be empty. Decryption fails if
+//! chunks are changed, reordered, dropped or appended. Every stream has its own key.
+
+use std::io::{self, Read, Write};
+
+use zeroize::Zeroizing;
+
+use super::envelope::{KEY_BYTES, NONCE_BYTES, TAG_BYTES, decrypt, encrypt};
+use super::{Binding, KeyError, Keyring, SecretKind};
+
+/// The first bytes of an encrypted stream.
+pub const MAGIC: &[u8; 4] = b"PBAK";
+const VERSION: u8 = 1;
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// The key of one stream.
+pub struct StreamKey(Zeroizing<[u8; KEY_BYTES]>);
+
+/// The start of a stream, which has its key in an envelope.
+pub struct Header {
+    seal_domain: [u8; 16],
+    envelope: Vec<u8>,
+}
+
+/// [`SecretKind`] can't grow, so the record tells a stream's key from the key check, which is also the cluster's own.
+fn binding(seal_domain: [u8; 16]) -> Binding<'static> {
+    Binding { seal_domain, org: "", kind: SecretKind::KeyCheck, record: "backup", version: 1 }
+}
+
+impl Header {
+    /// Generates a stream's key, and encrypts it with the keyring's active key.
+    ///
+    /// # Errors
+    /// `Unavailable` if the provider or the random number generator fails.
+    pub async fn generate(
+        keyring: &Keyring,
+        seal_domain: [u8; 16],
+    ) -> Result<(Self, StreamKey), KeyError> {
+        let mut key = Zeroizing::new([0; KEY_BYTES]);
+        getrandom::fill(key.as_mut_slice())
+            .map_err(|error| KeyError::Unavailable(error.to_string()))?;
+        let envelope = keyring.seal(&binding(seal_domain), key.as_slice()).await?;
+        Ok((Self { seal_domain, envelope }, StreamKey(key)))
+    }
+
+    /// Reads the header from the start of a stream.
+    ///
+    /// # Errors
+    /// The stream can't be read, or isn't an encrypted backup of this format.
+    pub fn read(from: &mut impl Read) -> io::Result<Self> {
+        let (mut start, mut seal_domain, mut length) = ([0; 5], [0; 16], [0; 2]);
+        for field in [start.as_mut_slice(), &mut seal_domain, &mut length] {
+            from.read_exact(field).map_err(explain_end)?;
+        }
+        match start.strip_prefix(MAGIC) {
+            Some([VERSION]) => {}
+            Some(_) => return Err(invalid("its encryption format is newer than this build")),
+            None => return Err(invalid("it is not an encrypted backup")),
+        }
+        let mut envelope = vec![0; u16::from_le_bytes(length).into()];
+        from.read_exact(&mut envelope).map_err(explain_end)?;
+        Ok(Self { seal_domain, envelope })
+    }
+
+    /// Decrypts the stream's key.
+    ///
+    /// # Errors
+    /// See [`KeyError`].
+    pub async fn open(&self, keyring: &Keyring) -> Result<StreamKey, KeyError> {
+        const KIND: &str = "key";
+        let opened = keyring.open(&binding(self.seal_domain), &self.envelope).await;
+        let opened = opened.map_err(|error| match error {
+            KeyError::WrongKey { record, sealed_with, have, .. } => {
+                KeyError::WrongKey { kind: KIND, record, sealed_with, have }
+            }
+            KeyError::Refused { record, reason, .. } => {
+                KeyError::Refused { kind: KIND, record, reason }
+            }
+            other => other,
+        })?;
+        super::local::data_key(Some(opened)).map(StreamKey).map_err(|fault| KeyError::Refused {
+            kind: KIND,
+            record: "backup".to_owned(),
+            reason: fault.to_string(),
+        })
+    }
+}
+
+fn invalid(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
+}
+
+fn explain_end(error: io::Error) -> io::Error {
+    if error.kind() == io::ErrorKind::UnexpectedEof { invalid("it is truncated") } else { error }
+}
+
+fn nonce(number: u64, is_last: bool) -> [u8; NONCE_BYTES] {
+    let [_, _, _, _, nonce @ ..] = (u128::from(number) << 8 | u128::from(is_last)).to_be_bytes();
+    nonce
+}
+
+/// Encrypts what is written to it. The stream is invalid until [`Encryptor::finish`].
+pub struct Encryptor<W> {
+    to: W,
+    key: StreamKey,
+    chunk: Vec<u8>,
+    number: u64,
+}
+
+impl<W: Write> Encryptor<W> {
+    /// Writes the header.
+    ///
+    /// # Errors
+    /// The destination can't be written.
+    pub fn new(mut to: W, header: &Header, key: StreamKey) -> io::Result<Self> {
+        let length = u16::try_from(header.envelope.len()).map_err(io::Error::other)?.to_le_bytes();
+        to.write_all(
+            &[MAGIC.as_slice(), &[VERSION], &header.seal_domain, &length, &header.envelope]
+                .concat(),
+        )?;
+        Ok(Self { to, key, chunk: Vec::with_capacity(CHUNK_BYTES), number: 0 })
+    }
+
+    /// Writes the last chunk.
+    ///
+    /// # Errors
+    /// The destination can't be written.
+    pub fn finish(mut self) -> io::Result<()> {
+        self.write_chunk()
+    }
+
+    fn write_chunk(&mut self) -> io::Result<()> {
+        let nonce = nonce(self.number, self.chunk.len() < CHUNK_BYTES);
+        let encrypted = encrypt(&self.key.0, &nonce, &self.chunk, MAGIC);
+        self.number += 1;
+        self.chunk.clear();
+        self.to.write_all(&encrypted)
+    }
+}
+
+impl<W: Write> Write for Encryptor<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let taken = bytes.get(..CHUNK_BYTES - self.chunk.len()).unwrap_or(bytes);
+        self.chunk.extend_from_slice(taken);
+        if self.chunk.len() == CHUNK_BYTES {
+            self.write_chunk()?;
+        }
+        Ok(taken.len())
+    }
+
+    /// A partial chunk stays buffered, because writing it would end the stream.
+    fn flush(&mut self) -> io::Result<()> {
+        self.to.flush()
+    }
+}
+
+/// Decrypts the chunks that follow a [`Header`]. Returns only bytes that are authentic.
+pub struct Decryptor<R> {
+    from: R,
+    key: StreamKey,
+    chunk: io::Cursor<Zeroizing<Vec<u8>>>,
+    /// The number of the next chunk; `None` after the last.
+    next: Option<u64>,
+}
+
+impl<R: Read> Decryptor<R> {
+    /// `from` is positioned after the header.
+    pub fn new(from: R, key: StreamKey) -> Self {
+        Self { from, key, chunk: io::Cursor::default(), next: Some(0) }
+    }
+}
+
+impl<R: Read> Read for Decryptor<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        const FULL: usize = CHUNK_BYTES + TAG_BYTES;
+        let count = self.chunk.read(into)?;
+        let Some(number) = self.next.filter(|_| count == 0 && !into.is_empty()) else {
+            return Ok(count);
+        };
+        let mut encrypted = Vec::with_capacity(FULL);
+        let is_last = self.from.by_ref().take(FULL as u64).read_to_end(&mut encrypted)? < FULL;
+        let chunk = decrypt(&self.key.0, &nonce(number, is_last), &encrypted, MAGIC);
+        self.chunk = io::Cursor::new(chunk.ok_or_else(|| invalid("it is corrupt or truncated"))?);
+        self.next = (!is_last).then_some(number + 1);
+        self.chunk.read(into)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Kek;
+
+    async fn encrypted(keyring: &Keyring, content: &[u8]) -> Vec<u8> {
+        let (header, key) = Header::generate(keyring, [3; 16]).await.unwrap();
+        let mut stream = Vec::new();
+        let mut encryptor = Encryptor::new(&mut stream, &header, key).unwrap();
+        content.chunks(10_007).for_each(|part| encryptor.write_all(part).unwrap());
+        encryptor.finish().unwrap();
+        stream
+    }
+
+    async fn decrypted(keyring: &Keyring, mut stream: &[u8]) -> Option<Vec<u8>> {
+        let key = Header::read(&mut stream).ok()?.open(keyring).await.ok()?;
+        let mut content = Vec::new();
+        Decryptor::new(stream, key).read_to_end(&mut content).ok().map(|_| content)
+    }
+
+    #[tokio::test]
+    async fn stream_decrypts_only_unchanged_and_with_its_key() {
+        let [keyring, other] = [1, 2].map(|byte| Keyring::local(Kek::from_bytes(&[byte; 32])));
+        let mut random = fastrand::Rng::with_seed(56);
+        for length in [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, 2 * CHUNK_BYTES + 1] {
+            let content = vec![b'x'; length];
+            let stream = encrypted(&keyring, &content).await;
+            assert!(!stream.windows(8).any(|window| window == b"xxxxxxxx"));
+            assert!(decrypted(&keyring, &stream).await == Some(content));
+            assert!(decrypted(&other, &stream).await.is_none());
+
+            let last_chunk = stream.len() - length % CHUNK_BYTES - TAG_BYTES;
+            let mut changed = vec![stream[..last_chunk].to_vec(), [&stream[..], b"x"].concat()];
+            for _ in 0..8 {
+                let (at, mut flipped) = (random.usize(..stream.len()), stream.clone());
+                flipped[at] ^= 1 << random.u8(..8);
+                changed.extend([flipped, stream[..at].to_vec()]);
+            }
+            if let Some(first) = last_chunk.checked_sub(2 * (CHUNK_BYTES + TAG_BYTES)) {
+                let mut swapped = stream.clone();
+                swapped[first..last_chunk].rotate_left(CHUNK_BYTES + TAG_BYTES);
+                changed.push(swapped);
+            }
+            for (case, stream) in changed.iter().enumerate() {
+                assert!(decrypted(&keyring, stream).await.is_none(), "{length} bytes, case {case}");
+            }
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Rotating a formation's credentials, as in "Respond to a lost device" and in an emergency.
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::{Device, Site, run};
+use crate::support::cli::text;
+use crate::support::runbook::blocks;
+
+impl Site {
+    /// Starts a device whose key is derived from the secret in a file of credentials, as peat-node's is.
+    fn with_credentials(&self, name: &str, file: &str) -> Device {
+        self.device(name, &format!("--credentials {file} --peer peat-gateway@{}", self.mesh))
+    }
+
+    fn export_credentials(&self, file: &str) {
+        self.operator.run(&format!("peat-gateway formation credentials field --org acme > {file}"));
+    }
+
+    fn secret_of(&self, name: &str) -> Vec<u8> {
+        fs::read(self.operator.folder.join(name).join("formation.secret"))
+            .expect("the device's secret")
+    }
+
+    fn enroll_over_http(&self, name: &str) -> Device {
+        let token = self.json(&format!("token create field --label {name} --uses 1"));
+        fs::write(self.operator.folder.join("token"), token["token"].as_str().expect("a token"))
+            .expect("written");
+        let url = &self.operator.url;
+        self.device(
+            name,
+            &format!(
+                "--enroll-url {url} --org acme --formation field --token-file token --state {name}"
+            ),
+        )
+    }
+}
+
+fn waiting(rotation: &Value) -> Vec<&str> {
+    let devices = rotation["devices"].as_array().into_iter().flatten();
+    devices
+        .filter(|one| one["moved"] == false)
+        .map(|one| one["node_id"].as_str().unwrap_or("?"))
+        .collect()
+}
+
+#[test]
+fn the_runbook_locks_a_lost_device_out_with_a_failover_at_every_step() {
+    run(async || {
+        let backups = tempfile::tempdir().expect("a directory");
+        let mut site =
+            Site::start(3, vec![("PEAT_BACKUP_DIR", text(backups.path()).to_owned())]).await;
+        site.json("certificate certify unit-3 --formation field");
+        site.export_credentials("old");
+        let (mut enrolled, mut lost) = (site.join("unit-1", ""), site.join("unit-2", ""));
+        let mut derived = site.with_credentials("unit-3", "old");
+        for (device, key) in
+            [(&mut enrolled, "orders:1"), (&mut lost, "orders:2"), (&mut derived, "orders:3")]
+        {
+            site.receives(device, key).await;
+        }
+        let (before, old_secret) = (site.json("formation get field"), site.secret_of("unit-1"));
+        let [revoke, rotate, settings, status, finish] = &blocks("lost-device.md")[..] else {
+            panic!("five steps")
+        };
+
+        assert!(site.operator.run(revoke).stderr.contains("formation rotate field"));
+        site.operator.run(rotate);
+        site.fail_over().await;
+        site.receives(&mut enrolled, "orders:old-enrolled").await;
+        site.receives(&mut derived, "orders:old-derived").await;
+        let rotation = site.json("formation rotation field");
+        assert_eq!(waiting(&rotation), ["unit-1", "unit-3"], "{rotation:#}");
+        assert!(
+            site.cli("formation rotate field --org acme --finish").failed(4).contains("unit-3")
+        );
+        assert!(site.cli("formation rotate field --org acme").failed(4).contains("in progress"));
+
+        drop((enrolled, lost));
+        let (mut enrolled, lost) = (site.join("unit-1", "--renew"), site.join("unit-2", "--renew"));
+        site.receives(&mut enrolled, "orders:new-enrolled").await;
+        lost.wait_logged("failed to renew").await;
+        assert!(site.secret_of("unit-1") != old_secret && site.secret_of("unit-2") == old_secret);
+        site.fail_over().await;
+        site.receives(&mut derived, "orders:side-by-side").await;
+
+        site.operator.run(settings);
+        let printed =
+            fs::read_to_string(site.operator.folder.join("unit-3.env")).expect("the settings");
+        assert!(
+            printed.contains(site.json("formation gateway field")["gateway_id"].as_str().unwrap()),
+            "{printed}"
+        );
+        drop(derived);
+        site.export_credentials("new");
+        let mut derived = site.with_credentials("unit-3", "new");
+        site.receives(&mut derived, "orders:new-derived").await;
+        site.until("formation rotation field", |rotation| {
+            rotation["waiting"] == 0 && rotation["moved"] == 2
+        })
+        .await;
+        site.operator.run(status);
+        site.operator.run(finish);
+        site.fail_over().await;
+
+        // The captured secret, under the name of a device that is still a member.
+        let mut impostor = site.with_credentials("unit-3", "old");
+        impostor.write("orders:forged", "today");
+        site.receives(&mut enrolled, "orders:last-enrolled").await;
+        site.receives(&mut derived, "orders:last-derived").await;
+        impostor.wait_logged("not connected").await;
+        assert!(site.has("orders:2") && !site.has("orders:forged"));
+        assert_eq!(site.json("formation get field")["mesh_id"], before["mesh_id"]);
+        site.json("audit verify");
+    });
+}
+
+#[test]
+fn an_emergency_ends_the_old_secret_and_authority_at_once_and_needs_a_second_person() {
+    run(async || {
+        let site = Site::start(1, Vec::new()).await;
+        let (mut over_http, mut joined) = (site.enroll_over_http("drone"), site.join("truck", ""));
+        site.receives(&mut over_http, "orders:1").await;
+        site.receives(&mut joined, "orders:2").await;
+        let issuer = |name: &str| {
+            site.json(&format!("certificate get {name} --formation field"))["issuer"].clone()
+        };
+        let (old_secret, old_issuer) = (site.secret_of("truck"), issuer("truck"));
+        assert!(old_issuer.is_string());
+
+        let rotation = site.json("formation rotate field --secret --authority --emergency");
+        assert_eq!((&rotation["in_progress"], &rotation["generation"]), (&false.into(), &2.into()));
+        // Both are locked out, and renew by themselves.
+        for (device, name) in [(&mut over_http, "drone"), (&mut joined, "truck")] {
+            device.wait_logged("not connected").await;
+            site.receives(device, &format!("orders:{name}")).await;
+            assert!(site.secret_of(name) != old_secret && issuer(name) != old_issuer, "{name}");
+        }
+
+        site.json("formation rotate field --authority");
+        site.receives(&mut joined, "orders:old-authority").await;
+        site.json("approval rule on");
+        for options in ["--finish --yes", "--emergency"] {
+            let refused = site.cli(&format!("formation rotate field --org acme {options}"));
+            assert!(refused.code != 0 && refused.stderr.contains("approval"), "{refused:?}");
+        }
+        assert_eq!(site.json("formation rotation field")["in_progress"], true);
+    });
+}
