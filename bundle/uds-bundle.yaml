@@ -23,6 +23,8 @@ packages:
             - {name: STORAGE_CLASS, path: persistence.storageClass, description: Storage class for the data volumes}
             - {name: STORAGE_SIZE, path: persistence.size, description: Size of each data volume}
             - {name: BACKUP_CLAIM, path: backups.claimName, description: Existing claim for scheduled snapshots}
+            - {name: BACKUP_URL, path: backups.url, description: Bucket for encrypted scheduled snapshots}
+            - {name: BACKUP_CREDENTIALS_SECRET, path: backups.credentialsSecret, description: Secret with the bucket's access key}
             - {name: FILE_SINK_CLAIM, path: fileSinks.claimName, description: Existing claim for file sinks}
             - {name: EXTRA_VOLUMES, path: extraVolumes, description: Additional volumes}
             - {name: EXTRA_VOLUME_MOUNTS, path: extraVolumeMounts, description: Mounts of the additional volumes}

@@ -78,9 +78,14 @@ persistentVolumeClaimRetentionPolicy:
 fileSinks:
   claimName: ""
 
-# PEAT_BACKUP_DIR: a ReadWriteMany claim for scheduled snapshots. If empty, no snapshots are saved.
+# PEAT_BACKUP_DIR: where scheduled snapshots are saved. If neither a claim nor a URL is set, none are.
 backups:
+  # A ReadWriteMany claim.
   claimName: ""
+  # Or a bucket, as s3://BUCKET/PREFIX?region=REGION&endpoint=URL. Requires a key that you keep outside the site.
+  url: ""
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. If empty, the service account's IAM role is used.
+  credentialsSecret: ""
 
 # The Service for the API and the admin UI.
 service:

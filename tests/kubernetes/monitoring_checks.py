@@ -37,6 +37,7 @@ READY, LEADER = "peat_cluster_is_ready", "peat_cluster_is_leader"
 HEALTHY = {
     "up": 1, READY: 1, LEADER: 0, f"0:{LEADER}": 1, "peat_cluster_term": 4, 'peat_alarm{code="no_space"}': 0,
     "peat_storage_free_bytes": 16, "peat_storage_total_bytes": 100, "peat_snapshot_failures_total": 3,
+    "peat_snapshot_interval_seconds": 3600, "peat_snapshot_last_success_timestamp_seconds": 1,
     'peat_kubernetes_failing{duty="kubernetes_label"}': 0, 'peat_key_provider_available{key="vault"}': 1,
     "peat_peer_certificate_expiry_timestamp_seconds": 15 * DAY, "peat_peer_ca_expiry_timestamp_seconds": 15 * DAY,
     "peat_api_certificate_expiry_timestamp_seconds": 0, 'peat_file_refused{what="admin_token"}': 0,
@@ -129,6 +130,10 @@ CASES = {
         KeyProviderDown=("The key provider is not responding to gw-1.", on(1, key="vault")),
         FileRejected=("gw-1 rejected its new admin_token file, and still uses the previous version.", on(1, what="admin_token")),
         CrlOutdated=("A CRL on gw-1 is missing or out of date, so smart cards may be rejected.", on(1))),
+    "a backup is stale": case({"1:peat_snapshot_interval_seconds": 60}, BackupStale=("gw-1 has no recent backup.", on(1))),
+    "no backups are scheduled": case(
+        {"peat_snapshot_interval_seconds": 0, "peat_snapshot_last_success_timestamp_seconds": None}, minutes=HOUR,
+        BackupMissing=("No node saves scheduled backups.", {})),
     "certificates expire": case(
         {f"1:peat_{kind}_expiry_timestamp_seconds": 13 * DAY for kind in ["peer_certificate", "peer_ca", "api_certificate"]}
         | {"peat_certificates_expiring": 5}, minutes=HOUR,

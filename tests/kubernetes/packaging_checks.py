@@ -11,6 +11,7 @@ from pathlib import Path
 import yaml
 
 import schema
+from backup_checks import Backups
 from gitops_checks import GitOps
 from machines import run
 from migration_checks import Migration  # unittest runs the test cases that it finds in this module.
@@ -91,6 +92,8 @@ class Chart(unittest.TestCase):
             ({"trustedProxy": {"namespace": "ingress"}}, "must be used together"),
             ({"ingress": {"enabled": True}}, "set settings.PEAT_PUBLIC_URL"),
             (PUBLIC | {"httpRoute": {"enabled": True}}, "set httpRoute.parentRefs"),
+            ({"backups": {"url": "s3://b/p"}}, "lost with the site"),
+            ({"backups": {"url": "s3://b/p", "claimName": "c"}}, "set only one"),
             ({"maintenance": {"args": ["cluster"]}}, "set replicas to 0"),
         ]:
             with self.subTest(values):

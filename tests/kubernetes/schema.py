@@ -57,6 +57,7 @@ RULES = {
     "mesh.service.type": SERVICE_TYPE,
     "mesh.service.externalTrafficPolicy": {"enum": ["Cluster", "Local"]},
     "monitoring.tokenSecret": SECRET_KEY,
+    "backups.url": {"type": "string", "pattern": "^(s3://[^$@]+)?$"},
     "maintenance.ordinal": between(0, 8),
     "maintenance.args": TEXTS,
     "import.postgresSecret": OPTIONAL_SECRET_KEY,

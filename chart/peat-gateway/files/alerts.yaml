@@ -102,6 +102,22 @@ groups:
           summary: "{{ $labels.pod }} failed to save a snapshot."
           description: "`peat-gateway cluster backups` shows each node's last failure."
           runbook_url: "RUNBOOK#backups-fail"
+      - alert: PeatGatewayBackupStale
+        expr: time() - peat_snapshot_last_success_timestamp_seconds{SCOPE} > 2 * peat_snapshot_interval_seconds{SCOPE}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.pod }} has no recent backup."
+          description: "`peat-gateway cluster backups` shows each node's last backup and last failure."
+          runbook_url: "RUNBOOK#backups-fail"
+      - alert: PeatGatewayBackupMissing
+        expr: max by (namespace, service) (peat_snapshot_interval_seconds{SCOPE}) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "No node saves scheduled backups."
+          description: "Set the chart's `backups.url` or `backups.claimName`."
+          runbook_url: "RUNBOOK#backups-fail"
       - alert: PeatGatewayKubernetesFailing
         expr: peat_kubernetes_failing{SCOPE} == 1
         for: 2m

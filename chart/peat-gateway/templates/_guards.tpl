@@ -43,6 +43,12 @@
 {{- if and (eq .Values.tls.api.source "none") (not (or $proxy.namespace $settings.PEAT_TRUSTED_PROXIES $settings.PEAT_TRUSTED_PROXY_NAMES $settings.PEAT_ALLOW_PLAIN_HTTP)) }}
 {{- fail "without a certificate the API would reject every client: set trustedProxy to the pods that terminate TLS for it" }}
 {{- end }}
+{{- if and .Values.backups.url .Values.backups.claimName }}
+{{- fail "backups: url and claimName can't be used together: set only one" }}
+{{- end }}
+{{- if and .Values.backups.url (not (or .Values.secretSettings.PEAT_KEK $settings.PEAT_VAULT_ADDR $settings.PEAT_KMS_KEY_ARN)) }}
+{{- fail "a key that the chart generates is lost with the site, and the backups with it: keep a copy elsewhere and name its Secret in secretSettings.PEAT_KEK, or use Vault or AWS KMS" }}
+{{- end }}
 {{- if and .Values.maintenance.args $replicas }}
 {{- fail "maintenance requires a stopped cluster: set replicas to 0, or maintenance.args to []" }}
 {{- end }}

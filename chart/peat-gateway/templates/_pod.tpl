@@ -77,6 +77,8 @@ PEAT_FILE_SINK_DIR: /sinks
 {{- end }}
 {{- if .Values.backups.claimName }}
 PEAT_BACKUP_DIR: /backups
+{{- else if .Values.backups.url }}
+PEAT_BACKUP_DIR: {{ quote .Values.backups.url }}
 {{- end }}
 {{- range $variable, $_ := include "peat.secretSettings" . | fromYaml }}
 {{ $variable }}{{ if not (hasSuffix "_CA" $variable) }}_FILE{{ end }}: /etc/peat-gateway/secrets/{{ $variable }}
@@ -86,4 +88,13 @@ PEAT_BACKUP_DIR: /backups
 {{/* Formats a setting's value as a string. Helm parses numbers as floats and would print 86400000 as 8.64e+07. */}}
 {{- define "peat.settingText" -}}
 {{ if kindIs "slice" . }}{{ join "," . }}{{ else if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{/* The bucket's credentials, as entries of a container's `env`. */}}
+{{- define "peat.backupEnv" -}}
+{{- with $secret := .Values.backups.credentialsSecret }}
+{{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+- {name: {{ . }}, valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ . }}}}}
+{{- end }}
+{{- end }}
 {{- end }}

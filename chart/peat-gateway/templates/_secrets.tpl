@@ -30,8 +30,10 @@ Such a Secret stays in the release, because Helm would otherwise delete it or fa
 {{/* The arguments that select the Secrets that the Job is responsible for, as a JSON list. */}}
 {{- define "peat.secretsJobArgs" -}}
 {{- $args := list }}
+{{- /* A new key couldn't decrypt the backup, and being immutable, it would keep the real one from being synced. */}}
+{{- $isRestoring := has "restore" (.Values.maintenance.args | default list) }}
 {{- range $secret := include "peat.secretSettings" . | fromYaml }}
-{{- if and $secret.generated (not (include "peat.helmSecret" (list $ $secret.name) | fromJson)) }}
+{{- if and $secret.generated (not (and $isRestoring (eq $secret.key "kek"))) (not (include "peat.helmSecret" (list $ $secret.name) | fromJson)) }}
 {{- $args = append $args (printf "--create=%s" $secret.key) }}
 {{- end }}
 {{- end }}

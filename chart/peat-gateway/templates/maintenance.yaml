@@ -1,4 +1,11 @@
 {{- if .Values.maintenance.args }}
+{{- /* A backup in a bucket is encrypted, so the Job needs the nodes' keys and their access to the bucket. */}}
+{{- $bucket := .Values.backups.url }}
+{{- $keySettings := "^PEAT_(KEK|KEY_|KMS_|VAULT_)" }}
+{{- $keys := dict }}
+{{- range $variable, $from := .Values.secretSettings }}
+{{- if and $bucket (regexMatch $keySettings $variable) }}{{ $_ := set $keys $variable $from }}{{ end }}
+{{- end }}
 # Jobs are immutable, so each release revision gets its own. The hash serves tools whose revision is always 1.
 apiVersion: batch/v1
 kind: Job
@@ -15,16 +22,42 @@ spec:
       {{- include "peat.pod" . | nindent 6 }}
       restartPolicy: Never
       serviceAccountName: {{ include "peat.serviceAccount" . }}
-      automountServiceAccountToken: false
+      automountServiceAccountToken: {{ and (not (empty $bucket)) (hasKey .Values.settings "PEAT_VAULT_ROLE") }}
       containers:
         - name: maintenance
           {{- include "peat.container" . | nindent 10 }}
           args: {{ toJson .Values.maintenance.args }}
           workingDir: /var/lib/peat-gateway
+          {{- if $bucket }}
+          env:
+            - {name: PEAT_BACKUP_DIR, value: {{ quote $bucket }}}
+            - {name: TMPDIR, value: /var/lib/peat-gateway}
+            {{- range $variable, $value := include "peat.derivedSettings" . | fromYaml }}
+            {{- if hasKey $keys (trimSuffix "_FILE" $variable) }}
+            - {name: {{ $variable }}, value: {{ quote $value }}}
+            {{- end }}
+            {{- end }}
+            {{- range $variable, $value := .Values.settings }}
+            {{- if regexMatch $keySettings $variable }}
+            - {name: {{ $variable }}, value: {{ include "peat.settingText" $value | replace "$" "$$" | quote }}}
+            {{- end }}
+            {{- end }}
+            {{- include "peat.backupEnv" . | indent 12 }}
+            {{- include "peat.trustEnv" (list . .Values.extraEnv) | indent 12 }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          {{- end }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/peat-gateway}
             {{- if .Values.backups.claimName }}
             - {name: backups, mountPath: /backups, readOnly: true}
+            {{- end }}
+            {{- if $keys }}
+            - {name: secrets, mountPath: /etc/peat-gateway, readOnly: true}
+            {{- end }}
+            {{- if $bucket }}
+            {{- include "peat.trustMount" . | indent 12 }}
             {{- end }}
       volumes:
         - name: data
@@ -32,5 +65,19 @@ spec:
         {{- with .Values.backups.claimName }}
         - name: backups
           persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
+        {{- if $keys }}
+        - name: secrets
+          projected:
+            defaultMode: 0440
+            sources:
+              {{- range $variable, $from := $keys }}
+              - secret:
+                  name: {{ quote $from.name }}
+                  items: [{key: {{ quote $from.key }}, path: secrets/{{ $variable }}}]
+              {{- end }}
+        {{- end }}
+        {{- if $bucket }}
+        {{- include "peat.trustVolume" . | indent 8 }}
         {{- end }}
 {{- end }}

@@ -55,6 +55,7 @@ spec:
             {{- range $variable, $value := .Values.settings }}
             - {name: {{ $variable }}, value: {{ include "peat.settingText" $value | replace "$" "$$" | quote }}}
             {{- end }}
+            {{- include "peat.backupEnv" . | indent 12 }}
             {{- include "peat.trustEnv" (list . .Values.extraEnv) | indent 12 }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
