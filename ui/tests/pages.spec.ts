@@ -86,6 +86,7 @@ test('organization pages are accessible and fit the viewport', async ({ user, si
     devices: `${COAST}/certificates?name=drone`,
     device: `${COAST}/certificates/drone-7`,
     revocations: `${COAST}/revocations`,
+    rotation: `${COAST}/rotation`,
     policies: `${COAST}/policies`,
     tokens: `${COAST}/tokens`,
     history: `${COAST}/history`,

@@ -1,9 +1,11 @@
 <!-- @component A provider's SCIM endpoint. -->
 <script lang="ts">
   import { disableScim, issueScimToken } from '$lib/access/lifecycle';
+  import ScimTrust from '$lib/access/ScimTrust.svelte';
   import { read } from '$lib/api/cache';
   import { connection } from '$lib/api/connection.svelte';
   import type { RowOf } from '$lib/api/routes';
+  import { session } from '$lib/api/session.svelte';
   import Code from '$lib/components/Code.svelte';
   import Loaded from '$lib/components/Loaded.svelte';
   import Part from '$lib/components/Part.svelte';
@@ -33,5 +35,6 @@
         </p>
       {/if}
     </Part>
+    {#if enabled && session.may('access:read', { org_id: provider.org_id })}<ScimTrust {provider} />{/if}
   {/snippet}
 </Loaded>

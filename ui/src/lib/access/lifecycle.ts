@@ -1,16 +1,19 @@
 // Offboarding, and a provider's SCIM token.
 
 import { providerField } from '$lib/access/scope';
-import { send } from '$lib/api/client';
-import type { RowOf } from '$lib/api/routes';
+import { readOnce, send } from '$lib/api/client';
+import type { RowOf, Schemas } from '$lib/api/routes';
 import type { Scope } from '$lib/api/session.svelte';
 import type { Act } from '$lib/forms/acts.svelte';
-import { REASON, reasonOption } from '$lib/forms/fields';
+import { type Entered, REASON, reasonOption } from '$lib/forms/fields';
 import { commandLine, periodOption } from '$lib/text/shell';
+import { DAY_MS } from '$lib/text/units';
 
 type Provider = RowOf<'/access/idps'>;
 
 export function offboard(scope: Scope): Act {
+  const personOf = (form: Entered) => ({ name: form.text('name'), provider: form.text('provider') });
+  const tokensOf = (form: Entered) => readOnce('/access/enrollment-tokens', {}, personOf(form));
   return {
     label: 'Offboard…',
     permission: 'access:change',
@@ -28,18 +31,28 @@ export function offboard(scope: Scope): Act {
           required: true,
         },
         providerField(scope.org_id ?? undefined),
+        { name: 'revokes', label: 'Also revoke the enrollment tokens that the user created', kind: 'check' },
         REASON,
       ],
+      warnings: async (form) =>
+        (await tokensOf(form)).map(
+          ({ label, app_id }) =>
+            `The enrollment token “${label}” of ${app_id} ${form.flag('revokes') ? 'will be revoked' : 'will still admit devices'}.`,
+        ),
       command: (form) =>
         commandLine('offboard', [form.text('name')], {
           provider: form.text('provider'),
+          'revoke-enrollment-tokens': form.flag('revokes'),
           ...reasonOption(form),
         }),
     },
     async run(form) {
-      const body = { name: form.text('name'), provider: form.text('provider') };
+      const body = personOf(form);
+      const tokens = form.flag('revokes') ? await tokensOf(form) : [];
       const options = { body, reason: form.text('reason') };
       const { sessions, api_tokens, approvals } = await send('post', '/access/offboardings', {}, options);
+      for (const { org_id, token_id } of tokens)
+        await send('post', '/orgs/{org_id}/tokens/{token_id}/revoke', { org_id, token_id });
       return {
         message: `Offboarded ${body.name}. Sessions: ${sessions}, API tokens: ${api_tokens}, approvals: ${approvals}.`,
       };
@@ -88,13 +101,40 @@ export function disableScim({ org_id, provider }: Provider): Act {
     dialog: {
       title: `Disable SCIM for ${provider}`,
       submit: 'Disable',
-      text: 'This deletes the token and all provisioned users and groups. Deactivated users are no longer blocked.',
+      text: 'This deletes the token and all provisioned users and groups. Everyone must sign in again, and the provider’s claims then decide alone.',
       fields: [REASON],
       command: (form) => commandLine('scim disable', [provider], reasonOption(form)),
     },
     async run(form) {
       await send('delete', '/access/scim/{provider}', { provider }, { reason: form.text('reason') });
       return { message: 'SCIM disabled.' };
+    },
+  };
+}
+
+export function editScimTrust({ org_id, provider }: Provider, trust: Schemas['ScimTrust']): Act {
+  return {
+    label: 'Edit trust…',
+    permission: 'idp:change',
+    scope: { org_id },
+    dialog: {
+      title: `Trust in the directory of ${provider}`,
+      submit: 'Save',
+      values: { trust_ms: `${trust.trust_ms / DAY_MS} d`, exempt: trust.exempt.join('\n') },
+      fields: [
+        { name: 'trust_ms', label: 'Trusted without a request for', hint: 'At most 365 d.' },
+        {
+          name: 'exempt',
+          label: 'Exempt subjects',
+          kind: 'lines',
+          hint: 'One per line. They can sign in without a SCIM user, so SCIM can’t end their access.',
+        },
+      ],
+    },
+    async run(form) {
+      const body = { trust_ms: form.milliseconds('trust_ms'), exempt: form.list('exempt', /\n/) };
+      await send('patch', '/access/scim/{provider}/trust', { provider }, { body });
+      return { message: 'Saved.' };
     },
   };
 }

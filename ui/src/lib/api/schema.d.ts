@@ -56,6 +56,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/access/enrollment-tokens": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the usable enrollment tokens that a person has created, which offboarding doesn't revoke. */
+        get: operations["list_created_tokens"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/access/idps": {
         parameters: {
             query?: never;
@@ -194,11 +211,29 @@ export interface paths {
         put?: never;
         /** Enables SCIM for a provider, or replaces its SCIM token. The old token stops working immediately. */
         post: operations["issue_scim_token"];
-        /** Deletes a provider's SCIM token, users and groups. Deactivated users are no longer blocked. */
+        /** Deletes a provider's SCIM token, users and groups. Its users must sign in again, and their claims then decide alone. */
         delete: operations["disable_scim"];
         options?: never;
         head?: never;
         patch?: never;
+        trace?: never;
+    };
+    "/access/scim/{provider}/trust": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns how far a provider's SCIM directory is trusted, and lists the people whom it doesn't match. */
+        get: operations["get_scim_trust"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        /** Changes how long a SCIM directory is trusted without a request, or who may sign in without a matching user. */
+        patch: operations["update_scim_trust"];
         trace?: never;
     };
     "/access/sessions": {
@@ -746,7 +781,8 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        get?: never;
+        /** Lists what releasing a restored cluster does to each sink's destination. Empty unless the cluster is held. */
+        get: operations["preview_release"];
         put?: never;
         /**
          * Allows a restored cluster to deliver events and observe meshes. A restored cluster waits for this
@@ -1980,9 +2016,29 @@ export interface paths {
         put?: never;
         /**
          * Renews a certificate for the holder of its key, once two thirds of its lifetime have passed. An earlier
-         *     request, or one with a superseded certificate, returns the latest existing certificate.
+         *     request, or one with a superseded certificate, returns the latest existing certificate. After a rotation, a
+         *     certificate is due at once, and the response has the new credentials. A certificate that has expired beyond the
+         *     formation's grace becomes a pending enrollment, and the request fails until an operator approves it.
          */
         post: operations["renew_certificate"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/renewal-grace": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns how long after its expiration a certificate can be renewed. */
+        get: operations["get_renewal_grace"];
+        /** Sets how long after its expiration a certificate can be renewed. */
+        put: operations["set_renewal_grace"];
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -2017,6 +2073,44 @@ export interface paths {
         get: operations["list_revocations"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/rotation": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns a formation's latest rotation, and which devices have moved to its credentials. */
+        get: operations["get_rotation"];
+        put?: never;
+        /**
+         * Replaces a formation's secret, its authority or both. The old credentials work until the rotation is finished,
+         *     unless it is an emergency. A new secret also revokes the formation's enrollment tokens.
+         */
+        post: operations["start_rotation"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/rotation/finish": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Ends the old credentials. Devices that haven't moved are disconnected until they do. */
+        post: operations["finish_rotation"];
         delete?: never;
         options?: never;
         head?: never;
@@ -6662,6 +6756,21 @@ export interface components {
             /** @description The certificate in the mesh's wire format, in hexadecimal. */
             certificate: string;
         };
+        /** @description What releasing a restored cluster does to one sink's destination. */
+        ReleaseEffect: {
+            /** @description Where the sink delivers to. Contains no secrets. */
+            destination: string;
+            /** @description What happens to the destination, in one or two sentences. */
+            effect: string;
+            /** @description The sink's type, such as `Postgres`. */
+            kind: string;
+            /** @description The sink's name, if it has one. */
+            name?: string | null;
+            /** @description The organization that owns the sink. */
+            org_id: string;
+            /** @description The sink's ID. */
+            sink_id: string;
+        };
         /** @description Options for removing a member. */
         Removal: {
             /** @description Removes the member even if too few reachable voters would remain. Requires `reason`. */
@@ -6697,6 +6806,23 @@ export interface components {
              * @description Unix time in ms at which the device signed the request.
              */
             timestamp_ms: number;
+        };
+        /** @description How a formation treats devices that return after their certificate has expired. */
+        RenewalGrace: {
+            /**
+             * Format: int64
+             * @description How long after its expiration a certificate can be renewed, in ms; at most 30 days. After that, the device
+             *     needs a credential or an operator's approval.
+             */
+            grace_ms: number;
+        };
+        /** @description The response to a renewal. After a rotation, it also has the formation's current credentials. */
+        RenewedView: components["schemas"]["CertificateView"] & {
+            /** @description The public key of the mesh's authority, in hexadecimal. */
+            authority_public_key?: string | null;
+            /** @description The formation's secret in hexadecimal, if the formation shares it. */
+            formation_secret?: string | null;
+            gateway?: components["schemas"]["MeshGateway"] | null;
         };
         /** @description The decision about a pending repair. */
         RepairDecision: {
@@ -6902,6 +7028,77 @@ export interface components {
          * @enum {string}
          */
         RoleView: "leader" | "follower" | "candidate" | "learner" | "down";
+        /** @description A device's progress in a rotation. */
+        RotatingDevice: {
+            /** @description The device's endpoint ID: 64 hexadecimal digits. */
+            endpoint_id: string;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the device was last connected; null if it never was with this endpoint ID.
+             */
+            last_seen?: number | null;
+            /** @description Whether the device has the new credentials. */
+            moved: boolean;
+            /** @description The node ID in the device's certificate; null if it has none. */
+            node_id?: string | null;
+            /** @description Whether the device moves by renewing its certificate. Otherwise, an operator must give it the new settings. */
+            renews: boolean;
+        };
+        /**
+         * @description A request to rotate a formation's credentials. If it selects neither the secret nor the authority, the secret is
+         *     rotated.
+         */
+        RotationBody: {
+            /** @description Replaces the key that signs certificates. */
+            authority?: boolean;
+            /** @description Ends the old credentials at once, including those of a rotation that is in progress. */
+            emergency?: boolean;
+            /** @description Replaces the secret that all devices share. */
+            secret?: boolean;
+            /** @description The new secret: 32 bytes in standard base64. Implies `secret`. Default: a random one. */
+            shared_key?: string | null;
+        };
+        /** @description A formation's latest rotation, and which devices have moved to its credentials. */
+        RotationView: {
+            /** @description Whether the rotation replaces the authority. */
+            authority: boolean;
+            /**
+             * @description At most 5,000 devices, those that are waiting first. Revoked devices aren't included. Empty if the caller lacks
+             *     permission to read certificates.
+             */
+            devices: components["schemas"]["RotatingDevice"][];
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the old credentials ended.
+             */
+            finished_at?: number | null;
+            /**
+             * Format: int64
+             * @description 1 for a formation's first credentials, and one more after each rotation.
+             */
+            generation: number;
+            /** @description Whether the old credentials still work beside the new ones. */
+            in_progress: boolean;
+            /**
+             * Format: int64
+             * @description The number of devices that have the new credentials.
+             */
+            moved: number;
+            /** @description Whether the rotation replaces the secret. */
+            secret: boolean;
+            /**
+             * Format: int64
+             * @description Unix time in ms; null if the formation was never rotated.
+             */
+            started_at?: number | null;
+            /** @description The principal that started the rotation. */
+            started_by?: string | null;
+            /**
+             * Format: int64
+             * @description The number of devices that don't have them yet.
+             */
+            waiting: number;
+        };
         /** @description An admission rule. Its condition is either `when`, or `claim_key` with `claim_value`. */
         RuleBody: {
             /** @description Limits the rule to one formation. */
@@ -7090,6 +7287,40 @@ export interface components {
              * @description The token's lifetime in ms, at most 365 days. Default: 365 days.
              */
             valid_for_ms?: number | null;
+        };
+        /** @description How far a provider's SCIM directory is trusted, and whom it doesn't match. */
+        ScimTrust: {
+            /**
+             * Format: int64
+             * @description Unix time in ms of the provider's last request, to within an hour; null before cluster version 9.
+             */
+            contacted_at?: number | null;
+            /** @description The subjects who may sign in although no user matches them. */
+            exempt: string[];
+            /**
+             * Format: int64
+             * @description How long the directory is trusted without a request, in ms.
+             */
+            trust_ms: number;
+            /** @description Whether the directory is trusted to be up to date. If not, its groups count only if the user's claims agree. */
+            trusted: boolean;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the trust ends, unless the provider sends a request and the token is still valid.
+             */
+            trusted_until: number;
+            /** @description The people who have signed in or tried to, and whom no single user matches. At most 1,000, most recent first. */
+            unmatched: components["schemas"]["UnmatchedPerson"][];
+        };
+        /** @description Changes to the trust in a SCIM directory. Omitted fields keep their values. */
+        ScimTrustPatch: {
+            /** @description At most 100 subjects who may sign in although no user matches them. Replaces the current list. */
+            exempt?: string[] | null;
+            /**
+             * Format: int64
+             * @description How long the directory is trusted without a request, in ms; at most 365 days.
+             */
+            trust_ms?: number | null;
         };
         /** @description A provider's SCIM endpoint. */
         ScimView: {
@@ -7787,6 +8018,20 @@ export interface components {
              */
             enabled: boolean;
         };
+        /** @description A person whom a SCIM directory doesn't match. */
+        UnmatchedPerson: {
+            /** @description Whether the person is denied access. An exempt person isn't, and nobody is while the directory has no users. */
+            denied: boolean;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the provider last confirmed the person.
+             */
+            last_seen: number;
+            /** @description The name that the person last signed in with. */
+            name: string;
+            /** @description The provider's stable ID for the person. */
+            subject: string;
+        };
         /** @description A request to finish an upgrade, with the members that are not required to respond. */
         UpgradeOrder: {
             /**
@@ -8205,6 +8450,70 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["AccessVerdict"];
                 };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_created_tokens: {
+        parameters: {
+            query: {
+                /** @description The provider that the person signs in with: `ORG:ID`, or `ID` for a platform provider. */
+                provider: string;
+                /** @description The person's name as in role bindings, or `sub:` followed by the subject. */
+                name: string;
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TokenView"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description Error */
             default: {
@@ -9014,6 +9323,129 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_scim_trust: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The identity provider: ORG:ID, or ID for a platform provider */
+                provider: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ScimTrust"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    update_scim_trust: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The identity provider: ORG:ID, or ID for a platform provider */
+                provider: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ScimTrustPatch"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ScimTrust"];
+                };
             };
             /** @description Error */
             default: {
@@ -11146,6 +11578,66 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["MembershipChangedView"];
                 };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    preview_release: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ReleaseEffect"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description Error */
             default: {
@@ -16613,7 +17105,134 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["CertificateView"];
+                    "application/json": components["schemas"]["RenewedView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_renewal_grace: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RenewalGrace"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    set_renewal_grace: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["RenewalGrace"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RenewalGrace"];
                 };
             };
             /** @description Error */
@@ -16754,6 +17373,191 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_rotation: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RotationView"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    start_rotation: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RotationBody"] | null;
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RotationView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    finish_rotation: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RotationView"];
+                };
             };
             /** @description Error */
             default: {

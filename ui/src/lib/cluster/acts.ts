@@ -1,5 +1,5 @@
 import { to } from '$lib/address';
-import { send } from '$lib/api/client';
+import { readOnce, send } from '$lib/api/client';
 import type { Schemas } from '$lib/api/routes';
 import { type ClusterStatus, type Member, memberTone, membersByName } from '$lib/cluster/members';
 import type { Act } from '$lib/forms/acts.svelte';
@@ -192,6 +192,10 @@ export function releaseCluster({ unknown }: Schemas['RestoredView']): Act {
       title: 'Release the restored cluster',
       submit: 'Release',
       text: `The gateway resumes observing formations and delivering to sinks. Not covered by the backup: ${unknown.join('; ')}.`,
+      preview: async () =>
+        (await readOnce('/cluster/release', {}))
+          .map(({ org_id, name, sink_id, effect }) => `${org_id}/${name ?? sink_id}: ${effect}`)
+          .join('\n'),
       typed: 'release',
       command: () => commandLine('cluster release'),
     },

@@ -97,7 +97,7 @@ export function revokeCertificate(
 ): Act {
   const verb = eject ? 'Eject' : 'Revoke';
   const reach =
-    "The gateway closes the device's connections and never certifies its key again. This does not affect devices that already hold its certificate (until they restart) or devices that don't require one, because the revoked device still has the formation's secret. Its writes still arrive if a neighbor relays them; received_from then names the neighbor.";
+    "The gateway closes the device's connections and never certifies its key again. This does not affect devices that already hold its certificate (until they restart) or devices that don't require one, because the revoked device still has the formation's secret. Its writes still arrive if a neighbor relays them; received_from then names the neighbor. If the device is in the wrong hands, also replace the secret on the formation's Rotation page.";
   return {
     label: `${verb}…`,
     permission: 'certificate:revoke',

@@ -12,6 +12,7 @@ import { renewalIsOverdue } from '$lib/devices/certificates';
 import { formationName, formationPage } from '$lib/formations/acts';
 import { FORMATIONS_MAX, allCompleteness } from '$lib/formations/completeness';
 import type { Act } from '$lib/forms/acts.svelte';
+import { backupProblems } from '$lib/overview/backups';
 import { readableResponse } from '$lib/sinks/letters';
 import { isTroubled, sinkName, sinkState } from '$lib/sinks/states';
 import { asSentence, inWords, withMarks } from '$lib/text/names';
@@ -237,22 +238,8 @@ function certificateNeeds(): Need[] {
 }
 
 function backupNeeds(): Need[] {
-  const nodes = sources().backups?.data;
-  return (
-    nodes?.flatMap(({ name, backups }): Need[] =>
-      backups?.failure
-        ? [
-            {
-              tone: 'warn',
-              text: `The last backup of ${name} failed`,
-              detail: backups.failure.reason,
-              since: backups.failure.at,
-              href: to`/cluster/backups`,
-            },
-          ]
-        : [],
-    ) ?? []
-  );
+  const problems = backupProblems(sources().backups?.data ?? [], connection.now);
+  return problems.map((problem) => ({ ...problem, tone: 'warn', href: to`/cluster/backups` }));
 }
 
 /** Returns all issues, most severe first. */

@@ -35,7 +35,7 @@
       key={({ node_id }) => node_id}
       columns={['Node', 'State', 'Last', 'Next', 'Retained']}
       numeric={['Retained']}
-      empty="Scheduled backups are not configured on any node. Set PEAT_BACKUP_DIR to a directory outside the data directory, and restart the node."
+      empty="Scheduled backups are not configured on any node. Set PEAT_BACKUP_DIR to s3://BUCKET/PREFIX or to a directory outside the data directory, and restart the node."
       command={commandLine('snapshot save', ['today.snapshot'])}
     >
       {#snippet cells({ name, problem, backups })}
@@ -59,7 +59,7 @@
       {#snippet details({ backups })}
         {#each backups?.snapshots ?? [] as snapshot (snapshot.name)}
           <p>
-            <code>{backups?.directory}/{snapshot.name}</code>
+            <code>{backups?.directory.replace(/\/?(\?|$)/, `/${snapshot.name}$1`)}</code>
             · {byteSize(snapshot.bytes)} · <Time at={snapshot.saved_at} />
           </p>
         {:else}

@@ -33,6 +33,7 @@
           ['Connect a device', `${base}/connect`],
           ['Devices', `${base}/certificates`, 'certificate:read'],
           ['Revocations', `${base}/revocations`, 'certificate:read'],
+          ['Rotation', `${base}/rotation`],
           ['Tokens', `${base}/tokens`, 'token:read'],
           ['Documents', `${base}/documents`, 'document:read'],
           ['Policies', `${base}/policies`],
