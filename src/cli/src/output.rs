@@ -88,6 +88,7 @@ const TIMESTAMP_FIELDS: &[&str] = &[
     "admitted_at",
     "began_at",
     "clock_ms",
+    "contacted_at",
     "created_at",
     "expires_at",
     "ended_at",
@@ -112,7 +113,9 @@ const TIMESTAMP_FIELDS: &[&str] = &[
     "set_aside_at",
     "signed_at",
     "since",
+    "started_at",
     "timestamp_ms",
+    "trusted_until",
     "unsigned_until",
     "updated_at",
 ];
@@ -123,7 +126,8 @@ fn field_cell(record: &Value, pointer: &str) -> String {
     let name = pointer.rsplit('/').next().unwrap_or_default();
     match value.and_then(Value::as_u64) {
         Some(ms) if TIMESTAMP_FIELDS.contains(&name) => format_timestamp(ms),
-        Some(ms) if name == "certificate_validity_ms" => format_duration(ms),
+        Some(ms) if matches!(name, "certificate_validity_ms" | "trust_ms") => format_duration(ms),
+        Some(ms @ 1..) if name == "grace_ms" => format_duration(ms),
         _ => replace_invisible(&words::of_field(name, value.unwrap_or(&Value::Null))),
     }
 }
