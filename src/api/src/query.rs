@@ -40,7 +40,12 @@ impl<'a> QueryString<'a> {
         serde_path_to_error::deserialize(self).map_err(|error| {
             match error.path().iter().next_back() {
                 Some(Segment::Map { key }) => invalid_parameter(key, &expectation(error.inner())),
-                _ => Error::internal(format!("failed to parse the query parameters: {error}")),
+                _ => match error.inner().to_string().strip_prefix("missing field ") {
+                    Some(name) => invalid_parameter(name.trim_matches('`'), "is required"),
+                    None => {
+                        Error::internal(format!("failed to parse the query parameters: {error}"))
+                    }
+                },
             }
         })
     }

@@ -265,7 +265,12 @@ impl RecordedCluster {
             let fill = |path: String, (name, id): &(&str, String)| {
                 path.replace(&format!("{{{name}}}"), id)
             };
-            let path = self.ids.iter().fold(route.clone(), fill);
+            let query = if route == "/access/enrollment-tokens" {
+                "?provider={provider}&name=ann"
+            } else {
+                ""
+            };
+            let path = self.ids.iter().fold(format!("{route}{query}"), fill);
             assert!(!path.contains('{'), "add a value for the placeholder in {path}");
             for node in 0..self.cluster.nodes.len() {
                 let api = self.cluster.api(node);

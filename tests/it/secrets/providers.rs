@@ -23,6 +23,7 @@ impl RecordedCluster {
         }
         self.canaries.push(Canary::sealed("a provider's client secret", CLIENT_SECRET));
         self.ids.push(("idp_id", "corp".to_owned()));
+        self.ids.push(("provider", "acme:corp".to_owned()));
         self.ids.push(("crl_id", "00".repeat(32)));
         let scim = self.run_ok("scim enable corp --org acme").await;
         let random = scim["secret"].as_str().and_then(|token| token.rsplit('_').nth(1));

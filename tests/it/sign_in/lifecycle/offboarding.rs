@@ -82,7 +82,10 @@ async fn offboarding_revokes_everything_that_one_person_holds(fixture: &Fixture)
             .contains("no person")
     );
     let revoked = fixture.cli("offboard Ann@Example.com --provider acme:corp").json();
-    assert_eq!(revoked, json!({"sessions": 1, "api_tokens": 3, "approvals": 1}));
+    assert_eq!(
+        revoked,
+        json!({"sessions": 1, "api_tokens": 3, "approvals": 1, "enrollment_tokens": []})
+    );
     fixture.assert_audited("offboard_person", "Ann@Example.com").await;
     assert_response(&fixture.corp_access_token(&access_token).await, 401, "offboarded");
     // Signing in again brings nothing back.

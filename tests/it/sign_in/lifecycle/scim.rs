@@ -235,6 +235,9 @@ fn scim_fails_closed() {
         );
         fixture.corp_session("bob").await;
 
+        let nameless =
+            api.get("/access/enrollment-tokens?provider=acme:corp").await.expect("a response");
+        assert_response(&nameless, 400, "'name' is required");
         let offboard = |options: &str| {
             fixture.cli(&format!("offboard sub:ann --provider acme:corp{options}")).json()["enrollment_tokens"].clone()
         };
