@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clap::builder::TypedValueParser;
+use clap::builder::{ArgPredicate, TypedValueParser};
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::{AffectedDevicesQuery, ScopeQuery};
 use peat_gateway_api_types::{
@@ -114,8 +114,9 @@ enum Verb {
     Create {
         #[command(flatten)]
         app: FormationArgument,
-        /// Enrollment policy, which determines what a device needs to enroll [default: the genesis's, or controlled]
-        #[arg(long, value_parser = policy())]
+        /// Enrollment policy, which determines what a device needs to enroll. A strict genesis stays strict
+        #[arg(long, value_parser = policy(), default_value = "controlled")]
+        #[arg(default_value_if("genesis_file", ArgPredicate::IsPresent, None))]
         policy: Option<Policy>,
         /// Device to dial, as `host:port` or `name@host:port`; can be repeated
         #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',')]

@@ -51,7 +51,7 @@ enum Command {
     /// Run a mesh node that writes documents into a formation
     MeshNode(Box<peat_gateway_mesh_node::Arguments>),
     #[command(flatten)]
-    Client(peat_gateway_cli::Command),
+    Client(Box<peat_gateway_cli::Command>),
     /// Import the redb file or Postgres database of the single-node gateway into a running cluster
     Import(Box<peat_gateway_import::Arguments>),
     /// Benchmark this gateway, and compare it with etcd if installed (not in the container image)
@@ -120,7 +120,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         }
         Some(Command::Client(mut command)) => {
             let _decrypted = encrypted_backup::decrypt_source(&mut command)?;
-            peat_gateway_cli::run(command)
+            peat_gateway_cli::run(*command)
         }
         Some(Command::Import(arguments)) => on_this_thread(peat_gateway_import::run(*arguments))?,
         Some(Command::Bench(arguments)) => Err(tool::exec("bench", &arguments)),
