@@ -161,22 +161,12 @@ fn getting_started_page_runs_as_written() {
 
 #[test]
 fn page_on_bootstrapping_a_cluster_runs_as_written() {
-    run_page("bootstrap.md");
+    run_page("README.md");
 }
 
 #[test]
-fn page_on_adding_a_node_runs_as_written() {
-    run_page("add.md");
-}
-
-#[test]
-fn page_on_removing_a_node_runs_as_written() {
-    run_page("remove.md");
-}
-
-#[test]
-fn page_on_replacing_a_node_runs_as_written() {
-    run_page("replace.md");
+fn page_on_adding_replacing_and_removing_nodes_runs_as_written() {
+    run_page("members.md");
 }
 
 /// Runs the commands in a page's console blocks in one shell, in a separate network namespace.
