@@ -55,7 +55,7 @@ tls:
 # The cluster's DNS domain, for the fully qualified names in the API's certificate.
 clusterDomain: cluster.local
 
-# The Job that creates the key, the tokens and the `chart` certificates (see docs/operations/gitops.md).
+# The Job that creates the key, the tokens and the `chart` certificates (see docs/operations/kubernetes.md).
 secretsJob:
   # A full image reference. Defaults to `image`; set it if that image lacks the command `init-secrets`.
   image: ""
