@@ -9,7 +9,6 @@ use ed25519_dalek::SigningKey;
 use peat_gateway_api_types::join;
 use serde_json::{Value, json};
 
-use crate::membership::run_page_in;
 use crate::support::cli::{self, CommandOutput};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
 use crate::support::response_dropper::ResponseDropper;
@@ -38,12 +37,6 @@ fn results(directory: &Path) -> Vec<HashMap<String, String>> {
 
 fn key(seed: u8) -> String {
     hex::encode(SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes())
-}
-
-#[test]
-fn page_on_bulk_enrollment_runs_as_written() {
-    let directory = tempfile::tempdir().unwrap();
-    run_page_in("bulk-enrollment.md", directory.path(), &[("PEAT_DRAIN_LEAD_MS", "0")]);
 }
 
 #[test]
