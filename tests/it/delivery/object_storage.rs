@@ -17,7 +17,7 @@ use crate::support::{cli, ports, root, wait_for};
 
 /// Runs the manual's query on a sink's folder, and returns each collection's numbers of documents and events.
 fn count(duckdb: &Path, folder: &Path) -> String {
-    let page = fs::read_to_string(root().join("docs/reference/sinks/s3.md")).expect("the page");
+    let page = fs::read_to_string(root().join("docs/reference/sinks/files.md")).expect("the page");
     let query = page.split("```").find_map(|block| block.strip_prefix("sql")).expect("a query");
     let query = query.replace("s3://lake/peat/acme/events", folder.to_str().expect("text"));
     let output = Command::new(duckdb)
