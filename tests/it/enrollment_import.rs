@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 use peat_gateway_api_types::join;
@@ -145,5 +146,45 @@ fn a_spreadsheet_is_imported_once_despite_errors_and_a_lost_response() {
         let after = results(directory);
         assert_ne!(after[1]["token"], first_token);
         assert_eq!((&after[3]["token"], token_count().await), (&rows[3]["token"], 3));
+    });
+}
+
+#[test]
+fn a_list_that_exceeds_the_device_quota_warns_and_its_last_device_is_told_why() {
+    support::runtime().block_on(async {
+        let cluster = Cluster::start_relaxed(1).await;
+        let (api, url, directory) = (cluster.any(), cluster.nodes[0].url(), cluster.directory());
+        let quotas = json!({"max_peers_per_formation": 2});
+        let org = json!({"org_id": "acme", "display_name": "Acme", "quotas": quotas});
+        api.create("/orgs", &org).await;
+        api.create("/orgs/acme/formations", &json!({"app_id": "field"})).await;
+        let import = async |list: &str, options: &str| {
+            fs::write(directory.join("list.csv"), list).unwrap();
+            run(directory, &url, &format!("{IMPORT}{options}")).await.failed(0)
+        };
+
+        let fits = import(&format!("name,public_key\na,\nmast,{}\n", key(1)), "").await;
+        assert!(!fits.contains("quota"), "{fits}");
+        // The unused token of the first list counts too.
+        for options in [" --dry-run", "", ""] {
+            let over = import("name\nb\n", options).await;
+            assert!(over.contains("(2) has room for only 1 of the 2"), "{over}");
+            assert!(over.contains("org update acme --max-peers-per-formation 3"), "{over}");
+        }
+
+        import(&format!("name,public_key\nrelay,{}\n", key(2)), "").await;
+        fs::write(directory.join("join"), &results(directory)[0]["join"]).unwrap();
+        let log = directory.join("device.log");
+        let mut device = command();
+        device.args("mesh-node --name a --join-file join --state a".split(' '));
+        device.current_dir(directory).env("PEAT_LOG", "warn");
+        device.stderr(fs::File::create(&log).unwrap());
+        let _device = tokio::process::Command::from(device).kill_on_drop(true).spawn().unwrap();
+        let output = support::wait_for("the reason", Duration::from_secs(60), || async {
+            let output = fs::read_to_string(&log).unwrap();
+            if output.contains("2 valid certificates") { Ok(output) } else { Err(output) }
+        })
+        .await;
+        assert!(!output.contains("approve"), "{output}");
     });
 }

@@ -374,20 +374,24 @@ async fn enroll(
         let application = Application { timestamp_ms: unix_ms(), ..application.clone() };
         let request = EnrollmentRequest::sign(application, device)
             .map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
-        match endpoint.enroll(gateway, &request).await.map(|response| response.decision) {
-            Ok(Decision::Approved { certificate, formation_secret: Some(secret) }) => {
+        let explained = endpoint.enroll_explained(gateway, &request).await;
+        match explained.map(|one| (one.response.decision, one.pending_reason)) {
+            Ok((Decision::Approved { certificate, formation_secret: Some(secret) }, _)) => {
                 break Ok((*certificate, secret));
             }
-            Ok(Decision::Approved { formation_secret: None, .. }) => {
+            Ok((Decision::Approved { formation_secret: None, .. }, _)) => {
                 let missing = "the gateway admitted this node but doesn't share the formation's secret; enable \
                                `shares_secret` on the formation, or use --credentials";
                 break Err(Failure::new(Exit::Failed, missing));
             }
-            Ok(Decision::Denied { reason } | Decision::Revoked { reason }) => {
+            Ok((Decision::Denied { reason } | Decision::Revoked { reason }, _)) => {
                 let message = format!("the gateway denied this node's enrollment: {reason}");
                 break Err(Failure::new(Exit::Forbidden, message));
             }
-            Ok(Decision::Pending) => {
+            Ok((Decision::Pending, Some(reason))) => {
+                tracing::warn!(reason, "failed to enroll; retrying");
+            }
+            Ok((Decision::Pending, None)) => {
                 let advice =
                     "if the formation's policy is strict, an operator must approve this node";
                 tracing::warn!(advice, "enrollment is pending; retrying");

@@ -21,6 +21,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use iroh::endpoint::{Connection, ConnectionError, RecvStream, SendStream};
 use tokio::io::{AsyncRead, AsyncReadExt as _, copy, sink};
@@ -28,7 +29,7 @@ use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 use crate::enrollment::{
-    Decision, EnrollmentError, EnrollmentRequest, EnrollmentResponse, LENGTH_BYTES,
+    EnrollmentError, EnrollmentRequest, EnrollmentResponse, ExplainedResponse, LENGTH_BYTES,
     MESSAGE_BYTES_MAX,
 };
 use crate::link::remote_address;
@@ -60,6 +61,15 @@ pub trait Enroll: Debug + Send + Sync {
         request: EnrollmentRequest,
         from: Option<SocketAddr>,
     ) -> BoxFuture<'_, EnrollmentResponse>;
+
+    /// Like [`Enroll::enroll`], but can tell the device why its request is pending. The server calls this method.
+    fn enroll_explained(
+        &self,
+        request: EnrollmentRequest,
+        from: Option<SocketAddr>,
+    ) -> BoxFuture<'_, ExplainedResponse> {
+        self.enroll(request, from).map(ExplainedResponse::from).boxed()
+    }
 
     /// Reports a request that was denied because it is malformed or not signed by its subject key. Must not
     /// block.
@@ -165,10 +175,10 @@ async fn respond(
     request: Result<EnrollmentRequest, EnrollmentError>,
     enroll: &dyn Enroll,
     from: Option<SocketAddr>,
-) -> EnrollmentResponse {
+) -> ExplainedResponse {
     let deny = |why: EnrollmentError, timestamp_ms| {
         enroll.refused(&why, from);
-        EnrollmentResponse::denied(why.to_string(), timestamp_ms)
+        ExplainedResponse::from(EnrollmentResponse::denied(why.to_string(), timestamp_ms))
     };
     let request = match request {
         Ok(request) => request,
@@ -180,9 +190,9 @@ async fn respond(
         return deny(error, timestamp_ms);
     }
     // After a timeout the device may or may not be admitted, so the only accurate response is pending.
-    timeout(DECISION_TIMEOUT, enroll.enroll(request, from))
+    timeout(DECISION_TIMEOUT, enroll.enroll_explained(request, from))
         .await
-        .unwrap_or(EnrollmentResponse { decision: Decision::Pending, timestamp_ms })
+        .unwrap_or_else(|_| ExplainedResponse::pending("the decision timed out", timestamp_ms))
 }
 
 async fn discard(receive: RecvStream) {
@@ -194,7 +204,7 @@ async fn discard(receive: RecvStream) {
 pub(crate) async fn send_request(
     connection: Connection,
     request: &EnrollmentRequest,
-) -> Result<EnrollmentResponse, NoResponse> {
+) -> Result<ExplainedResponse, NoResponse> {
     let exchange = async {
         let (mut send, mut receive) = connection.open_bi().await.map_err(lost)?;
         send.write_all(&framed(&request.encode())).await.map_err(io::Error::from)?;
@@ -207,7 +217,7 @@ pub(crate) async fn send_request(
         .map_err(NoResponse::Lost)?;
     // Closing signals to the server that the response has arrived.
     connection.close(0_u32.into(), b"enrolment response received");
-    Ok(EnrollmentResponse::decode(&message?)?)
+    Ok(ExplainedResponse::decode(&message?)?)
 }
 
 fn lost(error: ConnectionError) -> io::Error {

@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 pub use crate::acceptor::{Acceptor, Screen};
 use crate::admission::{self, NoResponse};
 use crate::dialect::Dialect;
-use crate::enrollment::{ENROLL_ALPN, EnrollmentRequest, EnrollmentResponse};
+use crate::enrollment::{ENROLL_ALPN, EnrollmentRequest, EnrollmentResponse, ExplainedResponse};
 use crate::formation_key::FormationKey;
 use crate::handshake::{self, HandshakeError};
 pub use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
@@ -267,6 +267,18 @@ impl MeshEndpoint {
         at: &PeerAddress,
         request: &EnrollmentRequest,
     ) -> Result<EnrollmentResponse, NoResponse> {
+        Ok(self.enroll_explained(at, request).await?.response)
+    }
+
+    /// Like [`MeshEndpoint::enroll`], but also returns why a request is pending.
+    ///
+    /// # Errors
+    /// See [`NoResponse`].
+    pub async fn enroll_explained(
+        &self,
+        at: &PeerAddress,
+        request: &EnrollmentRequest,
+    ) -> Result<ExplainedResponse, NoResponse> {
         let connection = self.dial(at, ENROLL_ALPN).await.map_err(NoResponse::NotReached)?;
         admission::send_request(connection, request).await
     }

@@ -297,11 +297,18 @@ impl EnrollmentResponse {
     /// Returns the wire form. An approval may contain the formation's secret.
     #[must_use]
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
+        self.encode_with("")
+    }
+
+    fn encode_with(&self, pending_reason: &str) -> Zeroizing<Vec<u8>> {
         // Reserves the maximum size; see `EnrollmentRequest::signed_bytes` for why.
         let mut encoded = Zeroizing::new(Vec::with_capacity(RESPONSE_BYTES_MAX));
         encoded.push(self.decision.status_byte());
         match &self.decision {
-            Decision::Pending => encoded.extend_from_slice(&[0; 4]),
+            Decision::Pending => {
+                put_long(&mut encoded, truncate_reason(pending_reason).as_bytes());
+                encoded.extend_from_slice(&[0; 2]);
+            }
             Decision::Denied { reason } | Decision::Revoked { reason } => {
                 put_long(&mut encoded, truncate_reason(reason).as_bytes());
                 encoded.extend_from_slice(&[0; 2]);
@@ -325,6 +332,42 @@ impl EnrollmentResponse {
     /// # Errors
     /// The input is not a valid response. The server may still have decided the request, so retry.
     pub fn decode(input: &[u8]) -> Result<Self, EnrollmentError> {
+        ExplainedResponse::decode(input).map(|explained| explained.response)
+    }
+}
+
+/// A response, with the reason why it is pending.
+///
+/// The wire form has a reason for every status. Released peat-mesh versions ignore that of a pending response.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct ExplainedResponse {
+    /// The response.
+    pub response: EnrollmentResponse,
+    /// What prevents a decision, such as an exhausted quota. `None` if the response isn't pending, if it waits for
+    /// an approval, or if the server sends no reasons.
+    pub pending_reason: Option<String>,
+}
+
+impl From<EnrollmentResponse> for ExplainedResponse {
+    fn from(response: EnrollmentResponse) -> Self {
+        Self { response, pending_reason: None }
+    }
+}
+
+impl ExplainedResponse {
+    /// Returns a response that tells the device to retry, and why.
+    #[must_use]
+    pub fn pending(reason: impl Into<String>, timestamp_ms: u64) -> Self {
+        let response = EnrollmentResponse { decision: Decision::Pending, timestamp_ms };
+        Self { response, pending_reason: Some(reason.into()) }
+    }
+
+    pub(crate) fn encode(&self) -> Zeroizing<Vec<u8>> {
+        self.response.encode_with(self.pending_reason.as_deref().unwrap_or_default())
+    }
+
+    pub(crate) fn decode(input: &[u8]) -> Result<Self, EnrollmentError> {
         let mut reader = reader(input)?;
         let status_byte = reader.u8("status")?;
         let reason = str::from_utf8(read_long(&mut reader, "reason")?)
@@ -339,7 +382,9 @@ impl EnrollmentResponse {
             3 => Decision::Revoked { reason: truncate_reason(reason).to_owned() },
             byte => return Err(EnrollmentError::UnknownStatus { byte }),
         };
-        Ok(Self { decision, timestamp_ms })
+        let pending_reason = (decision == Decision::Pending && !reason.is_empty())
+            .then(|| truncate_reason(reason).to_owned());
+        Ok(Self { response: EnrollmentResponse { decision, timestamp_ms }, pending_reason })
     }
 }
 

@@ -24,7 +24,7 @@ const FILE_BYTES_MAX: u64 = 8 << 20;
 /// Maximum number of devices in the list. A longer list is rejected.
 const ROWS_MAX: usize = 10_000;
 /// The start of a token's label, which the device's name follows. A later run finds the device's token by its label.
-const LABEL_PREFIX: &str = "import: ";
+pub(super) const LABEL_PREFIX: &str = "import: ";
 /// Maximum length of a name, so that the label fits.
 const NAME_BYTES_MAX: usize = TOKEN_LABEL_BYTES_MAX - LABEL_PREFIX.len();
 

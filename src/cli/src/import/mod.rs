@@ -17,7 +17,7 @@ mod table;
 use std::path::PathBuf;
 
 use clap::Args;
-use peat_gateway_api_types::{CertificateBody, CertificateView, TokenBody};
+use peat_gateway_api_types::{CertificateBody, CertificateView, QuotaUse, TokenBody};
 use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_config::path_argument;
 use peat_gateway_host::clock::unix_ms;
@@ -75,10 +75,11 @@ pub(crate) async fn run(
     let mut planner = Planner::fetch(&context.client, (org, formation), arguments.replace).await?;
     let steps: Vec<(&Device, Action<'_>)> =
         devices.iter().map(|one| (one, planner.plan(one, results.get(&one.name)))).collect();
+    let warning = quota_warning(&context.client, (org, formation), planner.newcomers()).await;
     // An invalid row may mean that the columns are misaligned, so the valid rows aren't trusted either.
     if arguments.dry_run || steps.iter().any(|(_, action)| matches!(action, Action::Invalid(_))) {
         let rows = steps.iter().map(|(device, action)| (*device, preview(action)));
-        return match report(context, &arguments, rows)? {
+        return match report(context, &arguments, rows, warning.as_deref())? {
             0 => Ok(()),
             errors => {
                 let why =
@@ -94,7 +95,7 @@ pub(crate) async fn run(
         let entry = results.get(&device.name)?;
         Some((device, (entry.status.as_str(), entry.detail.as_str())))
     });
-    let errors = report(context, &arguments, rows)?;
+    let errors = report(context, &arguments, rows, warning.as_deref())?;
     applied.map_err(|failure| {
         let why = format!("the import stopped: {}; run it again to resume", failure.message());
         Failure::new(failure.exit(), why)
@@ -104,6 +105,27 @@ pub(crate) async fn run(
     }
     let why = format!("errors in {errors} of {} rows; fix them and import again", steps.len());
     Err(Failure::new(Exit::Failed, why))
+}
+
+/// Returns a warning if the formation's device quota has no room for this many more devices. Tokens don't count
+/// against the quota, so the problem would otherwise appear only when the devices enroll.
+async fn quota_warning(
+    client: &Client,
+    (org, formation): (&str, &str),
+    newcomers: usize,
+) -> Option<String> {
+    // The import itself doesn't need the usage.
+    let usage = client.call(requests::get_usage(org)).await.ok()?;
+    let own = usage.by_formation.into_iter().find(|one| one.app_id == formation)?;
+    let QuotaUse { used, allowed } = own.certificates;
+    let (free, needed) = (allowed.saturating_sub(used), used + newcomers as u64);
+    (newcomers as u64 > free).then(|| {
+        format!(
+            "the quota max_peers_per_formation ({allowed}) has room for only {free} of the {newcomers} imported \
+             devices that have yet to enroll; raise it with `peat-gateway org update {org} \
+             --max-peers-per-formation {needed}`"
+        )
+    })
 }
 
 /// Returns the status and the detail of a row whose action hasn't been applied.
@@ -125,6 +147,7 @@ fn report<'a>(
     context: &Context,
     arguments: &Arguments,
     rows: impl Iterator<Item = (&'a Device, (&'a str, &'a str))>,
+    warning: Option<&str>,
 ) -> Result<usize, Failure> {
     let (mut table, mut errors) = (Vec::new(), Vec::new());
     for (Device { line, name, .. }, (status, detail)) in rows {
@@ -135,6 +158,9 @@ fn report<'a>(
     }
     context.print_rows(COLUMNS, &table)?;
     errors.iter().for_each(|error| eprintln!("{error}"));
+    if let Some(warning) = warning {
+        eprintln!("warning: {warning}");
+    }
     Ok(errors.len())
 }
 

@@ -7,7 +7,7 @@ use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::record::TOKENS_PER_FORMATION_MAX;
 
-use super::devices::{Device, Request};
+use super::devices::{Device, LABEL_PREFIX, Request};
 use super::results::{Entry, PENDING};
 
 /// How far the gateway backdates a certificate's `issued_at`, in ms, because a device's clock may be slow.
@@ -40,6 +40,8 @@ pub(super) struct Planner {
     /// Node IDs by public key.
     key_owners: HashMap<String, String>,
     revoked_keys: HashSet<String>,
+    /// The devices that have or will get a usable token or a certificate from this import or an earlier one.
+    expected: HashSet<String>,
     replace: bool,
     now: u64,
 }
@@ -57,7 +59,13 @@ impl Planner {
         let listed = client.list(requests::list_tokens(org, formation)).await?.decode()?;
         let issued = client.list(requests::list_certificates(org, formation)).await?.decode()?;
         let revoked = client.list(requests::list_revocations(org, formation)).await?.decode()?;
-        let token_count = listed.len();
+        let (token_count, now) = (listed.len(), unix_ms());
+        let usable = listed.iter().filter(|token| {
+            !token.revoked && token.uses == 0 && token.expires_at.is_none_or(|time| time > now)
+        });
+        let expected: HashSet<String> = usable
+            .filter_map(|token| token.label.strip_prefix(LABEL_PREFIX).map(str::to_owned))
+            .collect();
         let mut tokens: HashMap<String, Vec<TokenView>> = HashMap::new();
         for token in listed {
             tokens.entry(token.label.clone()).or_default().push(token);
@@ -71,20 +79,34 @@ impl Planner {
             key_owners: owners.collect(),
             certificates,
             revoked_keys: revoked.into_iter().map(|revocation| revocation.public_key).collect(),
+            expected,
             replace,
-            now: unix_ms(),
+            now,
         })
     }
 
     /// Returns the action for a row. `earlier` is the device's row in the results file.
     pub(super) fn plan<'a>(&mut self, device: &'a Device, earlier: Option<&Entry>) -> Action<'a> {
-        match &device.request {
+        let action = match &device.request {
             Err(why) => Action::Invalid(why.clone()),
             Ok(request) => match &request.public_key {
                 Some(key) => self.plan_certificate(&device.name, key, request),
                 None => self.plan_token(device, request, earlier),
             },
+        };
+        if matches!(action, Action::CreateToken { .. } | Action::IssueCertificate(_)) {
+            self.expected.insert(device.name.clone());
         }
+        action
+    }
+
+    /// Returns the number of imported devices, including those planned so far, that have no valid certificate yet.
+    pub(super) fn newcomers(&self) -> usize {
+        self.expected.iter().filter(|name| !self.is_enrolled(name)).count()
+    }
+
+    fn is_enrolled(&self, name: &str) -> bool {
+        self.certificates.get(name).is_some_and(|one| !self.is_past(one.valid_until))
     }
 
     fn plan_certificate<'a>(&self, name: &str, key: &str, request: &'a Request) -> Action<'a> {
@@ -125,7 +147,7 @@ impl Planner {
         request: &'a Request,
         earlier: Option<&Entry>,
     ) -> Action<'a> {
-        if self.certificates.get(&device.name).is_some_and(|one| !self.is_past(one.valid_until)) {
+        if self.is_enrolled(&device.name) {
             return Action::Skip("enrolled", "the device has a valid certificate".into());
         }
         let tokens = self.tokens.remove(&device.label()).unwrap_or_default();

@@ -21,7 +21,7 @@ use peat_gateway_mesh::endpoint::{
 };
 use peat_gateway_mesh::enrollment::{
     Application, Decision, ENROLL_ALPN, EnrollmentError, EnrollmentRequest, EnrollmentResponse,
-    MESSAGE_BYTES_MAX,
+    ExplainedResponse, MESSAGE_BYTES_MAX, REASON_BYTES_MAX,
 };
 use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::genesis::Genesis;
@@ -102,6 +102,32 @@ impl Enroll for Recorded {
 
     fn refused(&self, why: &EnrollmentError, _from: Option<SocketAddr>) {
         panic!("a recorded request was rejected: {why}");
+    }
+}
+
+/// Tells every device to retry, for this reason.
+#[derive(Debug)]
+struct Postponing(String);
+
+impl Enroll for Postponing {
+    fn enroll(
+        &self,
+        request: EnrollmentRequest,
+        from: Option<SocketAddr>,
+    ) -> BoxFuture<'_, EnrollmentResponse> {
+        self.enroll_explained(request, from).map(|explained| explained.response).boxed()
+    }
+
+    fn enroll_explained(
+        &self,
+        _request: EnrollmentRequest,
+        _from: Option<SocketAddr>,
+    ) -> BoxFuture<'_, ExplainedResponse> {
+        async { ExplainedResponse::pending(self.0.as_str(), NOW_MS) }.boxed()
+    }
+
+    fn refused(&self, why: &EnrollmentError, _from: Option<SocketAddr>) {
+        panic!("a valid request was rejected: {why}");
     }
 }
 
@@ -229,6 +255,16 @@ async fn device_without_the_secret_enrolls_and_joins_with_the_returned_credentia
     let link = member.connect(&server.address, &key, Dialect::Versioned).await.unwrap();
     assert_eq!(link.peer_id(), server.endpoint.id());
     until("the link", async || server.links.load(Ordering::Relaxed), |links| *links == 1).await;
+}
+
+#[tokio::test]
+async fn pending_response_carries_its_reason_up_to_the_limit() {
+    let server = server(Arc::new(Postponing("q".repeat(REASON_BYTES_MAX + 1)))).await;
+    let device = endpoint("any").await;
+    let explained = device.enroll_explained(&server.address, &request("")).await.unwrap();
+    assert_eq!(explained, ExplainedResponse::pending("q".repeat(REASON_BYTES_MAX), NOW_MS));
+    let plain = device.enroll(&server.address, &request("")).await.unwrap();
+    assert_eq!(plain.decision, Decision::Pending);
 }
 
 #[tokio::test]

@@ -19,10 +19,14 @@ use peat_gateway_mesh::admission::Enroll;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::enrollment::{
     Application, Decision, EnrollmentError, EnrollmentRequest, EnrollmentResponse,
+    ExplainedResponse,
 };
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;
 use zeroize::Zeroizing;
+
+/// The reason for a pending response if the gateway is at fault. The details are not for unauthenticated devices.
+pub(super) const UNAVAILABLE: &str = "the gateway can't decide on enrollments at the moment";
 
 /// Handles enrollment requests for one formation.
 pub(crate) struct EnrollmentHandler {
@@ -45,11 +49,23 @@ impl Enroll for EnrollmentHandler {
         request: EnrollmentRequest,
         from: Option<SocketAddr>,
     ) -> BoxFuture<'_, EnrollmentResponse> {
+        self.enroll_explained(request, from).map(|explained| explained.response).boxed()
+    }
+
+    fn enroll_explained(
+        &self,
+        request: EnrollmentRequest,
+        from: Option<SocketAddr>,
+    ) -> BoxFuture<'_, ExplainedResponse> {
         async move {
             let source = source(from);
-            let decided = self.decide(&request, &source).await;
-            let decision = decided.unwrap_or_else(|error| self.rejection(&error, &source));
-            EnrollmentResponse { decision, timestamp_ms: request.application().timestamp_ms }
+            let timestamp_ms = request.application().timestamp_ms;
+            match self.decide(&request, &source).await {
+                Ok(decision) => {
+                    ExplainedResponse::from(EnrollmentResponse { decision, timestamp_ms })
+                }
+                Err(error) => self.rejection(&error, &source, timestamp_ms),
+            }
         }
         .boxed()
     }
@@ -118,27 +134,32 @@ impl EnrollmentHandler {
     }
 
     /// Converts an error to the response for the device. Devices stop retrying after a denial, so a transient
-    /// error is returned as pending.
-    fn rejection(&self, error: &Error, source: &str) -> Decision {
+    /// error is returned as pending, with its reason.
+    fn rejection(&self, error: &Error, source: &str, timestamp_ms: u64) -> ExplainedResponse {
         let reason = error.detail.clone();
         match error.kind {
             Kind::Internal | Kind::UnknownOutcome => {
                 let (org, app) = (&self.org, &self.app);
                 let error: &dyn std::error::Error = error;
                 tracing::error!(%org, %app, error, "failed to enroll device");
-                return Decision::Pending;
+                return ExplainedResponse::pending(UNAVAILABLE, timestamp_ms);
             }
             // The gateway is at fault, so the device should retry.
-            Kind::Unavailable | Kind::NoSpace => return Decision::Pending,
+            Kind::Unavailable | Kind::NoSpace => {
+                return ExplainedResponse::pending(UNAVAILABLE, timestamp_ms);
+            }
             // A rejection by `apply` already has an audit entry.
             _ if error.audited => {}
             _ => self.audit(source, &error.code),
         }
-        match &*error.code {
+        let decision = match &*error.code {
             code::KEY_REVOKED => Decision::Revoked { reason },
-            _ if error.kind == Kind::TooMany => Decision::Pending,
+            _ if error.kind == Kind::TooMany => {
+                return ExplainedResponse::pending(reason, timestamp_ms);
+            }
             _ => Decision::Denied { reason },
-        }
+        };
+        EnrollmentResponse { decision, timestamp_ms }.into()
     }
 
     /// Counts a rejection for the audit log.

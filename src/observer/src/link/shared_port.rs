@@ -16,7 +16,7 @@ use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::admission::Enroll;
 use peat_gateway_mesh::endpoint::MeshEndpoint;
 use peat_gateway_mesh::enrollment::{
-    Decision, EnrollmentError, EnrollmentRequest, EnrollmentResponse,
+    EnrollmentError, EnrollmentRequest, EnrollmentResponse, ExplainedResponse,
 };
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_mesh::shared_endpoint::{Directory, SharedEndpoint};
@@ -24,7 +24,7 @@ use peat_gateway_state::ids::PublicKey;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-use super::enrollment::{rejection_code, source};
+use super::enrollment::{UNAVAILABLE, rejection_code, source};
 
 /// How long a formation waits for a closed endpoint to release the port before it reports the failure.
 const PORT_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -130,20 +130,29 @@ impl Enroll for StateDirectory {
         request: EnrollmentRequest,
         from: Option<SocketAddr>,
     ) -> BoxFuture<'_, EnrollmentResponse> {
+        self.enroll_explained(request, from).map(|explained| explained.response).boxed()
+    }
+
+    fn enroll_explained(
+        &self,
+        request: EnrollmentRequest,
+        from: Option<SocketAddr>,
+    ) -> BoxFuture<'_, ExplainedResponse> {
         async move {
             let application = request.application();
-            let decision = match self.formations.is_on_shared_port(&application.mesh_id).await
+            let timestamp_ms = application.timestamp_ms;
+            match self.formations.is_on_shared_port(&application.mesh_id).await
             {
                 Ok(false) => {
                     self.audit(from, "mesh_id_mismatch");
                     let reason = "mesh ID mismatch: no formation on this port has that mesh ID; check the \
                                   mesh ID and the port with `formation get`";
-                    Decision::Denied { reason: reason.to_owned() }
+                    ExplainedResponse::from(EnrollmentResponse::denied(reason, timestamp_ms))
                 }
-                // The formation is starting or suspended, and devices stop retrying after a denial.
-                Ok(true) | Err(_) => Decision::Pending,
-            };
-            EnrollmentResponse { decision, timestamp_ms: application.timestamp_ms }
+                // Devices stop retrying after a denial.
+                Ok(true) => ExplainedResponse::pending("the formation is starting or suspended", timestamp_ms),
+                Err(_) => ExplainedResponse::pending(UNAVAILABLE, timestamp_ms),
+            }
         }
         .boxed()
     }

@@ -114,6 +114,14 @@ impl Gateway {
         self.submit(device, self.application(device, token)).await
     }
 
+    /// Enrolls a device without a token over the mesh protocol, and returns why its request is pending.
+    async fn pending_reason(&self, device: u8) -> Option<String> {
+        let request = EnrollmentRequest::sign(self.application(device, ""), &key(device)).unwrap();
+        let explained = self.handler.enroll_explained(request, Some(address(device))).await;
+        assert_eq!(explained.response.decision, Decision::Pending);
+        explained.pending_reason
+    }
+
     /// Enrolls a device as the HTTP route does, and returns the result.
     async fn enroll_over_http(&self, device: u8, token: &str) -> Result<Admission, Error> {
         let (node_id, timestamp_ms) = (format!("unit-{device}"), unix_ms());
@@ -140,7 +148,7 @@ async fn device_in_a_strict_formation_waits_for_an_operator_and_gets_the_decisio
     let gateway = Gateway::start(EnrollmentPolicy::Strict, QuotaChanges::default()).await;
     let service = &gateway.service;
     assert_eq!(gateway.enroll(1, "").await, Decision::Pending);
-    assert_eq!(gateway.enroll(2, "").await, Decision::Pending);
+    assert_eq!(gateway.pending_reason(2).await, None);
     // Enrolling over both the mesh and HTTP creates a single request.
     assert!(matches!(gateway.enroll_over_http(1, "").await, Ok(Admission::Waiting(_))));
     let waiting =
@@ -186,7 +194,7 @@ async fn exhausted_token_and_revoked_key_get_the_same_error_as_over_http() {
 }
 
 #[tokio::test]
-async fn enrollment_stays_pending_when_a_quota_is_exhausted() {
+async fn enrollment_stays_pending_and_names_the_quota_that_is_exhausted() {
     for quotas in [
         QuotaChanges { max_enrollments_per_hour: Some(1), ..QuotaChanges::default() },
         QuotaChanges { max_peers_per_formation: Some(1), ..QuotaChanges::default() },
@@ -196,7 +204,7 @@ async fn enrollment_stays_pending_when_a_quota_is_exhausted() {
         assert!(matches!(decision, Decision::Approved { .. }), "{decision:?}");
         let error = gateway.enroll_over_http(2, "").await.map(drop).unwrap_err();
         assert_eq!(error.kind, Kind::TooMany, "{error}");
-        assert_eq!(gateway.enroll(2, "").await, Decision::Pending, "{error}");
+        assert_eq!(gateway.pending_reason(2).await, Some(error.detail));
     }
 }
 
