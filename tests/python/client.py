@@ -69,6 +69,9 @@ def exercise(api, url, admin_token, start):
     cursor = models.CursorView.from_dict({**cursor, "ahead": [[3, 5]], "missed": [1, 2]})
     assert (cursor.ahead, cursor.missed) == ([[3, 5]], [1, 2])
 
+    decisions = [entry.decision for entry in call("get_audit", "acme") if entry.decision]
+    assert [decision.approved.tier for decision in decisions] == [models.TierName.ENDPOINT], decisions
+
     missing = api["get_organization"].sync_detailed("nobody", client=client)
     assert missing.status_code == 404 and missing.parsed.code, missing.content
 

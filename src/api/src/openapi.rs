@@ -101,6 +101,7 @@ pub(super) fn render(document: &Document) -> String {
     list_known_words(schemas);
     add_spec_fields::<FormationSpec>(schemas, "Formation");
     add_spec_fields::<SinkSpec>(schemas, "Sink");
+    name_variant_payloads(schemas);
     let mut text = serde_json::to_string_pretty(&value).expect("a JSON value is serializable");
     text.push('\n');
     text
@@ -127,6 +128,25 @@ fn add_spec_fields<S: Spec>(schemas: &mut Value, resource: &str) {
     for (name, schema) in referenced {
         add_missing(schemas, &name, json!(schema));
     }
+}
+
+/// Moves the fields of each struct variant to a schema of their own, such as `AuditDecisionApproved`. utoipa nests
+/// them in the enum's `oneOf`, and openapi-python-client then drops the variant.
+fn name_variant_payloads(schemas: &mut Value) {
+    let Some(schemas) = schemas.as_object_mut() else { return };
+    let mut payloads = Map::new();
+    for (owner, schema) in schemas.iter_mut() {
+        let variants = schema.get_mut("oneOf").and_then(Value::as_array_mut).into_iter().flatten();
+        let fields = variants.filter_map(|one| one.get_mut("properties")?.as_object_mut());
+        for (variant, payload) in fields.flatten() {
+            if payload.get("properties").is_some() {
+                let name = format!("{owner}{variant}");
+                let reference = json!({ "$ref": format!("#/components/schemas/{name}") });
+                payloads.insert(name, std::mem::replace(payload, reference));
+            }
+        }
+    }
+    schemas.extend(payloads);
 }
 
 /// Lists the actions and roles that this build supports. Other values stay valid, as later builds add more.
@@ -283,6 +303,18 @@ fn headers(status: &str, is_paged: bool, is_counted: bool) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn fields_of_a_struct_variant_have_a_named_schema() {
+        let document: Value = serde_json::from_str(text()).unwrap();
+        let schemas = &document["components"]["schemas"];
+        for owner in ["AuditDecision", "ImportedDecision"] {
+            let name = format!("{owner}Denied");
+            let reference = &schemas[owner]["oneOf"][1]["properties"]["Denied"]["$ref"];
+            assert_eq!(*reference, format!("#/components/schemas/{name}"));
+            assert_eq!(schemas[name]["required"], json!(["reason"]));
+        }
+    }
 
     #[test]
     fn field_that_only_the_spec_has_is_documented_where_it_is_allowed() {
