@@ -1,6 +1,7 @@
 //! What packages and generated clients are built from. `.ci/install-test` and `.ci/python-client` test the results.
 
 use std::fs;
+use std::process::Command;
 
 use serde_json::Value;
 
@@ -43,6 +44,32 @@ fn the_sample_configuration_is_valid_and_its_examples_are_settings() {
     let examples = sample.replace("\n# ", "\n## ").replace("\n#", "\n");
     let problems = check(&examples).failed(78);
     assert!(!problems.contains("unknown") && problems.contains("kek"), "{problems}");
+}
+
+#[test]
+fn the_packaged_alert_rules_are_the_charts_without_placeholders() {
+    let directory = tempfile::tempdir().unwrap();
+    let script = directory.path().join("alert-rules");
+    fs::copy(root().join("packaging/alert-rules"), &script).unwrap();
+    let template = root().join("chart/peat-gateway/files/alerts.yaml");
+    fs::copy(template, directory.path().join("alerts.yaml.in")).unwrap();
+    let run = |arguments: &[&str]| {
+        let mut shell = Command::new("sh");
+        shell.arg(&script).args(arguments);
+        cli::finish(shell)
+    };
+    for (arguments, parts) in [
+        (&["1"][..], ["of 1 nodes", "{namespace=\"peat\",", "runbook: \"/"]),
+        (
+            &["5", "north", "https://docs.example/?a&b"][..],
+            ["of 5 nodes", "{namespace=\"north\",", "runbook_url: \"https://docs.example/?a&b#"],
+        ),
+    ] {
+        let rules = run(arguments).stdout;
+        assert!(parts.iter().all(|part| rules.contains(part)), "{rules}");
+        assert!(!["SCOPE", "REPLICAS", "RUNBOOK"].iter().any(|one| rules.contains(one)), "{rules}");
+    }
+    assert!(run(&["three"]).failed(2).contains("usage"));
 }
 
 /// Returns the paths of the array schemas that client generators can't handle.
