@@ -123,6 +123,28 @@ fn a_bad_configuration_reports_every_problem_and_fails_startup() {
 }
 
 #[test]
+fn huge_files_are_rejected_by_their_size() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::create_dir(directory.path().join("peat-gateway")).unwrap();
+    for name in ["huge", "peat-gateway/contexts.json"] {
+        // The file is sparse, so it takes no space.
+        std::fs::File::create(directory.path().join(name)).unwrap().set_len(600 << 20).unwrap();
+    }
+    for (line, code) in [
+        ("apply -f huge", 4),
+        ("config check --config huge", 78),
+        ("config check --admin-token-file huge", 78),
+        ("context list", 2),
+    ] {
+        let mut gateway = command();
+        gateway.args(line.split(' ')).current_dir(&directory);
+        gateway.env("XDG_CONFIG_HOME", directory.path());
+        let stderr = support::cli::finish(gateway).failed(code);
+        assert!(stderr.contains("it is larger than"), "{line}: {stderr}");
+    }
+}
+
+#[test]
 fn an_open_bind_without_credentials_is_rejected() {
     let data = tempfile::tempdir().expect("a temporary directory");
     let output = command()

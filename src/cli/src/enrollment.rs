@@ -16,6 +16,7 @@ use peat_gateway_api_types::{
 use peat_gateway_client::requests;
 use peat_gateway_config::{Environment, Process, Secret, path_argument};
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
 use peat_gateway_host::private_file;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use serde_json::{Map, Value};
@@ -290,7 +291,7 @@ fn device_key(path: &Path) -> Result<SigningKey, Failure> {
 
 /// Reads a device's key. Returns `None` if the file doesn't exist.
 fn existing_key(path: &Path) -> Result<Option<SigningKey>, Failure> {
-    match std::fs::read(path).map(Zeroizing::new) {
+    match limited_read::file(path, SETTINGS_BYTES_MAX).map(Zeroizing::new) {
         Ok(bytes) => match bytes.as_slice().try_into() {
             Ok(key) => Ok(Some(SigningKey::from_bytes(key))),
             Err(_) => Err(unusable(path, &format!("it has {} bytes, not 32", bytes.len()))),

@@ -15,6 +15,7 @@ use peat_gateway_api_types::{
 use peat_gateway_client::requests::specs;
 use peat_gateway_client::{Error, requests};
 use peat_gateway_config::{Process, path_argument};
+use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
 use peat_gateway_host::saved_text::decode;
 use serde_json::json;
 use zeroize::Zeroizing;
@@ -423,9 +424,10 @@ async fn credentials(
 
 /// Reads a genesis file and encodes it for the API.
 fn read_genesis(path: &Path) -> Result<String, Failure> {
-    let bytes = std::fs::read(path).map(Zeroizing::new).map_err(|error| {
-        Failure::new(Exit::Usage, format!("could not read {}: {error}", path.display()))
-    })?;
+    let bytes =
+        limited_read::file(path, SETTINGS_BYTES_MAX).map(Zeroizing::new).map_err(|error| {
+            Failure::new(Exit::Usage, format!("could not read {}: {error}", path.display()))
+        })?;
     Ok(encode_genesis(&bytes))
 }
 

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
+use crate::limited_read::{self, SETTINGS_BYTES_MAX};
 use crate::saved_text::decode;
 
 /// The source of variables and files, which tests replace with a fake.
@@ -16,7 +17,7 @@ pub trait Environment {
     /// Reads a text file in any encoding that common editors write.
     ///
     /// # Errors
-    /// Any I/O error.
+    /// Any I/O error, or the file is larger than [`SETTINGS_BYTES_MAX`].
     fn read_file(&self, path: &Path) -> io::Result<String>;
 
     /// Returns whether a directory exists and is not empty.
@@ -40,7 +41,7 @@ impl Environment for Process {
     }
 
     fn read_file(&self, path: &Path) -> io::Result<String> {
-        decode(&Zeroizing::new(std::fs::read(path)?))
+        decode(&Zeroizing::new(limited_read::file(path, SETTINGS_BYTES_MAX)?))
     }
 
     fn holds_anything(&self, directory: &Path) -> bool {

@@ -6,6 +6,7 @@ mod compat;
 pub mod environment;
 pub mod exit;
 pub mod kek;
+pub mod limited_read;
 pub mod memory;
 pub mod notices;
 pub mod open_files;

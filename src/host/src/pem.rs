@@ -154,7 +154,7 @@ pub fn read_file(path: &Path) -> Result<Vec<u8>, FileError> {
     if length > FILE_BYTES_MAX {
         return Err(FileError::TooLarge { path: path.to_owned(), bytes: length });
     }
-    std::fs::read(path).map_err(failed)
+    crate::limited_read::file(path, FILE_BYTES_MAX).map_err(failed)
 }
 
 /// Returns the certificates in a PEM file. The result is never empty.

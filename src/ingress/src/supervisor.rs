@@ -10,6 +10,7 @@ use peat_gateway_cdc::sinks::NatsConnection;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cluster::Changes;
 use peat_gateway_config::{Ingress as Settings, Secret};
+use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
 use peat_gateway_state::command::IngressUpdate;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::IngressHealth;
@@ -50,7 +51,7 @@ pub(crate) async fn run(ingress: &Ingress, leader: &Leader) -> String {
 async fn credentials(settings: &Settings) -> Result<SinkCredentials, String> {
     async fn file(path: Option<&PathBuf>) -> Result<Option<SecretText>, String> {
         let Some(path) = path else { return Ok(None) };
-        let bytes = tokio::fs::read(path).await;
+        let bytes = limited_read::file_async(path, SETTINGS_BYTES_MAX).await;
         let bytes = bytes.map_err(|error| format!("could not read {}: {error}", path.display()))?;
         Ok(Some(SecretText::new(&*String::from_utf8_lossy(&bytes))))
     }

@@ -7,9 +7,10 @@
 //! If a configured token is rejected, its file is read again, because a sidecar agent may have written a new
 //! token.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
 use peat_gateway_host::pem;
 use peat_gateway_host::saved_text::decode;
 use peat_gateway_host::secret::Secret;
@@ -89,11 +90,11 @@ impl GivenSecret {
     }
 }
 
-async fn read(path: &PathBuf) -> Result<ZeroizedString, ProviderError> {
+async fn read(path: &Path) -> Result<ZeroizedString, ProviderError> {
     let unusable = |why: String| {
         ProviderError::Unavailable(format!("could not use {}: {why}", path.display()))
     };
-    let bytes = tokio::fs::read(path).await.map(Zeroizing::new);
+    let bytes = limited_read::file_async(path, SETTINGS_BYTES_MAX).await.map(Zeroizing::new);
     let text = bytes.and_then(|bytes| decode(&bytes)).map(Zeroizing::new);
     let secret = Secret::parse(&text.map_err(|error| unusable(error.to_string()))?);
     let secret = secret.map_err(|why| unusable(format!("the secret is {why}")))?;

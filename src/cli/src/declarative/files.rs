@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
+use peat_gateway_host::limited_read;
 use peat_gateway_host::saved_text::decode;
 use serde_saphyr::{MessageFormatter as _, Spanned, UserMessageFormatter};
 
@@ -19,6 +20,8 @@ const DIRECTORY_DEPTH_MAX: usize = 16;
 /// Maximum number of YAML nodes in one file, which fits the export of about 100,000 resources. A larger file is
 /// rejected.
 const NODES_MAX: usize = 5_000_000;
+/// Maximum size of one file in bytes: twice the text that the parser allows in values. A larger file is rejected.
+const FILE_BYTES_MAX: u64 = 128 << 20;
 
 /// The position of a resource in the files.
 #[derive(Clone, Debug)]
@@ -89,10 +92,9 @@ impl Desired {
 
     fn read_file(&mut self, path: &Path) {
         let (file, bytes) = if path == Path::new("-") {
-            let mut bytes = Vec::new();
-            (Path::new("<stdin>"), io::stdin().read_to_end(&mut bytes).map(|_| bytes))
+            (Path::new("<stdin>"), limited_read::stream(io::stdin(), FILE_BYTES_MAX))
         } else {
-            (path, std::fs::read(path))
+            (path, limited_read::file(path, FILE_BYTES_MAX))
         };
         let name = file.display();
         let text = bytes.and_then(|bytes| decode(&bytes));
