@@ -4,6 +4,7 @@ Whatever the writer can send, the reader must accept. For an input, the writer i
 current gateway. For a response, it is the other way around.
 """
 import json
+import re
 from collections.abc import Iterator
 from functools import reduce
 from typing import Any
@@ -46,6 +47,12 @@ def includes(reader: Schema, writer: Schema, keyword: str) -> bool:
     return keyword not in reader or writer.get(keyword) == reader[keyword] or (writer.get(keyword), reader[keyword]) in WIDENINGS
 
 
+def only_allows_more_fields(reader: Schema, writer: Schema) -> bool:
+    """Returns whether the reader's `patternProperties` match no field that the writer can send."""
+    is_closed = writer.get("additionalProperties") is False and "patternProperties" not in writer
+    return is_closed and not any(re.search(pattern, name) for pattern in reader["patternProperties"] for name in writer.get("properties", {}))
+
+
 class Comparison:
     """Compares schemas of two documents by structure, so the names of their definitions can change."""
 
@@ -78,7 +85,7 @@ class Comparison:
 
     def constraints(self, writer: Schema, reader: Schema) -> Iterator[str]:
         for keyword in (*LOWER_BOUNDS, *UPPER_BOUNDS, *OTHER_CONSTRAINTS):
-            if includes(reader, writer, keyword):
+            if includes(reader, writer, keyword) or (keyword == "patternProperties" and only_allows_more_fields(reader, writer)):
                 continue
             if keyword in writer and keyword not in OTHER_CONSTRAINTS and (writer[keyword] > reader[keyword]) == (keyword in LOWER_BOUNDS):
                 continue

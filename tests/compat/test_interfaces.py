@@ -88,6 +88,9 @@ class Interfaces(unittest.TestCase):
             ("required", ["x"], ".x: is now required"),
             ("properties mesh properties formations minimum", -1, None),
             ("properties x", STRING, None),
+            ("properties image patternProperties", {"^x-": STRING}, None),
+            ("properties image patternProperties", {"^t": STRING}, "changed `patternProperties`"),
+            ("properties global patternProperties", {"^x-": STRING}, "changed `patternProperties`"),
         ]:
             with self.subTest(path, expected=expected):
                 self.expect(json_schema.breaks(released, changed(released, path, value)), expected)

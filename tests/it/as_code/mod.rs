@@ -7,6 +7,7 @@ mod invalid;
 mod people;
 #[cfg(feature = "oidc")]
 mod round_trip;
+mod spellings;
 mod warnings;
 
 use std::path::PathBuf;

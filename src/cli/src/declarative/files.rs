@@ -10,6 +10,7 @@ use peat_gateway_host::saved_text::decode;
 use serde_saphyr::{MessageFormatter as _, Spanned, UserMessageFormatter};
 
 use super::format::{Document, List, Organization};
+use super::lenient::Lenient;
 use super::normalize::normalize;
 use super::resource::{Key, Kind, Resource, Scope, Spec};
 
@@ -109,9 +110,9 @@ impl Desired {
         }
     }
 
-    fn add_document(&mut self, file: &Path, document: Spanned<Document>) {
+    fn add_document(&mut self, file: &Path, document: Spanned<Lenient<Document>>) {
         let source = source_of(file, &document);
-        let Document { version, all_organizations, platform, organizations } = document.value;
+        let Document { version, all_organizations, platform, organizations } = document.value.0;
         if version != VERSION {
             self.problems.push(format!(
                 "{source}: this build reads `version: {VERSION}`, not {version}; correct it, or use a newer build"
@@ -230,7 +231,7 @@ fn collect_files(path: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<
 }
 
 /// Parses the documents of one file. The error begins with the line and the column.
-fn parse(text: &str) -> Result<Vec<Spanned<Document>>, String> {
+fn parse(text: &str) -> Result<Vec<Spanned<Lenient<Document>>>, String> {
     let options = serde_saphyr::options! {
         // A snippet could show a secret that was pasted into the file.
         with_snippet: false,

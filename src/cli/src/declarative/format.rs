@@ -15,6 +15,7 @@ use serde_saphyr::Spanned;
 use utoipa::{PartialSchema as _, ToSchema};
 
 use super::secret::{CredentialName, SecretRef};
+use super::spellings::{self, EXTENSION_PREFIX};
 
 /// A list of resources with their lines. `None` means that the file doesn't manage this kind of resource.
 pub(super) type List<T> = Option<Vec<Spanned<T>>>;
@@ -198,7 +199,12 @@ pub(super) fn schema() -> String {
     ] {
         definitions[name]["description"] = description.into();
     }
+    for definition in definitions.as_object_mut().into_iter().flat_map(|all| all.values_mut()) {
+        spellings::add_to_schema(definition);
+    }
     let mut schema: Value = json!(Document::schema());
+    schema["patternProperties"][format!("^{EXTENSION_PREFIX}")] =
+        json!({ "description": "Ignored, so that it can hold YAML anchors." });
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
     schema["title"] = "peat-gateway configuration".into();
     schema["$defs"] = definitions;

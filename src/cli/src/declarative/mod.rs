@@ -15,6 +15,7 @@ mod check;
 mod export;
 mod files;
 mod format;
+mod lenient;
 mod live;
 mod normalize;
 mod permissions;
@@ -23,6 +24,8 @@ mod renames;
 mod report;
 mod resource;
 mod secret;
+mod spellings;
+mod variables;
 mod warnings;
 mod write;
 
@@ -36,7 +39,7 @@ use serde_json::json;
 
 use self::files::Desired;
 use self::live::Live;
-use self::plan::{Options, Plan};
+use self::plan::{Change, Options, Plan};
 use self::report::{Outcome, Report};
 use self::resource::{Resource, Spec};
 use self::write::{Secrets, Written};
@@ -150,7 +153,9 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), Failure> {
     let mut plan = checked_plan(&desired, &live, Options { prune, update_secrets })?;
     let prepared = check::prepare(&client, (&desired, &live), &mut plan, confirmed).await;
     report.plan(&plan)?;
-    let count = plan.changes.iter().map(|change| change.warnings.len()).sum();
+    let written = plan.changes.iter().filter_map(Change::declared);
+    let count = written.flat_map(variables::warnings).count()
+        + plan.changes.iter().map(|change| change.warnings.len()).sum::<usize>();
     let result = match prepared
         .and_then(|secrets| warnings.confirm(count, !dry_run).map(|()| secrets))
     {
@@ -169,7 +174,8 @@ impl DiffArguments {
         let desired = desired.map_err(|problems| rejected(Exit::Refused, &problems))?;
         let context = self.connection.connect(&Process)?;
         let live = Live::read_for(&context.client, &desired).await?;
-        let report = Report::new(context.format, live.warnings());
+        let unexpanded = desired.resources.iter().flat_map(variables::warnings).collect();
+        let report = Report::new(context.format, live.warnings(), unexpanded);
         Ok((context.client, desired, live, report))
     }
 }

@@ -48,8 +48,8 @@ pub(super) fn normalize(resource: &mut Resource) -> Result<(), String> {
         Spec::HistoryRetention(limits) => require(
             limits.max_age_ms.is_none_or(|ms| ms >= *DURATION_MS.start())
                 && limits.max_bytes.is_none_or(|bytes| bytes >= SIZE_BYTES_MIN),
-            "a limit is too small: max_age_ms is in milliseconds (30 days is 2592000000), and max_bytes in \
-             bytes (1 GiB is 1073741824)",
+            "a limit is too small: without a unit, as in 30d or 1GiB, max_age_ms is in milliseconds and \
+             max_bytes in bytes",
         ),
         Spec::TwoPersonRule(_) => Ok(()),
     }
@@ -70,7 +70,7 @@ fn organization(organization: &mut Organization) -> Result<(), String> {
     complete_quotas(quotas);
     require(
         quotas.max_journal_bytes.is_none_or(|bytes| !(1..SIZE_BYTES_MIN).contains(&bytes)),
-        "quotas.max_journal_bytes is too small: the field is in bytes (512 MiB is 536870912)",
+        "quotas.max_journal_bytes is too small: without a unit, as in 512MiB, it is in bytes",
     )
 }
 
@@ -117,7 +117,7 @@ fn is_peer(peer: &str) -> bool {
 fn check_validity(validity_ms: Option<u64>) -> Result<(), String> {
     require(
         validity_ms.is_none_or(|ms| DURATION_MS.contains(&ms)),
-        "certificate_validity_ms is out of range: the field is in milliseconds (30 days is 2592000000)",
+        "certificate_validity_ms is out of range: without a unit, as in 30d, it is in milliseconds",
     )
 }
 

@@ -30,14 +30,17 @@ pub(super) enum Outcome {
 /// The output of one command.
 pub(super) struct Report {
     format: Format,
+    /// Why the comparison may be incomplete.
     warnings: Vec<String>,
+    /// The warnings about variables in the files.
+    unexpanded: Vec<String>,
     /// The outcomes of the plan's first changes, each with its explanation.
     results: Vec<(Outcome, Option<String>)>,
 }
 
 impl Report {
-    pub(super) fn new(format: Format, warnings: Vec<String>) -> Self {
-        Self { format, warnings, results: Vec::new() }
+    pub(super) fn new(format: Format, warnings: Vec<String>, unexpanded: Vec<String>) -> Self {
+        Self { format, warnings, unexpanded, results: Vec::new() }
     }
 
     /// Prints a line of the text format. Names and values come from files and tenants, so they are sanitized.
@@ -64,7 +67,9 @@ impl Report {
                 "The gateway never returns a secret, so these may differ. `apply --update-secrets` sends them.",
             )?;
         }
-        self.warnings.iter().try_for_each(|warning| self.line(&format!("Warning: {warning}")))?;
+        for warning in self.warnings.iter().chain(&self.unexpanded) {
+            self.line(&format!("Warning: {warning}"))?;
+        }
         let count = |verb| plan.changes.iter().filter(|change| change.verb() == verb).count();
         let [create, update, delete] = ["create", "update", "delete"].map(count);
         let is_partial = !plan.uncompared.is_empty() || !self.warnings.is_empty();
@@ -147,11 +152,12 @@ impl Report {
         let uncompared = (plan.uncompared.iter())
             .map(|(resource, field)| json!({ "resource": identify(resource), "field": field }));
         let kept = plan.undeclared.iter().map(|stored| identify(&stored.resource));
+        let warnings: Vec<&String> = self.warnings.iter().chain(&self.unexpanded).collect();
         Ok(output::write(&output::json(&json!({
             "changes": changes.collect::<Value>(),
             "kept": kept.collect::<Value>(),
             "not_compared": uncompared.collect::<Value>(),
-            "warnings": self.warnings,
+            "warnings": warnings,
         })))?)
     }
 }
