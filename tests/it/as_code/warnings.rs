@@ -99,3 +99,41 @@ fn a_renamed_sink_keeps_its_backlog_and_a_pruned_one_warns_about_it() {
         replaced.failed(4);
     });
 }
+
+#[test]
+fn no_changes_comes_with_a_hint_after_a_changed_reference_or_a_deleted_list() {
+    runtime().block_on(async {
+        let mut site = Site::start(false).await;
+        site.set("OLD", "token");
+        let hook = |variable: &str| {
+            let destination = "sink_type: {Webhook: {url: 'http://127.0.0.1:9/'}}";
+            format!(
+                "{{name: hook, {destination}, credentials: {{bearer_token: {{env: {variable}}}}}}}"
+            )
+        };
+        declare(&site, &hook("OLD"));
+        site.ok("apply -f acme.yaml");
+        declare(&site, &hook("NEW"));
+        let output = site.ok("apply -f acme.yaml");
+        assert_has(&output, &["sink acme/hook, from the variable NEW"]);
+        assert_has(
+            output.lines().last().unwrap(),
+            &["No changes", "reference", "--update-secrets"],
+        );
+        assert!(!output.contains("Not managed"), "{output}");
+
+        site.ok("org create other");
+        site.write("acme.yaml", "{version: 1, organizations: [{org_id: acme}]}");
+        assert_has(
+            &site.ok("apply -f acme.yaml --prune"),
+            &[
+                "Not managed: organizations (1) of the platform",
+                "Not managed: formations (1), sinks (1) of acme",
+                "`sinks: []`",
+                "No changes in what the files manage.",
+            ],
+        );
+        let report = site.run("diff -f acme.yaml -o json").json();
+        assert_eq!(report["not_managed"][2], json!({"kind": "sink", "org_id": "acme", "count": 1}));
+    });
+}

@@ -98,6 +98,16 @@ impl Live {
         found.take_while(move |(key, _)| key.scope == first.scope).map(|(_, stored)| stored)
     }
 
+    /// Returns the length of a list, without adding it to what has been read.
+    pub(super) async fn count(&self, client: &Client, scope: &Scope) -> Result<usize, Failure> {
+        if self.listed.contains(scope) {
+            return Ok(self.list(scope).count());
+        }
+        let (mut other, no_files) = (Self::default(), Desired::default());
+        Box::pin(other.fetch(client, scope, &no_files)).await?;
+        Ok(other.resources.len())
+    }
+
     /// Returns a warning for each reason why what has been read may be incomplete.
     pub(super) fn warnings(&self) -> Vec<String> {
         let fields = Vec::from_iter(self.unknown_fields.iter().map(String::as_str)).join(", ");

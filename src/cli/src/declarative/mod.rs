@@ -25,6 +25,7 @@ mod report;
 mod resource;
 mod secret;
 mod spellings;
+mod unmanaged;
 mod variables;
 mod warnings;
 mod write;
@@ -175,7 +176,8 @@ impl DiffArguments {
         let context = self.connection.connect(&Process)?;
         let live = Live::read_for(&context.client, &desired).await?;
         let unexpanded = desired.resources.iter().flat_map(variables::warnings).collect();
-        let report = Report::new(context.format, live.warnings(), unexpanded);
+        let unmanaged = Box::pin(unmanaged::find(&context.client, &desired, &live)).await;
+        let report = Report::new(context.format, live.warnings(), unexpanded, unmanaged);
         Ok((context.client, desired, live, report))
     }
 }

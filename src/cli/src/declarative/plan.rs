@@ -10,6 +10,7 @@ use super::files::{Declared, Desired};
 use super::live::{Live, Stored};
 use super::renames;
 use super::resource::{Fields, Kind, Resource, Spec, has_credential};
+use super::secret::SecretRef;
 
 /// What happens to one resource.
 #[derive(Clone, Copy, Debug)]
@@ -49,8 +50,8 @@ pub(super) struct Plan<'s> {
     pub(super) changes: Vec<Change<'s>>,
     /// The resources that would be deleted with `--prune`.
     pub(super) undeclared: Vec<&'s Stored>,
-    /// The secrets that are set in both, and whose values may differ: the resource, and the field.
-    pub(super) uncompared: Vec<(&'s Resource, String)>,
+    /// The secrets that are set in both, and whose values may differ: the resource, the field and its reference.
+    pub(super) uncompared: Vec<(&'s Resource, String, &'s SecretRef)>,
 }
 
 /// The options that determine which changes are planned.
@@ -73,7 +74,9 @@ impl<'s> Plan<'s> {
             };
             change.conflict = change.conflict.or_else(|| misordered(declared, desired, live));
             if !change.sends_secrets {
-                uncompared.extend(resource.secrets().into_iter().map(|(path, _)| (resource, path)));
+                uncompared.extend(
+                    resource.secrets().into_iter().map(|(path, from)| (resource, path, from)),
+                );
             }
             let is_equal = matches!(change.action, Action::Update(..)) && change.fields.is_empty();
             if !is_equal || change.sends_secrets || change.conflict.is_some() {

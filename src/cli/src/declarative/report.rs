@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::plan::{Action, Change, Plan};
 use super::resource::{Kind, Resource, Spec, has_credential};
+use super::unmanaged::Unmanaged;
 use crate::Failure;
 use crate::output::{self, Format};
 
@@ -34,13 +35,19 @@ pub(super) struct Report {
     warnings: Vec<String>,
     /// The warnings about variables in the files.
     unexpanded: Vec<String>,
+    unmanaged: Vec<Unmanaged>,
     /// The outcomes of the plan's first changes, each with its explanation.
     results: Vec<(Outcome, Option<String>)>,
 }
 
 impl Report {
-    pub(super) fn new(format: Format, warnings: Vec<String>, unexpanded: Vec<String>) -> Self {
-        Self { format, warnings, unexpanded, results: Vec::new() }
+    pub(super) fn new(
+        format: Format,
+        warnings: Vec<String>,
+        unexpanded: Vec<String>,
+        unmanaged: Vec<Unmanaged>,
+    ) -> Self {
+        Self { format, warnings, unexpanded, unmanaged, results: Vec::new() }
     }
 
     /// Prints a line of the text format. Names and values come from files and tenants, so they are sanitized.
@@ -59,12 +66,14 @@ impl Report {
                 stored.resource
             ))?;
         }
-        for (resource, field) in &plan.uncompared {
-            self.line(&format!("Not compared: {field} of {resource}"))?;
+        self.unmanaged_lists()?;
+        for (resource, field, reference) in &plan.uncompared {
+            self.line(&format!("Not compared: {field} of {resource}, from {reference}"))?;
         }
         if !plan.uncompared.is_empty() {
             self.line(
-                "The gateway never returns a secret, so these may differ. `apply --update-secrets` sends them.",
+                "The gateway never returns a secret and stores no references, so a changed value or reference goes \
+                 unnoticed. `apply --update-secrets` sends them.",
             )?;
         }
         for warning in self.warnings.iter().chain(&self.unexpanded) {
@@ -74,12 +83,34 @@ impl Report {
         let [create, update, delete] = ["create", "update", "delete"].map(count);
         let is_partial = !plan.uncompared.is_empty() || !self.warnings.is_empty();
         self.line(&match (plan.changes.is_empty(), is_partial) {
-            (true, false) => "No changes.".to_owned(),
+            (true, false) if self.unmanaged.is_empty() => "No changes.".to_owned(),
+            (true, false) => "No changes in what the files manage.".to_owned(),
+            (true, true) if !plan.uncompared.is_empty() => {
+                "No changes in what could be compared. If a secret or its reference changed, add --update-secrets \
+                 to `apply`."
+                    .to_owned()
+            }
             (true, true) => "No changes in what could be compared.".to_owned(),
             (false, _) => {
                 format!("Plan: {create} to create, {update} to update, {delete} to delete.")
             }
         })
+    }
+
+    fn unmanaged_lists(&self) -> Result<(), Failure> {
+        for lists in self.unmanaged.chunk_by(|one, next| one.scope.0 == next.scope.0) {
+            let owner = lists[0].scope.0.as_deref().unwrap_or("the platform");
+            let counts: Vec<_> =
+                lists.iter().map(|list| format!("{} ({})", list.key, list.count)).collect();
+            self.line(&format!("Not managed: {} of {owner}", counts.join(", ")))?;
+        }
+        if self.unmanaged.is_empty() {
+            return Ok(());
+        }
+        self.line(
+            "--prune deletes only from lists that a file contains, such as `sinks: []`, and organizations only with \
+             `all_organizations: true`.",
+        )
     }
 
     fn change(&self, change: &Change<'_>) -> Result<(), Failure> {
@@ -150,13 +181,17 @@ impl Report {
             })
         });
         let uncompared = (plan.uncompared.iter())
-            .map(|(resource, field)| json!({ "resource": identify(resource), "field": field }));
+            .map(|(resource, field, _)| json!({ "resource": identify(resource), "field": field }));
         let kept = plan.undeclared.iter().map(|stored| identify(&stored.resource));
+        let unmanaged = (self.unmanaged.iter()).map(
+            |list| json!({ "kind": list.scope.1, "org_id": list.scope.0, "count": list.count }),
+        );
         let warnings: Vec<&String> = self.warnings.iter().chain(&self.unexpanded).collect();
         Ok(output::write(&output::json(&json!({
             "changes": changes.collect::<Value>(),
             "kept": kept.collect::<Value>(),
             "not_compared": uncompared.collect::<Value>(),
+            "not_managed": unmanaged.collect::<Value>(),
             "warnings": warnings,
         })))?)
     }
