@@ -5,6 +5,7 @@
 
 pub mod audit;
 mod compat;
+pub mod derived_names;
 pub mod exact_json;
 pub mod invisible_chars;
 pub mod join;

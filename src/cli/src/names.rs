@@ -4,6 +4,7 @@
 //! IDs needs no additional request or permission.
 
 use clap::Args;
+use peat_gateway_api_types::derived_names::{derived_name, sink_name};
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::OwnerQuery;
 use peat_gateway_api_types::{
@@ -25,6 +26,8 @@ const ULID_CHARACTERS: usize = 26;
 const BINDING_DIGITS: usize = 24;
 /// Length of a device's key in hexadecimal.
 const KEY_DIGITS: usize = 64;
+/// Maximum number of characters of a label in a derived label, so that the result fits the limit of 256 bytes.
+const LABEL_PREFIX_CHARACTERS_MAX: usize = 60;
 
 // A formation, specified by position or with `--formation`. A doc comment would become the help of every subcommand
 // that uses it.
@@ -56,18 +59,23 @@ struct Kind {
     /// JSON pointers to a record's ID and its name.
     id: &'static str,
     name: &'static str,
+    derived: Option<DeriveName>,
 }
+
+/// Returns the name that `export` may write for a record, from its own name and its ID.
+type DeriveName = fn(Option<&str>, &str) -> String;
 
 macro_rules! kind {
     ($noun:literal, $list:literal, $view:ty: $id:ident, $($name:tt)+) => {
-        Kind { noun: $noun, list: $list, id: field!($view: $id).pointer(), name: field!($view: $($name)+).pointer() }
+        Kind { noun: $noun, list: $list, id: field!($view: $id).pointer(), name: field!($view: $($name)+).pointer(), derived: None }
     };
 }
 
 impl Kind {
-    /// Returns the ID of the record that has this ID, or else this name, or else this name in another letter case.
+    /// Returns the ID of the record that has this ID, or else this name, or else this name in another letter case,
+    /// or else this derived name.
     fn pick(&self, text: &str, records: &[Value]) -> Result<String, Failure> {
-        let Self { noun, list, id, name } = *self;
+        let Self { noun, list, id, name, derived } = *self;
         let (text, lowercase) = (trim(text), trim(text).to_lowercase());
         let matching = |pointer: &str, matches: &dyn Fn(&str) -> bool| -> Vec<&str> {
             let found = records.iter().filter(|record| {
@@ -75,10 +83,17 @@ impl Kind {
             });
             found.filter_map(|record| record.pointer(id)?.as_str()).collect()
         };
+        let by_derived_name = records.iter().filter_map(|record| {
+            let (own, id) =
+                (record.pointer(name).and_then(Value::as_str), record.pointer(id)?.as_str()?);
+            let derive = derived?;
+            (derive(own, id).to_lowercase() == lowercase).then_some(id)
+        });
         let candidates = [
             matching(id, &|found| found == text),
             matching(name, &|found| found == text),
             matching(name, &|found| found.to_lowercase() == lowercase),
+            by_derived_name.collect(),
         ];
         // An unset shell variable must not select a record without a name.
         match candidates.iter().find(|ids| !ids.is_empty() && !text.is_empty()).map(Vec::as_slice) {
@@ -96,6 +111,13 @@ impl Kind {
             )),
         }
     }
+}
+
+/// Returns the label that `export` writes for a rule whose own is blank or not unique.
+pub(crate) fn derived_rule_label(label: Option<&str>, rule_id: &str) -> String {
+    let label = label.filter(|label| !label.trim().is_empty()).unwrap_or("rule");
+    let prefix: String = label.chars().take(LABEL_PREFIX_CHARACTERS_MAX).collect();
+    derived_name(&prefix, rule_id)
 }
 
 fn ends_with_ulid(text: &str) -> bool {
@@ -147,12 +169,14 @@ impl Context {
     }
 
     pub(crate) async fn sink_id(&self, org: &str, text: &str) -> Result<String, Failure> {
-        let kind = kind!("sink", "sink list", SinkView: sink_id, name);
+        let mut kind = kind!("sink", "sink list", SinkView: sink_id, name);
+        kind.derived = Some(sink_name);
         self.find_unless_id(kind, text, requests::list_sinks(org)).await
     }
 
     pub(crate) async fn rule_id(&self, org: &str, text: &str) -> Result<String, Failure> {
-        let kind = kind!("rule", "rule list", RuleView: rule_id, label);
+        let mut kind = kind!("rule", "rule list", RuleView: rule_id, label);
+        kind.derived = Some(derived_rule_label);
         self.find_unless_id(kind, text, requests::list_rules(org)).await
     }
 

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use peat_gateway_api_types::ReleaseEffect;
+use peat_gateway_api_types::derived_names::sink_name;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_client::{Error, requests};
 
@@ -43,7 +44,7 @@ pub(super) async fn run(context: &Context, arguments: Arguments) -> Result<(), F
 
 fn describe(sink: &ReleaseEffect) -> String {
     let ReleaseEffect { org_id, kind, destination, effect, .. } = sink;
-    let name = sink.name.as_ref().unwrap_or(&sink.sink_id);
+    let name = sink_name(sink.name.as_deref(), &sink.sink_id);
     let heading = format!("{org_id}/{name} ({kind}) {destination}");
     format!("{}\n  {}\n", replace_invisible(heading.trim_end()), replace_invisible(effect))
 }

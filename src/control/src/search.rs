@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use peat_gateway_api_types::HitKind;
 pub use peat_gateway_api_types::SearchHit;
+use peat_gateway_api_types::derived_names::sink_name;
 use peat_gateway_state::codec::{after_prefix, take_text};
 use peat_gateway_state::ids::{PublicKey, TokenId};
 use peat_gateway_state::keys::KeyRange;
@@ -180,12 +181,8 @@ impl Search<'_> {
     fn sinks(&mut self, range: &KeyRange) -> Result<(), Error> {
         Ok(query::scan_records(self.reader, Space::Sink, range, false, &mut |_, sink: Sink| {
             let (owner, id) = (Resource::Organization(sink.org_id.as_str()), sink.sink_id.as_str());
-            self.offer(
-                HitKind::Sink,
-                owner,
-                &[sink.name.as_deref().unwrap_or(id), id],
-                &format!("/sinks/{id}"),
-            );
+            let name = sink_name(sink.name.as_deref(), id);
+            self.offer(HitKind::Sink, owner, &[name.as_str(), id], &format!("/sinks/{id}"));
             true
         })?)
     }

@@ -78,6 +78,33 @@ fn commands_take_names_and_formations_and_show_what_was_delivered() {
     });
 }
 
+#[test]
+fn unnamed_sink_and_rule_are_known_by_their_exported_names() {
+    support::runtime().block_on(async {
+        let cluster = Cluster::start_relaxed(1).await;
+        run_at(&cluster, 0, "org create acme").failed(0);
+        let run = |line: &str| run_at(&cluster, 0, &format!("{line} --org acme"));
+        let json = |line: &str| run(&format!("{line} -o json")).json();
+        let suffix = |id: &str| id.split_at(id.len() - 6).1.to_lowercase();
+
+        let sink = json("sink create --file all");
+        let name = format!("sink-{}", suffix(id(&sink)));
+        let get = format!("sink get {name}");
+        for line in ["export", "sink list", "sink status", get.as_str()] {
+            assert!(run(line).stdout.contains(&name), "{line}");
+        }
+        assert_eq!(json(&get)["name"], Value::Null);
+        let api = cluster.any();
+        assert_eq!(api.read(&format!("/search?q={name}")).await[0]["name"], name);
+        assert_eq!(api.read(&format!("/orgs/acme/sinks?q={name}")).await[0]["sink_id"], id(&sink));
+
+        let rule = json("rule create --claim groups=pilots");
+        let label = format!("rule-{}", suffix(rule["rule_id"].as_str().unwrap()));
+        assert!(run("export").stdout.contains(&label));
+        run(&format!("rule delete {label}")).failed(0);
+    });
+}
+
 fn id(sink: &Value) -> &str {
     sink["sink_id"].as_str().expect("an ID")
 }

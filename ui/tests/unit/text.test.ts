@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { execFileSync } from 'node:child_process';
 import { preferences } from '$lib/preferences.svelte';
 import { pageOfPasted } from '$lib/shell/pasted';
-import { compareKey, listHasKey, nameWarnings, withMarks } from '$lib/text/names';
+import { compareKey, derivedName, listHasKey, nameWarnings, withMarks } from '$lib/text/names';
 import { commandLine, shellWord } from '$lib/text/shell';
 import { clockTime, fromTimeInput, toTimeInput, zoneName } from '$lib/text/time';
 import { BYTE_UNITS, TIME_UNITS, duration, exactQuantity, parseQuantity } from '$lib/text/units';
@@ -74,4 +74,8 @@ test.each([
   ['orders:7781', undefined],
 ])('pasting %s leads to %s', (text, page) => {
   expect(pageOfPasted(text)).toBe(page);
+});
+
+test('an unnamed sink has the name that the CLI and exports use', () => {
+  expect(derivedName('sink', '01MB1W2GP28GJ6Y6ZJY7CD96MY')).toBe('sink-cd96my');
 });

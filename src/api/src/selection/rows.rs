@@ -94,6 +94,8 @@ impl Row for FormationSummary {
 /// A sink with its backlog, which can be sorted by but is not part of the response.
 pub(crate) struct SinkRow {
     pub(crate) sink: SinkResource,
+    /// The sink's own or derived name.
+    pub(crate) name: String,
     pub(crate) lag: u64,
     pub(crate) dead_letters: u64,
 }
@@ -115,7 +117,8 @@ impl Row for SinkRow {
     fn texts(&self) -> Vec<&str> {
         let SinkResource { sink_type, spec, sink_id, .. } = &self.sink;
         let kind = sink_type.as_object().and_then(|kinds| kinds.keys().next());
-        vec![spec.name.as_deref().unwrap_or(sink_id), kind.map_or("", String::as_str)]
+        let id = if spec.name.is_none() { sink_id.as_str() } else { "" };
+        vec![self.name.as_str(), id, kind.map_or("", String::as_str)]
     }
 }
 

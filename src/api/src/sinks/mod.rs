@@ -6,6 +6,7 @@ mod delivery;
 
 use axum::extract::State;
 use axum::http::Uri;
+use peat_gateway_api_types::derived_names::sink_name;
 use peat_gateway_api_types::query::{DryRunQuery, ListQuery, PageQuery};
 use peat_gateway_api_types::{
     CredentialNames, DeletionPreview, SinkBody, SinkPatch, SinkResource, SinkSpec, SinkView,
@@ -76,7 +77,8 @@ async fn list_sinks(
             let sink = sink_view(sink);
             let (lag, dead_letters) =
                 flows.get(&sink.sink_id).map_or((0, 0), |flow| (flow.behind, flow.dead_letters));
-            SinkRow { sink, lag, dead_letters }
+            let name = sink_name(sink.spec.name.as_deref(), &sink.sink_id);
+            SinkRow { sink, name, lag, dead_letters }
         });
         return Ok(rows.await?.map(|rows| rows.into_iter().map(|row| row.sink).collect()));
     }

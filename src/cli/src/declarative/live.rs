@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use peat_gateway_api_types::derived_names::sink_name;
 use peat_gateway_api_types::query::OwnerQuery;
 use peat_gateway_api_types::{
     BindingView, FormationResource, OrganizationView, ProviderKind, ProviderView, RuleBody,
@@ -17,12 +18,8 @@ use super::format::{Organization, Policies, Provider, RoleBinding};
 use super::permissions::partly_hidden;
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
 use super::secret::{CredentialName, SecretRef};
+use crate::names::derived_rule_label;
 use crate::{Exit, Failure};
-
-/// Number of characters of a generated ID that make a derived name unique. They are from its random part.
-const ID_SUFFIX_CHARACTERS: usize = 6;
-/// Maximum number of characters of a label in a derived label, so that the result fits the limit of 256 bytes.
-const LABEL_PREFIX_CHARACTERS_MAX: usize = 60;
 
 /// A resource in the cluster.
 #[derive(Debug)]
@@ -294,8 +291,7 @@ impl Live {
     fn add_rule(&mut self, view: RuleView, files: &Desired) {
         let key = |label: &str| Key::new(Some(&view.org_id), Kind::Rule, label);
         let is_blank = view.label.trim().is_empty();
-        let prefix: String = view.label.chars().take(LABEL_PREFIX_CHARACTERS_MAX).collect();
-        let derived = derived_name(if is_blank { "rule" } else { &prefix }, &view.rule_id);
+        let derived = derived_rule_label(Some(&view.label), &view.rule_id);
         // A rule keeps its derived label in the files even after the older rule has been deleted.
         let is_derived = is_blank
             || self.resources.contains_key(&key(&view.label))
@@ -317,7 +313,8 @@ impl Live {
     }
 
     fn add_sink(&mut self, view: SinkResource, credentials: Vec<String>) -> Result<(), Failure> {
-        let name = view.spec.name.clone().unwrap_or_else(|| derived_name("sink", &view.sink_id));
+        // `apply` stores a derived name when it next writes the sink.
+        let name = sink_name(view.spec.name.as_deref(), &view.sink_id);
         let reference = |field: String| {
             let reference = SecretRef::exported(Some(&view.org_id), "sink", &name, &field);
             (CredentialName(field), reference)
@@ -338,12 +335,6 @@ impl Live {
         let binding = RoleBinding { role: grant.role, subject, app_id: grant.app_id };
         self.add(grant.org_id, Spec::RoleBinding(binding), binding_id, None);
     }
-}
-
-/// Returns a name for a resource that has none of its own. `apply` stores it when it next writes the resource.
-fn derived_name(prefix: &str, id: &str) -> String {
-    let suffix = id.get(id.len().saturating_sub(ID_SUFFIX_CHARACTERS)..).unwrap_or(id);
-    format!("{prefix}-{}", suffix.to_ascii_lowercase())
 }
 
 /// Converts settings that the API returns as plain JSON. An unknown setting is an error, so that it isn't lost.

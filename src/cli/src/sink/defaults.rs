@@ -1,5 +1,6 @@
 //! The settings that a sink runs with. The API returns only those that were specified.
 
+use peat_gateway_api_types::derived_names::sink_name;
 use peat_gateway_api_types::{FileSink, SinkType, SinkView};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -8,6 +9,7 @@ use crate::fields::field;
 
 /// Prepares a sink for a table: adds its destination's `settings`, and replaces omitted values with their defaults.
 pub(super) fn fill_in(sink: &mut Value) {
+    fill_in_name(sink);
     let given = field!(SinkView: sink_type).json(sink);
     // A newer gateway's settings are shown as they are.
     let effective = SinkType::deserialize(given).map_or_else(|_| given.clone(), with_defaults);
@@ -25,6 +27,14 @@ pub(super) fn fill_in(sink: &mut Value) {
     if attempts_max.decode(sink).flatten().unwrap_or(0) == 0 {
         sink[attempts_max.name()] = "16, if other events are delivered".into();
     }
+}
+
+/// Gives an unnamed sink its derived name, for a table.
+pub(super) fn fill_in_name(sink: &mut Value) {
+    let name = field!(SinkView: name);
+    let id = field!(SinkView: sink_id).decode(sink).unwrap_or_default();
+    let shown = sink_name(name.json(sink).as_str(), &id);
+    sink[name.name()] = shown.into();
 }
 
 fn with_defaults(mut sink_type: SinkType) -> Value {

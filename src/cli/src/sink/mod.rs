@@ -338,5 +338,8 @@ async fn list(
             only.is_empty() || only.contains(&formation)
         });
     }
+    if context.format == Format::Table {
+        sinks.iter_mut().for_each(defaults::fill_in_name);
+    }
     Ok(sinks)
 }

@@ -9,6 +9,7 @@
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
+  import { sinkName } from '$lib/sinks/states';
   import { inWords, shortId } from '$lib/text/names';
   import { amount, duration } from '$lib/text/units';
 
@@ -36,10 +37,10 @@
   function targetName({ target, action }: AuditEntry): string {
     if (action === 'refused') return target;
     return target
-      .replace(
-        /^(sink\/[^/]+\/)(\w+)/,
-        (_, prefix, id) => prefix + (flow.sinks.find(({ sink_id }) => sink_id === id)?.name ?? id),
-      )
+      .replace(/^(sink\/[^/]+\/)(\w+)/, (_, prefix, id) => {
+        const sink = flow.sinks.find(({ sink_id }) => sink_id === id);
+        return prefix + (sink ? sinkName(sink) : id);
+      })
       .replace(/^[\w-]+\//, '')
       .replace(/^\S*[0-9a-f]{24}: /, '')
       .replace(/\w{26,}/g, shortId);

@@ -5,6 +5,7 @@ import { type ClusterStatus, type Member, memberTone, membersByName } from '$lib
 import type { Act } from '$lib/forms/acts.svelte';
 import { type Choice, Entered, REASON } from '$lib/forms/fields';
 import { changedFields } from '$lib/forms/merge';
+import { sinkName } from '$lib/sinks/states';
 import { commandLine } from '$lib/text/shell';
 import { TIME_UNITS, exactQuantity } from '$lib/text/units';
 
@@ -194,7 +195,7 @@ export function releaseCluster({ unknown }: Schemas['RestoredView']): Act {
       text: `The gateway resumes observing formations and delivering to sinks. Not covered by the backup: ${unknown.join('; ')}.`,
       preview: async () =>
         (await readOnce('/cluster/release', {}))
-          .map(({ org_id, name, sink_id, effect }) => `${org_id}/${name ?? sink_id}: ${effect}`)
+          .map((sink) => `${sink.org_id}/${sinkName(sink)}: ${sink.effect}`)
           .join('\n'),
       typed: 'release',
       command: () => commandLine('cluster release'),

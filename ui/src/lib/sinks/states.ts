@@ -2,7 +2,7 @@ import { connection } from '$lib/api/connection.svelte';
 import { flow } from '$lib/api/flow.svelte';
 import type { InOrganization, Schemas } from '$lib/api/routes';
 import type { Tone } from '$lib/components/tone';
-import { inWords } from '$lib/text/names';
+import { derivedName, inWords } from '$lib/text/names';
 
 export type Sink = Schemas['SinkView'];
 
@@ -27,15 +27,9 @@ export function isTroubled({ state, warnings }: { state: string; warnings?: numb
   return ['warn', 'bad'].includes(sinkState(state, warnings).tone);
 }
 
-/** Returns a sink's name, or for an unnamed sink, its kind and the last characters of its ID. */
-export function sinkName(sink: {
-  sink_id: string;
-  name?: string | null;
-  kind?: string;
-  sink_type?: object;
-}): string {
-  const kind = sink.kind ?? Object.keys(sink.sink_type ?? {}).at(0) ?? 'Sink';
-  return sink.name ?? `${kind} ${sink.sink_id.slice(-4)}`;
+/** Returns a sink's name, or for an unnamed sink, the one that the CLI and exports use. */
+export function sinkName(sink: { sink_id: string; name?: string | null }): string {
+  return sink.name ?? derivedName('sink', sink.sink_id);
 }
 
 /** Returns the lag of an organization's slowest sink, ignoring paused sinks. */

@@ -22,6 +22,11 @@ export function withMarks(name: string): string {
   return name.replace(INVISIBLE, mark).replace(/^ | $/g, '␣');
 }
 
+/** Returns the name of a resource that has none of its own, as `derived_name` in `api-types` does. */
+export function derivedName(prefix: string, id: string): string {
+  return `${prefix}-${id.slice(-6).toLowerCase()}`;
+}
+
 /** Returns the lowercase Latin name that this name looks like. */
 export function readsAs(name: string): string {
   return [...name.normalize('NFKC').replace(INVISIBLE, '').trim().toLowerCase()]
