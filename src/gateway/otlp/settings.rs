@@ -1,6 +1,7 @@
 //! Validates the tracing configuration.
 //!
-//! The SDK could read most of these variables itself, but it ignores invalid values and is on by default.
+//! The SDK could read most of these variables itself, but it ignores many invalid values silently, and is on by
+//! default.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use peat_gateway_config::Problems;
 use peat_gateway_host::environment::Environment;
 
 use super::transport::Transport;
-use super::variables::{DURATION_MS_MAX, Variables};
+use super::variables::{DURATION_MS_MAX, Variables, choice, ignore, number, pairs};
 
 const SAMPLERS: [&str; 6] = [
     "always_on",
@@ -35,23 +36,24 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Reads the variables and the certificate files that they name. Returns `None` if tracing is off.
+    /// Reads the variables and the certificate files that they name. Returns `None` if tracing is off. Logs
+    /// a warning for each value that is ignored.
     ///
     /// # Errors
-    /// Every invalid value. Values aren't checked while tracing is off.
+    /// Every invalid endpoint, header and certificate. Values aren't checked while tracing is off.
     pub(crate) fn read(
         environment: &dyn Environment,
         node_name: Option<&str>,
     ) -> Result<Option<Self>, Problems> {
         let all = environment.variables();
         let mut variables = Variables { all: &all, problems: Vec::new() };
-        if !is_on(&mut variables) {
+        if !is_on(&variables) {
             return Ok(None);
         }
         let transport = Transport::read(&mut variables, environment);
-        let sampler = sampler(&mut variables);
-        let resource = resource(&mut variables, node_name, environment.host_name());
-        let batches = batches(&mut variables);
+        let sampler = sampler(&variables);
+        let resource = resource(&variables, node_name, environment.host_name());
+        let batches = batches(&variables);
         let compression = variables.exporter("COMPRESSION");
         let is_compression_ignored =
             compression.is_some_and(|method| !method.value.eq_ignore_ascii_case("none"));
@@ -65,15 +67,15 @@ impl Settings {
 }
 
 /// Tracing is on if an endpoint or an exporter is set, and nothing disables it.
-fn is_on(variables: &mut Variables<'_>) -> bool {
-    let exporter = variables.get("OTEL_TRACES_EXPORTER");
+fn is_on(variables: &Variables<'_>) -> bool {
+    let exporter = choice(variables.get("OTEL_TRACES_EXPORTER"), &["otlp", "none"]);
     (exporter.is_some() || variables.exporter("ENDPOINT").is_some())
-        && variables.choice(variables.get("OTEL_SDK_DISABLED"), &["true", "false"]) != Some("true")
-        && variables.choice(exporter, &["otlp", "none"]) != Some("none")
+        && choice(variables.get("OTEL_SDK_DISABLED"), &["true", "false"]) != Some("true")
+        && exporter != Some("none")
 }
 
-fn sampler(variables: &mut Variables<'_>) -> Sampler {
-    let name = variables.choice(variables.get("OTEL_TRACES_SAMPLER"), &SAMPLERS);
+fn sampler(variables: &Variables<'_>) -> Sampler {
+    let name = choice(variables.get("OTEL_TRACES_SAMPLER"), &SAMPLERS);
     let name = name.unwrap_or("parentbased_always_on");
     let root = match name.trim_start_matches("parentbased_") {
         "always_off" => Sampler::AlwaysOff,
@@ -83,37 +85,39 @@ fn sampler(variables: &mut Variables<'_>) -> Sampler {
     if name.starts_with("parentbased_") { Sampler::ParentBased(Box::new(root)) } else { root }
 }
 
-fn ratio(variables: &mut Variables<'_>) -> Option<f64> {
+fn ratio(variables: &Variables<'_>) -> Option<f64> {
     let variable = variables.get("OTEL_TRACES_SAMPLER_ARG")?;
     variable.value.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio)).or_else(|| {
         let problem = format!("is {:?}; use a ratio from 0 to 1, such as 0.05", variable.value);
-        variables.reject(variable, &problem)
+        ignore(variable, &problem)
     })
 }
 
-fn resource(variables: &mut Variables<'_>, node_name: Option<&str>, host: String) -> Resource {
+fn resource(variables: &Variables<'_>, node_name: Option<&str>, host: String) -> Resource {
     let defaults = [
         KeyValue::new("service.name", "peat-gateway"),
         KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
         KeyValue::new("service.instance.id", node_name.unwrap_or(&host).to_owned()),
         KeyValue::new("host.name", host),
     ];
-    let given = variables.pairs(variables.get("OTEL_RESOURCE_ATTRIBUTES"));
+    // The specification discards the whole list if one entry is invalid.
+    let given = variables.get("OTEL_RESOURCE_ATTRIBUTES");
+    let given = given.and_then(|list| pairs(list).map_or_else(|why| ignore(list, &why), Some));
     let name = variables.get("OTEL_SERVICE_NAME");
     // Later attributes replace earlier ones.
     Resource::builder_empty()
         .with_detector(Box::new(TelemetryResourceDetector))
         .with_attributes(defaults)
-        .with_attributes(given.into_iter().map(|(key, value)| KeyValue::new(key, value)))
+        .with_attributes(given.into_iter().flatten().map(|(key, value)| KeyValue::new(key, value)))
         .with_attributes(name.map(|name| KeyValue::new("service.name", name.value.to_owned())))
         .build()
 }
 
-fn batches(variables: &mut Variables<'_>) -> BatchConfig {
-    let mut number = |name, max, unit| variables.number(variables.get(name), 1..=max, unit);
-    let delay_ms = number("OTEL_BSP_SCHEDULE_DELAY", DURATION_MS_MAX, "milliseconds");
-    let queue = number("OTEL_BSP_MAX_QUEUE_SIZE", QUEUE_SPANS_MAX, "spans").unwrap_or(2048);
-    let batch = number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", QUEUE_SPANS_MAX, "spans").unwrap_or(512);
+fn batches(variables: &Variables<'_>) -> BatchConfig {
+    let read = |name: &str, max: u32, unit: &str| number(variables.get(name), 1..=max, unit);
+    let delay_ms = read("OTEL_BSP_SCHEDULE_DELAY", DURATION_MS_MAX, "milliseconds");
+    let queue = read("OTEL_BSP_MAX_QUEUE_SIZE", QUEUE_SPANS_MAX, "spans").unwrap_or(2048);
+    let batch = read("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", QUEUE_SPANS_MAX, "spans").unwrap_or(512);
     BatchConfigBuilder::default()
         .with_scheduled_delay(Duration::from_millis(delay_ms.unwrap_or(5000).into()))
         .with_max_queue_size(queue as usize)

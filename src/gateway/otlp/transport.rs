@@ -15,7 +15,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 use zeroize::Zeroizing;
 
-use super::variables::{DURATION_MS_MAX, Variable, Variables};
+use super::variables::{DURATION_MS_MAX, Variable, Variables, choice, number, pairs};
 
 /// How to reach the collector. Building one opens no connection.
 pub(super) struct Transport {
@@ -44,12 +44,12 @@ impl Transport {
         variables: &mut Variables<'_>,
         environment: &dyn Environment,
     ) -> Option<Self> {
-        let protocol = variables.choice(variables.exporter("PROTOCOL"), &["http/protobuf", "grpc"]);
+        let protocol = choice(variables.exporters("PROTOCOL"), &["http/protobuf", "grpc"]);
         let is_grpc = protocol == Some("grpc");
         let url = url(variables, is_grpc);
         let headers = headers(variables);
-        let timeout = variables.exporter("TIMEOUT");
-        let timeout_ms = variables.number(timeout, 1..=DURATION_MS_MAX, "milliseconds");
+        let timeout_ms =
+            number(variables.exporters("TIMEOUT"), 1..=DURATION_MS_MAX, "milliseconds");
         let timeout = Duration::from_millis(timeout_ms.unwrap_or(10_000).into());
         let tls = Tls::read(variables, environment);
         let url = url?;
@@ -82,7 +82,7 @@ fn url(variables: &mut Variables<'_>, is_grpc: bool) -> Option<Url> {
         value: &default,
         is_quoted: false,
     });
-    let is_insecure = variables.choice(variables.exporter("INSECURE"), &["true", "false"]);
+    let is_insecure = choice(variables.exporters("INSECURE"), &["true", "false"]);
     let scheme = match is_insecure {
         _ if !is_grpc || endpoint.value.contains("://") => "",
         Some("true") => "http://",
@@ -110,7 +110,11 @@ fn headers(variables: &mut Variables<'_>) -> HeaderMap {
         let problem = "is enclosed in quotes, which might be part of a secret; remove them";
         return variables.reject(variable, problem).unwrap_or_default();
     }
-    for (name, value) in variables.pairs(Some(variable)) {
+    let entries = match pairs(variable) {
+        Ok(entries) => entries,
+        Err(problem) => return variables.reject(variable, &problem).unwrap_or_default(),
+    };
+    for (name, value) in entries {
         let (Ok(name), Ok(mut value)) = (name.parse::<HeaderName>(), HeaderValue::try_from(value))
         else {
             let problem = "has an invalid header name or value; the form is name=value,name=value";

@@ -1,4 +1,8 @@
 //! Reads `OTEL_*` variables and collects their problems.
+//!
+//! As the OpenTelemetry specification requires, an invalid choice or number is logged and treated as unset. Other
+//! components of a platform may understand it. An invalid endpoint, header or certificate is a problem instead,
+//! because ignoring it would send spans elsewhere, or without the intended authentication.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -17,7 +21,7 @@ pub(super) struct Variable<'a> {
     pub is_quoted: bool,
 }
 
-/// The environment, and the problems found in it so far. A getter returns `None` for an invalid value.
+/// The environment, and the problems found in it so far.
 pub(super) struct Variables<'a> {
     pub all: &'a BTreeMap<String, String>,
     pub problems: Vec<String>,
@@ -36,8 +40,13 @@ impl<'a> Variables<'a> {
 
     /// Returns an exporter option. The variable for traces takes precedence over the one for all signals.
     pub(super) fn exporter(&self, option: &str) -> Option<Variable<'a>> {
-        self.get(&format!("OTEL_EXPORTER_OTLP_TRACES_{option}"))
-            .or_else(|| self.get(&format!("OTEL_EXPORTER_OTLP_{option}")))
+        self.exporters(option).into_iter().next()
+    }
+
+    /// Returns the variables that set an exporter option, in order of precedence.
+    pub(super) fn exporters(&self, option: &str) -> Vec<Variable<'a>> {
+        let named = |signal: &str| self.get(&format!("OTEL_EXPORTER_OTLP_{signal}{option}"));
+        named("TRACES_").into_iter().chain(named("")).collect()
     }
 
     /// Records a problem with a variable.
@@ -45,50 +54,56 @@ impl<'a> Variables<'a> {
         self.problems.push(format!("{} {problem}", variable.name));
         None
     }
+}
 
-    /// Returns the one of `choices` that the value names, in any letter case.
-    pub(super) fn choice(
-        &mut self,
-        variable: Option<Variable<'_>>,
-        choices: &[&'static str],
-    ) -> Option<&'static str> {
-        let variable = variable?;
+/// Logs that a variable's value is ignored.
+pub(super) fn ignore<T>(variable: Variable<'_>, why: &str) -> Option<T> {
+    tracing::warn!("ignoring {}, which {why}", variable.name);
+    None
+}
+
+/// Returns the first of `choices` that one of the variables names, in any letter case.
+pub(super) fn choice<'a>(
+    variables: impl IntoIterator<Item = Variable<'a>>,
+    choices: &[&'static str],
+) -> Option<&'static str> {
+    variables.into_iter().find_map(|variable| {
         let found = choices.iter().find(|choice| choice.eq_ignore_ascii_case(variable.value));
         found.copied().or_else(|| {
-            let problem = format!("is {:?}; use one of: {}", variable.value, choices.join(", "));
-            self.reject(variable, &problem)
+            ignore(
+                variable,
+                &format!("is {:?}; use one of: {}", variable.value, choices.join(", ")),
+            )
         })
-    }
+    })
+}
 
-    /// Returns a whole number of `unit` within `range`.
-    pub(super) fn number(
-        &mut self,
-        variable: Option<Variable<'_>>,
-        range: RangeInclusive<u32>,
-        unit: &str,
-    ) -> Option<u32> {
-        let variable = variable?;
-        variable.value.parse().ok().filter(|number| range.contains(number)).or_else(|| {
+/// Returns the first value that is a whole number of `unit` within `range`.
+pub(super) fn number<'a>(
+    variables: impl IntoIterator<Item = Variable<'a>>,
+    range: RangeInclusive<u32>,
+    unit: &str,
+) -> Option<u32> {
+    variables.into_iter().find_map(|variable| {
+        variable.value.parse::<u32>().ok().filter(|number| range.contains(number)).or_else(|| {
             let (value, min, max) = (variable.value, range.start(), range.end());
-            self.reject(variable, &format!("is {value:?}; use {min} to {max} ({unit})"))
+            ignore(variable, &format!("is {value:?}; use {min} to {max} ({unit})"))
         })
-    }
+    })
+}
 
-    /// Returns the entries of a list such as `a=1,b=two%20words`. Problems never quote it, because it may be secret.
-    pub(super) fn pairs(&mut self, variable: Option<Variable<'_>>) -> Vec<(String, String)> {
-        let Some(variable) = variable else { return Vec::new() };
-        let entries = (1..).zip(variable.value.split(','));
-        let pairs = entries.filter(|(_, entry)| !entry.trim().is_empty()).map(|(number, entry)| {
-            pair(entry).or_else(|| {
-                let problem = format!(
-                    "must be a list of key=value pairs separated by commas, but entry {number} is not such a pair; \
-                     write a comma in a value as %2C"
-                );
-                self.reject(variable, &problem)
-            })
-        });
-        pairs.flatten().collect()
-    }
+/// Returns the entries of a list such as `a=1,b=two%20words`. The error never quotes it, because it may be secret.
+pub(super) fn pairs(variable: Variable<'_>) -> Result<Vec<(String, String)>, String> {
+    let entries = (1..).zip(variable.value.split(','));
+    let pairs = entries.filter(|(_, entry)| !entry.trim().is_empty()).map(|(number, entry)| {
+        pair(entry).ok_or_else(|| {
+            format!(
+                "must be a list of key=value pairs separated by commas, but entry {number} is not such a pair; \
+                 write a comma in a value as %2C"
+            )
+        })
+    });
+    pairs.collect()
 }
 
 fn pair(entry: &str) -> Option<(String, String)> {

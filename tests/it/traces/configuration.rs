@@ -72,7 +72,7 @@ fn broken_collectors_delay_nothing_and_disabled_tracing_runs_nothing() {
 }
 
 #[test]
-fn invalid_values_are_named_unless_tracing_is_off() {
+fn invalid_endpoints_headers_and_certificates_are_rejected_unless_tracing_is_off() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let run = |arguments: &[&str], variables: &[(&str, &str)]| {
         let mut gateway = command();
@@ -81,18 +81,11 @@ fn invalid_values_are_named_unless_tracing_is_off() {
         finish(gateway)
     };
     let invalid = [
-        ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json"),
         ("OTEL_EXPORTER_OTLP_HEADERS", "Authorization: canary"),
-        ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s"),
         ("OTEL_EXPORTER_OTLP_CERTIFICATE", "/dev/null"),
         ("OTEL_EXPORTER_OTLP_CLIENT_KEY", "/dev/null"),
-        ("OTEL_RESOURCE_ATTRIBUTES", "north"),
-        ("OTEL_TRACES_SAMPLER_ARG", "5%"),
-        ("OTEL_BSP_MAX_QUEUE_SIZE", "0"),
     ];
-    let with = |more: &[(&'static str, &'static str)]| {
-        [&invalid[..], &[("OTEL_TRACES_SAMPLER", "traceidratio")], more].concat()
-    };
+    let with = |more: &[(&'static str, &'static str)]| [&invalid[..], more].concat();
     for arguments in [&["serve"][..], &["config", "check"]] {
         let variables = with(&[(ENDPOINT, "http://user:canary@127.0.0.1")]);
         let stderr = run(arguments, &variables).failed(78);
@@ -103,9 +96,6 @@ fn invalid_values_are_named_unless_tracing_is_off() {
     }
     for variable in [
         (ENDPOINT, "127.0.0.1:4318"),
-        ("OTEL_TRACES_EXPORTER", "zipkin"),
-        ("OTEL_SDK_DISABLED", "1"),
-        ("OTEL_TRACES_SAMPLER", "xray"),
         ("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "\"a=canary,b=canary\""),
         ("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "a=canary%0Ab"),
     ] {
@@ -118,4 +108,46 @@ fn invalid_values_are_named_unless_tracing_is_off() {
         let output = run(&["config", "check"], &with(off));
         assert_eq!(output.code, 0, "{output:?}");
     }
+}
+
+#[test]
+fn unknown_choices_and_invalid_numbers_are_ignored_with_a_warning() {
+    let ignored = [
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json"),
+        ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s"),
+        ("OTEL_RESOURCE_ATTRIBUTES", "north"),
+        ("OTEL_TRACES_SAMPLER_ARG", "5%"),
+        ("OTEL_BSP_MAX_QUEUE_SIZE", "0"),
+        ("OTEL_TRACES_EXPORTER", "zipkin"),
+        ("OTEL_SDK_DISABLED", "1"),
+    ];
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    for (sampler, unnamed) in
+        [("traceidratio", "OTEL_TRACES_SAMPLER"), ("xray", "OTEL_TRACES_SAMPLER_ARG")]
+    {
+        let mut check = command();
+        check.args(["config", "check"]).env("PEAT_ADMIN_TOKEN", ADMIN_TOKEN);
+        check.env("PEAT_GATEWAY_DATA_DIR", directory.path()).env(ENDPOINT, "http://127.0.0.1:9");
+        check.envs(ignored).env("OTEL_TRACES_SAMPLER", sampler);
+        let stderr = finish(check).failed(0);
+        for name in ignored.iter().map(|(name, _)| *name).chain(["OTEL_TRACES_SAMPLER"]) {
+            assert_eq!(
+                stderr.contains(&format!("ignoring {name},")),
+                name != unnamed,
+                "{name}: {stderr}"
+            );
+        }
+    }
+
+    support::runtime().block_on(async {
+        let mut cluster = Cluster::prepare(1);
+        cluster.set(ENDPOINT, &format!("http://127.0.0.1:{}", ports::free()));
+        for (name, value) in ignored {
+            cluster.set(name, value);
+        }
+        cluster.start_all();
+        cluster.wait_ready().await;
+        cluster.nodes[0].wait_logged("ignoring OTEL_TRACES_EXPORTER").await;
+        assert!(has_export_threads(&cluster.nodes[0]));
+    });
 }
