@@ -148,3 +148,30 @@ fn an_emergency_ends_the_old_secret_and_authority_at_once_and_needs_a_second_per
         assert_eq!(site.json("formation rotation field")["in_progress"], true);
     });
 }
+
+/// A device used to count as moved once its renewal was committed, so `--finish` locked it out without a warning.
+#[test]
+fn a_device_that_has_renewed_still_waits_until_it_connects_with_the_new_secret() {
+    run(async || {
+        let site = Site::start(1, Vec::new()).await;
+        let token = site.json("token create field --label unit --uses 1");
+        fs::write(site.operator.folder.join("token"), token["token"].as_str().unwrap()).unwrap();
+        let enrolled = site
+            .json("enrollment request unit --formation field --key-file key --token-file token");
+        fs::write(site.operator.folder.join("unit.json"), enrolled.to_string()).unwrap();
+        site.json("formation rotate field");
+        let serial = || site.json("certificate get unit --formation field")["serial"].as_u64();
+        let before = serial();
+        site.json("enrollment renew --formation field --key-file key --certificate-file unit.json");
+        assert!(serial() > before);
+
+        let rotation = site.json("formation rotation field");
+        assert_eq!(
+            (waiting(&rotation), &rotation["devices"][0]["renews"]),
+            (vec!["unit"], &true.into())
+        );
+        assert!(site.cli("formation rotate field --org acme --finish").failed(4).contains("unit"));
+        site.json("formation update field --shares-secret false");
+        assert_eq!(site.json("formation rotation field")["devices"][0]["renews"], false);
+    });
+}

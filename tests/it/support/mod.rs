@@ -24,6 +24,7 @@ pub mod registers;
 pub mod response_dropper;
 pub mod runbook;
 pub mod sink_servers;
+pub mod site;
 pub mod steady;
 pub mod trace;
 pub mod webhook;

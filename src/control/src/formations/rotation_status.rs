@@ -88,18 +88,22 @@ fn certified(
     rotation: &Rotation,
 ) -> Result<Vec<RotatingDevice>, Error> {
     let (FormationRef { org, app, .. }, mut devices) = (scope, Vec::new());
+    let formation = query::formation(reader, org, app)?;
+    let renewal_suffices = !rotation.rotates_secret()
+        || formation.is_some_and(|formation| formation.enrollment_settings().shares_secret);
     for certificate in query::certificates(reader, org, app, None, usize::MAX)? {
         if certificate.revoked_at.is_some() {
             continue;
         }
         let mut device = RotatingDevice::default();
         let is_renewed = !rotation.outdates(&certificate);
-        // A renewal delivers the secret, but an operator's certificate says nothing about what its device has.
         let was_issued =
             certificate.grounds == AdmissionBasis::Operator || certificate.serial == rotation.index;
-        device.renews = !(is_named_after_key(&certificate) || was_issued && is_renewed);
-        device.moved = is_renewed
-            && (!was_issued || has_current_secret(reader, scope, rotation, &certificate.subject)?);
+        device.renews =
+            renewal_suffices && !(is_named_after_key(&certificate) || was_issued && is_renewed);
+        // Only a connection shows that the device has the secret: the response to its renewal may have been lost.
+        device.moved =
+            is_renewed && has_current_secret(reader, scope, rotation, &certificate.subject)?;
         device.endpoint_id = certificate.subject.to_string();
         device.last_seen =
             query::peer(reader, org, app, &device.endpoint_id)?.map(|peer| peer.last_seen);
