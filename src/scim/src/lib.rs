@@ -16,6 +16,7 @@ mod path;
 mod query;
 mod resource;
 mod schema;
+pub mod syntax;
 #[cfg(test)]
 mod tests;
 

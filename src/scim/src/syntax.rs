@@ -1,0 +1,196 @@
+//! The syntax of filters (RFC 7644 §3.4.2.2), without a schema. Document queries use it too.
+
+use std::cmp::Ordering;
+
+use serde_json::Value;
+
+use crate::quoted;
+
+/// Maximum length of a filter in bytes, which also bounds the work per resource.
+const FILTER_BYTES_MAX: usize = 4096;
+/// Maximum nesting of parentheses and brackets, which bounds the recursion.
+const DEPTH_MAX: usize = 16;
+
+/// A parsed filter, whose paths are as they were written.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Expression {
+    /// At least one of these matches.
+    Any(Vec<Expression>),
+    /// All of these match.
+    All(Vec<Expression>),
+    /// This doesn't match.
+    Not(Box<Expression>),
+    /// The path has a value.
+    Present(String),
+    /// A value at the path compares with this one.
+    Compare(String, Operator, Value),
+    /// At least one value at the path matches.
+    Within(String, Box<Expression>),
+}
+
+/// A comparison. `ne` is parsed as the negation of `eq`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operator {
+    /// `eq`.
+    Equal,
+    /// `co`.
+    Contains,
+    /// `sw`.
+    StartsWith,
+    /// `ew`.
+    EndsWith,
+    /// The attribute has this ordering relative to the value, or is equal if the flag is set.
+    Ordered(Ordering, bool),
+}
+
+impl Expression {
+    /// Parses a filter.
+    ///
+    /// # Errors
+    /// What is wrong with the text.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        if text.len() > FILTER_BYTES_MAX {
+            return Err(format!("it is longer than {FILTER_BYTES_MAX} bytes"));
+        }
+        let mut parser = Parser { rest: text };
+        let filter = parser.any(0)?;
+        match parser.rest.trim() {
+            "" => Ok(filter),
+            rest => Err(format!("unexpected {}", quoted(rest))),
+        }
+    }
+}
+
+impl Operator {
+    /// Compares an attribute's text with a filter's.
+    pub fn holds_for_text(self, value: &str, wanted: &str) -> bool {
+        match self {
+            Self::Contains => value.contains(wanted),
+            Self::StartsWith => value.starts_with(wanted),
+            Self::EndsWith => value.ends_with(wanted),
+            Self::Equal | Self::Ordered(..) => self.holds_for(value.cmp(wanted)),
+        }
+    }
+
+    /// Whether an attribute with this ordering relative to the filter's value matches.
+    pub fn holds_for(self, ordering: Ordering) -> bool {
+        match self {
+            Self::Equal => ordering.is_eq(),
+            Self::Ordered(wanted, or_equal) => ordering == wanted || or_equal && ordering.is_eq(),
+            Self::Contains | Self::StartsWith | Self::EndsWith => false,
+        }
+    }
+}
+
+struct Parser<'t> {
+    rest: &'t str,
+}
+
+impl<'t> Parser<'t> {
+    fn any(&mut self, depth: usize) -> Result<Expression, String> {
+        if depth > DEPTH_MAX {
+            return Err(format!("it is nested more than {DEPTH_MAX} levels deep"));
+        }
+        let mut alternatives = Vec::new();
+        loop {
+            let mut terms = vec![self.term(depth)?];
+            while self.keyword("and") {
+                terms.push(self.term(depth)?);
+            }
+            alternatives.push(Expression::All(terms));
+            if !self.keyword("or") {
+                return Ok(match <[_; 1]>::try_from(alternatives) {
+                    Ok([only]) => only,
+                    Err(alternatives) => Expression::Any(alternatives),
+                });
+            }
+        }
+    }
+
+    fn term(&mut self, depth: usize) -> Result<Expression, String> {
+        let is_negated = self.keyword("not");
+        if self.symbol('(') {
+            let inner = self.any(depth + 1)?;
+            self.close(')')?;
+            return Ok(if is_negated { Expression::Not(inner.into()) } else { inner });
+        }
+        if is_negated {
+            return Err("`not` must be followed by a filter in parentheses".to_owned());
+        }
+        let path = self.word();
+        if path.is_empty() {
+            return Err(format!("expected a name at {}", quoted(self.rest)));
+        }
+        if !self.symbol('[') {
+            return self.comparison(path);
+        }
+        let mut inner = self.any(depth + 1)?;
+        self.close(']')?;
+        // Entra ID sends `emails[type eq "work"].value eq "…"`, which the grammar doesn't include.
+        if self.symbol('.') {
+            let child = self.word();
+            inner = Expression::All(vec![inner, self.comparison(child)?]);
+        }
+        Ok(Expression::Within(path.to_owned(), inner.into()))
+    }
+
+    fn comparison(&mut self, path: &str) -> Result<Expression, String> {
+        let word = self.word().to_ascii_lowercase();
+        let operator = match word.as_str() {
+            "pr" => return Ok(Expression::Present(path.to_owned())),
+            "eq" | "ne" => Operator::Equal,
+            "co" => Operator::Contains,
+            "sw" => Operator::StartsWith,
+            "ew" => Operator::EndsWith,
+            "gt" | "ge" => Operator::Ordered(Ordering::Greater, word == "ge"),
+            "lt" | "le" => Operator::Ordered(Ordering::Less, word == "le"),
+            _ => {
+                return Err(format!(
+                    "{} is not an operator; follow {} with eq, ne, lt, le, gt, ge, co, sw, ew or pr",
+                    quoted(&word),
+                    quoted(path)
+                ));
+            }
+        };
+        let filter = Expression::Compare(path.to_owned(), operator, self.value()?);
+        Ok(if word == "ne" { Expression::Not(filter.into()) } else { filter })
+    }
+
+    fn value(&mut self) -> Result<Value, String> {
+        self.rest = self.rest.trim_start();
+        if !self.rest.starts_with('"') {
+            let word = self.word();
+            return serde_json::from_str(&word.to_ascii_lowercase())
+                .map_err(|_| format!("put the value {} in double quotes", quoted(word)));
+        }
+        let mut strings = serde_json::Deserializer::from_str(self.rest).into_iter::<Value>();
+        let value = strings.next().and_then(Result::ok);
+        self.rest = self.rest.get(strings.byte_offset()..).unwrap_or_default();
+        value.ok_or_else(|| "a string is not valid JSON".to_owned())
+    }
+
+    fn word(&mut self) -> &'t str {
+        let text = self.rest.trim_start();
+        let end = text.find(|c: char| c.is_whitespace() || "()[]\"".contains(c));
+        let (word, rest) = text.split_at(end.unwrap_or(text.len()));
+        self.rest = rest;
+        word
+    }
+
+    fn keyword(&mut self, keyword: &str) -> bool {
+        let before = self.rest;
+        let is_next = self.word().eq_ignore_ascii_case(keyword);
+        if !is_next {
+            self.rest = before;
+        }
+        is_next
+    }
+
+    fn symbol(&mut self, symbol: char) -> bool {
+        self.rest.trim_start().strip_prefix(symbol).map(|rest| self.rest = rest).is_some()
+    }
+
+    fn close(&mut self, symbol: char) -> Result<(), String> {
+        self.symbol(symbol).then_some(()).ok_or_else(|| format!("`{symbol}` is missing"))
+    }
+}
