@@ -84,7 +84,8 @@ spaces! {
     /// key: mesh ID (8 ASCII bytes); value: [`crate::record::MeshIdOwner`]. Mesh IDs are unique in the cluster.
     MeshId = 0x14 in Records, "mesh_id";
     /// key: `org app` + peer ID; value: [`crate::record::Peer`]: where a mesh node was last seen. Since version 9,
-    /// a formation's peers are followed by its links, collection policies, document requests and document totals.
+    /// a formation's peers are followed by its links, collection policies, document requests, document totals and
+    /// the presence of its devices.
     Peer = 0x15 in Records, "peer";
     /// key: `org app node`; value: [`crate::record::Certificate`]: the newest one of that mesh node.
     Certificate = 0x16 in Records, "certificate";
@@ -185,7 +186,8 @@ spaces! {
     AuditMark = 0x43 in Records, "audit_mark";
     /// key: chain; value: [`crate::record::Forwarding`].
     Forwarding = 0x44 in Records, "forwarding";
-    /// key: chain + `audit`; value: [`crate::record::SealedSecret`]: audit forwarding credentials.
+    /// key: chain + `audit`; value: [`crate::record::SealedSecret`]: audit forwarding credentials. Since
+    /// version 9, also [`crate::keys::notifier_secret`].
     ForwardingCredentials = 0x45 in Records, "forwarding_credentials";
     /// key: owner (encoded like a chain) + be64 log index; value: [`crate::record::Job`].
     Job = 0x46 in Records, "job";
@@ -239,6 +241,7 @@ spaces! {
     /// large for one command, kept until used.
     ChangePart = 0x65 in Documents, "change_part";
     /// key: `org app document` + be32 part; value: up to 1 MiB of the document's checkpoint. Since version 8.
+    /// Since version 9, also [`crate::keys::past_version`].
     DocumentCheckpoint = 0x66 in Documents, "document_checkpoint";
 }
 

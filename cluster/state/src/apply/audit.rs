@@ -165,6 +165,14 @@ impl Subject {
             Command::Extension(Extension::ChangeLinks(c)) => {
                 formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
             }
+            Command::Extension(Extension::ChangePresence(c)) => {
+                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
+            }
+            Command::Extension(Extension::SetNotifier(c)) => {
+                let (owner, name) = (c.org_id.as_ref(), truncated(&c.name));
+                let target = format!("{}: notifier {name}", chain_target(owner));
+                (super::audit_retention::action(owner), c.org_id.clone(), target)
+            }
             Command::Extension(Extension::SetPolicies(c)) => {
                 formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
             }
@@ -254,6 +262,9 @@ impl Subject {
                 Extension::ReportLinks(_)
                 | Extension::ContinueErasure(_)
                 | Extension::TrimAudit(_)
+                | Extension::ReportPresence(_)
+                | Extension::ReportNotifier(_)
+                | Extension::TrimPastVersions(_)
                 | Extension::ReportCoverage(_),
             )
             | Command::RaiseVersion(_)

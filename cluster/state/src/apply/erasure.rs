@@ -3,7 +3,7 @@
 //! The journal has no gaps, so each of the document's events becomes a deletion with a new ID. A journal can have
 //! gigabytes, so the leader has it rewritten in steps.
 
-use super::documents::OpenDocument;
+use super::documents::{OpenDocument, past};
 use super::work::{ApplyContext, Decided};
 use super::{content, dead_letters};
 use crate::command::ContinueErasure;
@@ -43,7 +43,9 @@ fn step(work: &mut ApplyContext<'_>, org: &OrgId, erasures: Vec<Erasure>) -> Dec
     let done_through = rewrite_journal(work, org, &current, after)?;
     let (mut finished, mut left) = (Vec::new(), Vec::new());
     for erasure in current {
-        let is_finished = done_through >= erasure.sequence && purge_changes(work, org, &erasure)?;
+        let is_finished = past::erase(work, ((org, &erasure.app_id), &erasure.document))?
+            && done_through >= erasure.sequence
+            && purge_changes(work, org, &erasure)?;
         if is_finished { &mut finished } else { &mut left }
             .push(Erasure { done_through, ..erasure });
     }

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use super::documents::lifecycle::{self, Status};
-use super::documents::{Extension, OpenDocument};
+use super::documents::{Extension, OpenDocument, past};
 use super::work::{ApplyContext, Decided, reject};
 use super::{erasure, staging, version};
 use crate::codec;
@@ -22,8 +22,9 @@ use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
-    Arrival, Deletion, DeletionReason, Erasure, EventKind, EventRun, Formation, FormationStatus,
-    Images, JournalRow, Organization, Provenance, RunEvent, StoredChange, event_id,
+    Arrival, CollectionPolicies, Deletion, DeletionReason, Erasure, EventKind, EventRun, Formation,
+    FormationStatus, Images, JournalRow, Organization, Provenance, RunEvent, StoredChange,
+    event_id,
 };
 use crate::rejection::Message;
 use crate::space::Space;
@@ -49,11 +50,13 @@ struct NamedFormation {
     formation: Formation,
     changed: bool,
     has_deletions: bool,
+    /// Read when the first event with images needs them.
+    policies: Option<CollectionPolicies>,
 }
 
 impl From<Formation> for NamedFormation {
     fn from(formation: Formation) -> Self {
-        Self { formation, changed: false, has_deletions: false }
+        Self { formation, changed: false, has_deletions: false, policies: None }
     }
 }
 
@@ -117,7 +120,7 @@ fn append_batches(
         }
     }
     let erasures = std::mem::take(&mut batch.erasures);
-    let outcome = write_row(work, org, batch)?;
+    let outcome = write_row(work, &batch.organization, batch.runs, batch.known)?;
     if !erasures.is_empty() {
         erasure::begin(work, org, erasures)?;
     }
@@ -163,7 +166,7 @@ fn append_document(
         let NewEvent { change_hash, actor, mut patches, body, wrapping, too_deep, mut images } =
             event;
         let id = || event_id(org, &app_id, &document, kind, &change_hash);
-        let mut versions = None;
+        let (mut versions, superseded) = (None, past::current(&open.record));
         let added = match body {
             EventBody::Change { deps, bytes } => {
                 open.add_change(work, change_hash, &deps, bytes)?
@@ -208,6 +211,12 @@ fn append_document(
             versions: versions.filter(|_| !is_about_deletion),
         });
         let event = RunEvent { change_hash, patches, wrapping, images };
+        if event.images.is_some()
+            && reason != Some(DeletionReason::Erased)
+            && keeps_versions(work, batch, (org, &app_id), &document)?
+        {
+            past::keep(work, ((org, &app_id), &document), superseded, (kind, &event))?;
+        }
         match runs.last_mut() {
             Some(run) if run.kind == kind && run.actor == actor && run.provenance == provenance => {
                 run.events.push(event)
@@ -239,6 +248,21 @@ fn append_document(
     }
     let is_deletion = lifecycle::record(work, (org, &app_id), &document, (before, after))?;
     count_document(work, batch, &app_id, [!existed, after.is_live && !before.is_live, is_deletion])
+}
+
+/// Whether a document's policy keeps its superseded versions.
+fn keeps_versions(
+    work: &ApplyContext<'_>,
+    batch: &mut Batch,
+    (org, app): (&OrgId, &AppId),
+    document: &DocumentKey,
+) -> Decided<bool> {
+    let Some(named) = batch.formations.get_mut(app) else { return Ok(false) };
+    let policies = match &mut named.policies {
+        Some(policies) => policies,
+        unread => unread.insert(query::collection_policies(&work.rows, org, app)?),
+    };
+    Ok(policies.of(document).is_some_and(|policy| policy.keep_versions_ms.is_some()))
 }
 
 /// Decodes a staged event. Its content isn't visible in the command, so its version is checked here.
@@ -284,8 +308,13 @@ fn active_formation(work: &ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decide
 }
 
 /// Writes the journal row and assigns the events their sequences.
-fn write_row(work: &mut ApplyContext<'_>, org: &OrgId, batch: Batch) -> Decided {
-    let Batch { organization, runs, known, .. } = batch;
+pub(super) fn write_row(
+    work: &mut ApplyContext<'_>,
+    organization: &Organization,
+    runs: Vec<EventRun>,
+    known: u32,
+) -> Decided {
+    let org = &organization.org_id;
     if runs.is_empty() {
         return Ok(Outcome::Appended { first: 0, last: 0, known });
     }

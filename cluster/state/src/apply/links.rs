@@ -1,5 +1,6 @@
 //! Stores the measurements and the settings of the links to devices.
 
+use super::contacts;
 use super::work::{ApplyContext, Decided, found, reject};
 use crate::command::{ChangeLinks, LinkChange, PEERS_PER_COMMAND_MAX, ReportLinks};
 use crate::ids::{AppId, OrgId, PublicKey};
@@ -19,8 +20,9 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: &ReportLinks) -> Deci
     for (device, report) in reports {
         if query::peer(&work.rows, org_id, app_id, &device.to_string())?.is_some() {
             // The leader reports the generation only while the device is connected.
-            let known = query::link_report(&work.rows, org_id, app_id, device)?.secret_generation;
-            let secret_generation = report.secret_generation.max(known);
+            let known = query::link_report(&work.rows, org_id, app_id, device)?;
+            let secret_generation = report.secret_generation.max(known.secret_generation);
+            contacts::record_traffic(work, (org_id, app_id, device), (&known, report))?;
             let report = LinkReport { secret_generation, ..report.clone() };
             work.rows.put_record(
                 Space::Peer,
@@ -76,7 +78,7 @@ fn clear_outstanding(
     Ok(())
 }
 
-/// Deletes the report and the settings of an evicted peer. Before version 9 it has neither, so nothing changes.
+/// Deletes the report, contacts and settings of an evicted peer. Before version 9 it has none, so nothing changes.
 pub(super) fn forget(
     work: &mut ApplyContext<'_>,
     org: &OrgId,
@@ -87,6 +89,7 @@ pub(super) fn forget(
     if work.rows.has(Space::Peer, &key)? {
         work.rows.delete(Space::Peer, key)?;
     }
+    work.rows.delete_range(Space::Peer, &keys::contact_range(org, app, device), &|_| true)?;
     let mut settings = query::link_settings(&work.rows, org, app)?;
     if settings.devices.remove(device).is_some() {
         work.rows.put_record(Space::Peer, keys::link_settings(org, app), &settings)?;

@@ -16,6 +16,7 @@ mod cascade;
 mod chain;
 mod clock;
 mod compaction;
+mod contacts;
 mod content;
 mod coverage;
 mod cursors;
@@ -38,9 +39,11 @@ mod jobs;
 mod journal;
 mod links;
 mod membership;
+mod notification;
 mod organization;
 mod overlay;
 mod peers;
+mod presence;
 mod raise;
 mod rejections;
 mod repair;
@@ -368,6 +371,11 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
                 enrollment::change_trust(work, &actor.principal, command)
             }
             Extension::Relearn(command) => enrollment::relearn(work, &actor.principal, command),
+            Extension::ChangePresence(command) => presence::change(work, command),
+            Extension::ReportPresence(command) => presence::report(work, command),
+            Extension::SetNotifier(command) => notification::set(work, command),
+            Extension::ReportNotifier(command) => notification::report(work, command),
+            Extension::TrimPastVersions(command) => documents::past::trim(work, &command),
             Extension::TrimAudit(command) => audit_retention::trim(work, actor, &command),
         },
     }

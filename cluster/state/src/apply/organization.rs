@@ -107,6 +107,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteOrganization) 
     {
         work.rows.delete(Space::Cluster, row.key(Some(org)))?;
     }
+    work.rows.delete_range(Space::Cluster, &keys::notifier_range(Some(org)), &|_| true)?;
     work.rows.delete(Space::Organization, keys::organization(org))?;
     let name = keys::organization_name(org);
     if work.rows.get(Space::OrganizationName, &name)?.as_deref() == Some(org.as_str().as_bytes()) {

@@ -1,8 +1,8 @@
 //! Records where mesh nodes were last seen, so that the next leader can dial them immediately.
 
-use super::links;
 use super::work::{ApplyContext, Decided, reject};
-use crate::command::{PEERS_PER_COMMAND_MAX, RecordPeers};
+use super::{contacts, links, version};
+use crate::command::{PEERS_PER_COMMAND_MAX, PRESENCE_FROM, RecordPeers};
 use crate::ids::{AppId, OrgId, PublicKey};
 use crate::keys;
 use crate::outcome::Outcome;
@@ -21,12 +21,20 @@ pub(super) fn remember(work: &mut ApplyContext<'_>, command: RecordPeers) -> Dec
         return reject(Message::TooManyPeers { count: peers.len() });
     }
     work.parent_formation(&org_id, &app_id)?;
-    let mut met_new = false;
+    let (mut met_new, has_contacts) = (false, version::current(&work.rows)? >= PRESENCE_FROM);
     for mut peer in peers {
         check(&peer)?;
         // A timestamp in the future would exempt the peer from eviction indefinitely.
         peer.last_seen = peer.last_seen.min(work.entry.now);
-        met_new |= query::peer(&work.rows, &org_id, &app_id, &peer.peer_id)?.is_none();
+        let before = query::peer(&work.rows, &org_id, &app_id, &peer.peer_id)?;
+        met_new |= before.is_none();
+        if let Some(device) = PublicKey::from_hex(&peer.peer_id).filter(|_| has_contacts) {
+            contacts::record_connection(
+                work,
+                (&org_id, &app_id, &device),
+                (before.as_ref(), &peer),
+            )?;
+        }
         let key = keys::peer(&org_id, &app_id, &peer.peer_id);
         work.rows.put_record(Space::Peer, key, &peer)?;
     }

@@ -129,3 +129,32 @@ impl SetSinkDecoding {
         Self { org_id, sink_id, decoding }
     }
 }
+
+/// Deletes the oldest versions of these documents that their policies no longer keep.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct TrimPastVersions {
+    /// The proposing leader's term and epoch.
+    #[n(0)]
+    pub fence: Fence,
+    /// The organization that owns the formation.
+    #[n(1)]
+    pub org_id: OrgId,
+    /// The formation's ID.
+    #[n(2)]
+    pub app_id: AppId,
+    /// The documents, in the order in which they are trimmed.
+    #[n(3)]
+    pub documents: Vec<DocumentKey>,
+}
+
+impl TrimPastVersions {
+    /// Creates the command.
+    pub fn new(
+        fence: Fence,
+        (org_id, app_id): (OrgId, AppId),
+        documents: Vec<DocumentKey>,
+    ) -> Self {
+        Self { fence, org_id, app_id, documents }
+    }
+}

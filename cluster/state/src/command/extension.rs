@@ -2,11 +2,12 @@
 
 use minicbor::{Decode, Encode};
 
-use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM, RECOVERY_FROM};
+use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM, PRESENCE_FROM, RECOVERY_FROM};
 use super::{
-    ChangeCoverage, ChangeDirectory, ChangeDocument, ChangeLinks, ChangeTrust, Command,
-    ContinueErasure, Fence, Relearn, ReportCoverage, ReportLinks, SendDeletions, SetApplicationKey,
-    SetAuditRetention, SetPolicies, SetSinkDecoding, TrimAudit,
+    ChangeCoverage, ChangeDirectory, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust,
+    Command, ContinueErasure, Fence, Relearn, ReportCoverage, ReportLinks, ReportNotifier,
+    ReportPresence, SendDeletions, SetApplicationKey, SetAuditRetention, SetNotifier, SetPolicies,
+    SetSinkDecoding, TrimAudit, TrimPastVersions,
 };
 use crate::ids::OrgId;
 
@@ -38,6 +39,10 @@ pub enum Extension {
     ChangeTrust(#[n(0)] ChangeTrust),
     #[n(14)]
     Relearn(#[n(0)] Relearn),
+    #[n(15)]
+    ChangePresence(#[n(0)] ChangePresence),
+    #[n(17)]
+    SetNotifier(#[n(0)] SetNotifier),
     // Leader-only commands.
     #[n(1)]
     ReportLinks(#[n(0)] ReportLinks),
@@ -47,6 +52,12 @@ pub enum Extension {
     TrimAudit(#[n(0)] TrimAudit),
     #[n(11)]
     ReportCoverage(#[n(0)] ReportCoverage),
+    #[n(16)]
+    ReportPresence(#[n(0)] ReportPresence),
+    #[n(18)]
+    ReportNotifier(#[n(0)] ReportNotifier),
+    #[n(19)]
+    TrimPastVersions(#[n(0)] TrimPastVersions),
 }
 
 impl Extension {
@@ -64,7 +75,12 @@ impl Extension {
             Self::ChangeDirectory(c) => c.provider.org.as_ref(),
             Self::ChangeTrust(c) => Some(&c.org_id),
             Self::Relearn(c) => Some(&c.org_id),
+            Self::ChangePresence(c) => Some(&c.org_id),
+            Self::SetNotifier(c) => c.org_id.as_ref(),
             Self::ReportLinks(_)
+            | Self::ReportPresence(_)
+            | Self::ReportNotifier(_)
+            | Self::TrimPastVersions(_)
             | Self::ContinueErasure(_)
             | Self::TrimAudit(_)
             | Self::ReportCoverage(_) => None,
@@ -83,7 +99,12 @@ impl Extension {
             | Self::SendDeletions(_)
             | Self::ChangeDirectory(_)
             | Self::ChangeTrust(_)
+            | Self::ChangePresence(_)
+            | Self::SetNotifier(_)
             | Self::Relearn(_) => None,
+            Self::ReportPresence(c) => Some(c.fence),
+            Self::ReportNotifier(c) => Some(c.fence),
+            Self::TrimPastVersions(c) => Some(c.fence),
             Self::ReportCoverage(c) => Some(c.fence),
             Self::ContinueErasure(c) => Some(c.fence),
             Self::TrimAudit(c) => Some(c.fence),
@@ -98,7 +119,12 @@ impl Extension {
             Self::ChangeCoverage(_) | Self::SendDeletions(_) | Self::ReportCoverage(_) => {
                 COVERAGE_FROM
             }
+            Self::ChangePresence(_)
+            | Self::ReportPresence(_)
+            | Self::SetNotifier(_)
+            | Self::ReportNotifier(_) => PRESENCE_FROM,
             Self::SetPolicies(_)
+            | Self::TrimPastVersions(_)
             | Self::ChangeDocument(_)
             | Self::SetApplicationKey(_)
             | Self::SetSinkDecoding(_)

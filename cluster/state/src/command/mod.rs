@@ -25,8 +25,10 @@ mod leader;
 mod lifecycle;
 mod link;
 mod membership;
+mod notification;
 mod organization;
 mod origin;
+mod presence;
 mod relearn;
 mod rotation;
 mod rule;
@@ -50,6 +52,7 @@ pub use certificate::{
 };
 pub use content::{
     ChangeDocument, ContinueErasure, SetApplicationKey, SetPolicies, SetSinkDecoding,
+    TrimPastVersions,
 };
 pub use coverage::{ChangeCoverage, CoverageChange, CoverageUpdate, ReportCoverage, SendDeletions};
 pub use dead_letter::{
@@ -80,8 +83,10 @@ pub use leader::{
 pub use lifecycle::{ChangeDirectory, ChangeLifecycle, DirectoryChange, PutEntry};
 pub use link::{ChangeLinks, LinkChange, ReportLinks};
 pub use membership::{MemberRecord, MembershipChange, RecordMembership};
+pub use notification::{NotifierUpdate, ReportNotifier, SetNotifier};
 pub use organization::{CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization};
 pub use origin::{Guard, Origin};
+pub use presence::{ChangePresence, PresenceChange, ReportPresence, Transition};
 pub use relearn::{Relearn, Relearned};
 pub use rotation::{ChangeTrust, REISSUED_MAX, Reissue, RotationStart, TrustChange};
 pub use rule::{ChangeRule, RuleChange};
@@ -97,8 +102,8 @@ pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 pub use version::{
     ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, COVERAGE_FROM, DELIVERY_FROM, DIVERGENCE_FROM,
     FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, LIFECYCLE_FROM, LINKS_FROM,
-    MESSAGE_IDS_FROM, ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, RECOVERY_FROM, RELEASE_FROM,
-    REPAIR_FROM, SHARED_PORT_FROM,
+    MESSAGE_IDS_FROM, ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, PRESENCE_FROM, RECOVERY_FROM,
+    RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
 };
 
 use crate::ids::Hash32;

@@ -102,6 +102,8 @@ pub const COVERAGE_FROM: u16 = 9;
 /// The first cluster version in which formations rotate their credentials, expired devices can return, a restored
 /// cluster relearns from the mesh, and SCIM fails closed.
 pub const RECOVERY_FROM: u16 = 9;
+/// The first cluster version with the presence of devices, and notifiers.
+pub const PRESENCE_FROM: u16 = 9;
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.

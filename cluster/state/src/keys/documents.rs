@@ -89,3 +89,32 @@ fn joined(start: &[u8], end: &[u8]) -> Vec<u8> {
     key.extend_from_slice(end);
     key
 }
+
+/// Returns the key of a [`crate::record::PastVersion`]. The rows are in [`crate::Space::DocumentCheckpoint`], under the
+/// empty document key, which no document has.
+pub fn past_version(
+    (org, app): (&OrgId, &AppId),
+    document: &DocumentKey,
+    until: u64,
+    document_sequence: u64,
+) -> Vec<u8> {
+    of_past(org, app).text(document.as_str()).number(until).number(document_sequence).into_bytes()
+}
+
+/// Returns the range of a document's [`past_version`] rows, or of a formation's.
+pub fn past_version_range(
+    (org, app): (&OrgId, &AppId),
+    document: Option<&DocumentKey>,
+) -> KeyRange {
+    document.into_iter().map(DocumentKey::as_str).fold(of_past(org, app), Key::text).range()
+}
+
+/// Returns the document key within a [`past_version`] key; `None` if the key is malformed.
+pub fn past_version_document(key: &[u8]) -> Option<DocumentKey> {
+    let rest = (0..3).try_fold(key, |rest, _| Some(take_text(rest)?.1))?;
+    Some(DocumentKey::from_trusted(take_text(rest)?.0))
+}
+
+fn of_past(org: &OrgId, app: &AppId) -> Key {
+    of_formation(org, app).text("")
+}

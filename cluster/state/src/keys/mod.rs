@@ -10,6 +10,8 @@
 mod coverage;
 mod directory;
 mod documents;
+mod notification;
+mod presence;
 mod rotation;
 
 use crate::codec::{Key, take_text};
@@ -19,6 +21,8 @@ use crate::record::{AuditMark, ClusterKey, Due, Grantee, ImportKey, ImportSource
 pub use coverage::*;
 pub use directory::*;
 pub use documents::*;
+pub use notification::*;
+pub use presence::*;
 pub use rotation::*;
 
 #[doc(hidden)]
@@ -45,6 +49,8 @@ pub enum OwnedRow {
     AuditFloor,
     /// The organization's last sequence in the state that this cluster was restored from.
     RestoredHead,
+    /// The prefix of the owner's [`notifier`] rows.
+    Notifiers,
 }
 
 impl OwnedRow {
@@ -69,6 +75,7 @@ impl OwnedRow {
             Self::AuditRetention => "audit_retention",
             Self::AuditFloor => "audit_floor",
             Self::RestoredHead => "restored_head",
+            Self::Notifiers => "notifiers",
         })
     }
 }

@@ -22,7 +22,10 @@ mod ingress;
 mod job;
 mod journal;
 mod membership;
+mod notification;
 mod organization;
+mod past_version;
+mod presence;
 mod rotation;
 mod rule;
 mod sealing;
@@ -87,10 +90,15 @@ pub use journal::{
     journal_organizations, journal_row, observed_after, sequence_at,
 };
 pub use membership::{removed_node, removed_nodes};
+pub use notification::{all_notifiers, notifier, notifier_secret, notifiers};
 pub use organization::{
     counters, has_organization, organization, organization_row, organizations,
     organizations_with_events,
 };
+pub use past_version::{
+    next_with_past_versions, past_version_after, past_version_at, scan_past_versions,
+};
+pub use presence::{contact_hours, device_presence, device_presences, presence_settings};
 pub use rotation::{is_renewable, previous_genesis, renewal_grace, returning_node, rotation};
 pub use rule::{has_provider, rules, rules_revision};
 pub use sealing::{SealedRow, key_rewrap, node_keys, scan_sealed};

@@ -62,7 +62,7 @@ pub struct JournalEvent {
     /// How to unwrap `patches`; `None` if peat-node's wrapper isn't involved. Since version 8.
     pub wrapping: Option<Wrapping>,
     /// The document before and after the event; `None` unless one of the organization's sinks
-    /// [needed them](super::Sink::needs_images) at the time. Since version 8.
+    /// [needed them](super::Sink::needs_images) at the time, or the collection's policy kept versions. Since version 8.
     pub images: Option<Images>,
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 
-use crate::ids::PublicKey;
+use crate::ids::{DocumentKey, PublicKey};
 
 /// What the leaders have measured on their links to one device. The counters cover all of its connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -46,6 +46,9 @@ pub struct LinkReport {
     /// The latest [`super::Rotation::secret_generation`] with which the device has authenticated.
     #[n(11)]
     pub secret_generation: Option<u64>,
+    /// The first few of the outstanding documents whose keys the leader knows.
+    #[n(12)]
+    pub outstanding_sample: Option<Vec<DocumentKey>>,
 }
 
 impl LinkReport {

@@ -28,9 +28,12 @@ mod journal;
 mod last_change;
 mod link;
 mod membership;
+mod notification;
 mod organization;
+mod past_version;
 mod payload;
 mod policy;
+pub(crate) mod presence;
 mod provider;
 mod role;
 mod rotation;
@@ -113,11 +116,20 @@ pub use journal::{
 pub use last_change::LastChange;
 pub use link::{DeviceLinkSettings, LinkReport, LinkSettings};
 pub use membership::RemovedNode;
+pub use notification::{
+    NOTIFIED_PROBLEMS_MAX, NOTIFIERS_MAX, Notification, NotifiedProblem, Notifier, NotifierFormat,
+    NotifierSettings,
+};
 pub use organization::{Organization, OrganizationCounters, OrganizationQuotas, OrganizationRow};
+pub use past_version::{PAST_VERSION_BYTES_MAX, PastVersion};
 pub use payload::{Payload, Redaction};
 pub use policy::{
     ABSENCE_MS_DEFAULT, CollectionPolicies, CollectionPolicy, Decoding, POLICIES_MAX,
     POLICY_DURATION_MS_MIN, POLICY_TEXT_BYTES_MAX, VERSION_FIELDS_MAX, may_remove_more,
+};
+pub use presence::{
+    CONTACT_HOURS, CONTACT_INTERVAL_MS_MIN, ContactHour, DevicePresence, Expectation,
+    PresenceSettings, PresenceState,
 };
 pub use provider::{GROUPS_MAX, PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Person, Provider};
 pub use role::{

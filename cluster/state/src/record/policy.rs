@@ -40,6 +40,9 @@ pub struct CollectionPolicy {
     /// Replaces [`ABSENCE_MS_DEFAULT`].
     #[n(6)]
     pub absence_ms: Option<u64>,
+    /// A superseded version is kept for this long.
+    #[n(7)]
+    pub keep_versions_ms: Option<u64>,
 }
 
 impl CollectionPolicy {
@@ -81,6 +84,8 @@ impl CollectionPolicy {
             ("expire_after_ms", too_short())
         } else if is_short(self.absence_ms) {
             ("absence_ms", too_short())
+        } else if is_short(self.keep_versions_ms) {
+            ("keep_versions_ms", too_short())
         } else if self.version_fields.len() > VERSION_FIELDS_MAX
             || !self.version_fields.iter().all(is_path)
         {
@@ -105,6 +110,7 @@ impl std::fmt::Display for CollectionPolicy {
             (!self.version_fields.is_empty())
                 .then(|| format!("version_fields={}", self.version_fields.join("|"))),
             self.absence_ms.map(|ms| format!("absence_ms={ms}")),
+            self.keep_versions_ms.map(|ms| format!("keep_versions_ms={ms}")),
         ];
         let settings: Vec<String> = settings.into_iter().flatten().collect();
         write!(f, "{}({})", self.collection, settings.join(" "))
@@ -133,9 +139,31 @@ impl CollectionPolicies {
     }
 }
 
-/// Whether replacing the policies `from` with `to` may remove documents that would otherwise stay. That depends on every
-/// policy up to the last one that removes any, because an earlier policy exempts its collections from the later ones.
+/// Whether replacing the policies `from` with `to` may remove documents or versions that would otherwise stay.
 pub fn may_remove_more(from: &[CollectionPolicy], to: &[CollectionPolicy]) -> bool {
+    may_remove_documents(from, to) || may_remove_versions(from, to)
+}
+
+/// Versions stay if their pattern keeps them for as long, and no new pattern that precedes it keeps them for less.
+fn may_remove_versions(from: &[CollectionPolicy], to: &[CollectionPolicy]) -> bool {
+    from.iter().enumerate().any(|(at, old)| {
+        let is_shorter = |new: &CollectionPolicy| new.keep_versions_ms < old.keep_versions_ms;
+        let Some(same) = to.iter().position(|new| new.collection == old.collection) else {
+            return old.keep_versions_ms.is_some();
+        };
+        let may_capture = |new: &CollectionPolicy| {
+            let preceded = from.iter().take(at).any(|one| one.collection == new.collection);
+            let are_patterns = old.collection.contains('*') && new.collection.contains('*');
+            !preceded
+                && (are_patterns || old.matches(&new.collection) || new.matches(&old.collection))
+        };
+        to.iter().take(same + 1).any(|new| is_shorter(new) && may_capture(new))
+    })
+}
+
+/// That depends on every policy up to the last one that removes any, because an earlier policy exempts its collections
+/// from the later ones.
+fn may_remove_documents(from: &[CollectionPolicy], to: &[CollectionPolicy]) -> bool {
     let Some(last) = to.iter().rposition(CollectionPolicy::removes_documents) else { return false };
     let is_covered = |(at, new): (usize, &CollectionPolicy)| {
         from.get(at).is_some_and(|old| {
@@ -172,5 +200,42 @@ impl Decoding {
     /// Whether anything is decoded.
     pub const fn is_on(self) -> bool {
         self.records || self.decrypt
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whatever the old and the new policies are, no collection loses versions without [`may_remove_more`] saying so.
+    #[test]
+    fn every_shorter_time_for_versions_counts_as_a_removal() {
+        let rules = ["a", "ab", "a*", "*b", "*"].into_iter().flat_map(|collection| {
+            [None, Some(1000), Some(2000)].map(|keep_versions_ms| CollectionPolicy {
+                collection: collection.into(),
+                keep_versions_ms,
+                ..CollectionPolicy::default()
+            })
+        });
+        let rules: Vec<_> = rules.collect();
+        let lists: Vec<_> = rules
+            .iter()
+            .flat_map(|one| rules.iter().map(|two| [one.clone(), two.clone()]))
+            .collect();
+        let kept = |list: &[CollectionPolicy], name| {
+            list.iter().find(|one| one.matches(name))?.keep_versions_ms
+        };
+        for from in &lists {
+            assert!(
+                !may_remove_more(from, from) || from[0].collection == from[1].collection,
+                "{from:?}"
+            );
+            for to in &lists {
+                let loses = ["a", "ab", "ac", "b", "c"]
+                    .into_iter()
+                    .any(|name| kept(to, name) < kept(from, name));
+                assert!(!loses || may_remove_more(from, to), "{from:?} to {to:?}");
+            }
+        }
     }
 }

@@ -166,10 +166,15 @@ pub struct SinkFilter {
 }
 
 impl SinkFilter {
+    /// Whether events of this formation may match.
+    pub fn has_formation(&self, app: &AppId) -> bool {
+        self.app_ids.is_empty() || self.app_ids.contains(app)
+    }
+
     /// Whether an event of this formation, document key and kind matches.
     pub fn matches(&self, app: &AppId, document: &DocumentKey, kind: EventKind) -> bool {
         let begins = |prefix: &String| document.as_str().starts_with(prefix);
-        (self.app_ids.is_empty() || self.app_ids.contains(app))
+        self.has_formation(app)
             && (self.collections.is_empty()
                 || self.collections.iter().any(|c| c == document.collection()))
             && self.kinds.as_ref().is_none_or(|kinds| kinds.contains(&kind))

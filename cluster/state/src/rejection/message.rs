@@ -243,6 +243,11 @@ messages! {
     259 RotationOutdated => Conflict, ROTATION_CONFLICT;
     260 AuthorityReplaced => Unavailable, ROTATION_CONFLICT;
     261 OpenFormationSharesSecret => Conflict, POLICY_FORBIDS;
+
+    // Presence and notifiers
+    262 InvalidPresenceSettings => Invalid, INVALID_SETTINGS;
+    263 NotifierNotFound { 0 name: String } => NotFound, NOT_FOUND;
+    264 TooManyNotifiers => TooMany, QUOTA_EXCEEDED;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

@@ -332,6 +332,12 @@ pub(super) fn render(message: &Message) -> String {
         OpenFormationSharesSecret =>
             "the formation gives its secret to any device that enrolls, so a new one would lock \
              nobody out; change its policy from open first";
+        InvalidPresenceSettings =>
+            "a contact interval must be at least {} ms; only a device can be retired; and only a formation has a \
+             heartbeat collection, whose name has no `:`", crate::record::CONTACT_INTERVAL_MS_MIN;
+        NotifierNotFound { name } => "there is no notifier named {name}; `notifier list` shows the names";
+        TooManyNotifiers =>
+            "an organization or the platform has at most {} notifiers; delete one first", crate::record::NOTIFIERS_MAX;
         AuditAgeTooShort { age_ms } =>
             "audit entries must be kept for at least {} ms, not {age_ms}", crate::command::AUDIT_AGE_MS_MIN;
         StagedRowMalformed { id } => "could not decode staged payload {id} as a journal row";

@@ -97,7 +97,8 @@ fn only_known_peers_have_a_report_or_settings() {
     }
     let settings = query::link_settings(&cluster.rows, &org("acme"), &app("alpha")).unwrap();
     assert!(settings.devices.is_empty());
-    assert_eq!(cluster.rows.of(Space::Peer).len(), PEERS_PER_FORMATION_MAX + 1);
+    // Each connected peer has an hour of contacts.
+    assert_eq!(cluster.rows.of(Space::Peer).len(), 2 * PEERS_PER_FORMATION_MAX + 1);
 }
 
 #[test]
@@ -112,4 +113,32 @@ fn dismissal_clears_the_outstanding_documents_of_disconnected_peers() {
     let peers = query::peers(&cluster.rows, &org("acme"), &app("alpha")).unwrap();
     let counts: Vec<_> = peers.iter().map(|peer| peer.documents_behind).collect();
     assert_eq!(counts, [Some(0), Some(5)]);
+}
+
+#[test]
+fn contacts_have_each_connected_minute_and_never_more_than_a_week() {
+    const MINUTE_MS: u64 = 60_000;
+    let mut cluster = Cluster::with_acme_at(9);
+    let first_hour = cluster.now / (60 * MINUTE_MS) + 1;
+    // A connection from minute 58 to minute 1 of the next hour, every two hours for ten days.
+    for hour in (first_hour..first_hour + 240).step_by(2) {
+        let since = (hour * 60 + 58) * MINUTE_MS;
+        for (minutes, is_connected) in [(0, true), (1, true), (3, false)] {
+            cluster.now = since + minutes * MINUTE_MS;
+            let link = cluster
+                .fence()
+                .epoch
+                .filter(|_| is_connected)
+                .map(|epoch| PeerLink { since, epoch });
+            let peers = vec![Peer { link, ..make::peer(0, cluster.now) }];
+            cluster.done(make::remember(cluster.fence(), "acme", "alpha", peers));
+        }
+    }
+    let hours = |now| {
+        query::contact_hours(&cluster.rows, (&org("acme"), &app("alpha")), &key(0), now).unwrap()
+    };
+    let minutes: Vec<u64> = hours(cluster.now).iter().map(|hour| hour.minutes).collect();
+    assert_eq!(minutes, [0b11 << 58, 0b11].repeat(84));
+    assert_eq!(cluster.rows.of(Space::Peer).len(), 1 + 168);
+    assert_eq!(hours(cluster.now + 167 * 60 * MINUTE_MS).len(), 1);
 }

@@ -5,6 +5,7 @@
 
 mod admission;
 mod fields;
+mod monitoring;
 mod recovery;
 
 use self::fields::{AuditedRecord, Fields};
@@ -208,7 +209,12 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
         Extension::ChangeDirectory(c) => recovery::of_directory(&c.change),
         Extension::ChangeTrust(c) => recovery::of_trust(&c.change),
         Extension::Relearn(c) => recovery::of_relearned(&c.signed),
+        Extension::ChangePresence(c) => monitoring::of_presence(c),
+        Extension::SetNotifier(c) => monitoring::of_notifier(c),
         Extension::ChangeLinks(_)
+        | Extension::ReportPresence(_)
+        | Extension::ReportNotifier(_)
+        | Extension::TrimPastVersions(_)
         | Extension::ReportCoverage(_)
         | Extension::ReportLinks(_)
         | Extension::ContinueErasure(_)

@@ -2,6 +2,7 @@
 
 mod content;
 pub(super) mod lifecycle;
+pub(super) mod past;
 
 use super::version;
 use super::work::{ApplyContext, Decided, reject};

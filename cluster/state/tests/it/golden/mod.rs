@@ -18,6 +18,7 @@ mod import;
 mod ingress;
 mod lifecycle;
 mod links;
+mod monitoring;
 mod peat_node;
 mod recovery;
 mod rejections;
@@ -252,6 +253,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
     history::add(samples, fence);
     ingress::add(samples, fence);
     links::add(samples, fence);
+    monitoring::add(samples, fence);
     content::add(samples, fence);
     skips::add(samples, fence);
     recovery::add(samples);

@@ -244,5 +244,8 @@ fn messages() -> Vec<Message> {
         RotationOutdated,
         AuthorityReplaced,
         OpenFormationSharesSecret,
+        InvalidPresenceSettings,
+        NotifierNotFound { name: "ops".into() },
+        TooManyNotifiers,
     ]
 }

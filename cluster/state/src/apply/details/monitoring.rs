@@ -1,0 +1,32 @@
+//! The details of requests about presence and notifiers.
+
+use crate::command::{ChangePresence, PresenceChange, SetNotifier};
+use crate::record::AuditDetail;
+
+fn optional(name: &str, value: Option<impl ToString>) -> AuditDetail {
+    AuditDetail::new(name, value.map_or_else(|| "none".to_owned(), |value| value.to_string()))
+}
+
+pub(super) fn of_presence(command: &ChangePresence) -> Vec<AuditDetail> {
+    let changes = command.changes.iter().map(|change| match change {
+        PresenceChange::Interval(ms) => optional("contact_interval_ms", *ms),
+        PresenceChange::Mute(ms) => optional("muted_for_ms", *ms),
+        PresenceChange::Retire(is_retired) => AuditDetail::new("retired", is_retired),
+        PresenceChange::HeartbeatCollection(name) => {
+            optional("heartbeat_collection", name.as_ref())
+        }
+    });
+    command.device.map(|key| AuditDetail::new("device", key)).into_iter().chain(changes).collect()
+}
+
+pub(super) fn of_notifier(command: &SetNotifier) -> Vec<AuditDetail> {
+    let Some((settings, _)) = &command.settings else {
+        return vec![AuditDetail::new("notifier", "deleted")];
+    };
+    vec![
+        AuditDetail::new("origin", &settings.origin),
+        AuditDetail::new("format", settings.format.word()),
+        AuditDetail::new("delay_ms", settings.delay_ms),
+        optional("heartbeat_interval_ms", settings.heartbeat_interval_ms),
+    ]
+}

@@ -1,0 +1,92 @@
+//! Keeps the versions that events supersede, for as long as the collection's policy says. (ADR 0069)
+
+use crate::apply::overlay::Deleted;
+use crate::apply::work::{ApplyContext, Decided};
+use crate::command::TrimPastVersions;
+use crate::ids::{AppId, DocumentKey, OrgId};
+use crate::outcome::Outcome;
+use crate::record::{Document, EventKind, PAST_VERSION_BYTES_MAX, PastVersion, RunEvent};
+use crate::space::Space;
+use crate::{keys, query};
+
+/// Maximum number of versions that one command deletes.
+const DELETED_ROWS_MAX: u64 = 8192;
+/// Maximum size of the versions that one command deletes, apart from the last.
+const DELETED_BYTES_MAX: u64 = 8 << 20;
+
+type Owner<'o> = (&'o OrgId, &'o AppId);
+
+/// Describes a document's current version, without its content.
+pub(in crate::apply) fn current(record: &Document) -> PastVersion {
+    PastVersion {
+        from: record.last_modified,
+        document_sequence: record.document_sequence,
+        sender: record.holder,
+        ..PastVersion::default()
+    }
+}
+
+/// Keeps the version that an event has superseded, whose content is the event's `before` image. Without images, the
+/// version is left out, and reads of its time say that it is unknown.
+pub(in crate::apply) fn keep(
+    work: &mut ApplyContext<'_>,
+    (formation, document): (Owner<'_>, &DocumentKey),
+    mut version: PastVersion,
+    (kind, event): (EventKind, &RunEvent),
+) -> Decided<()> {
+    let Some(images) = &event.images else { return Ok(()) };
+    if let Some(splice) = &images.before {
+        let after = if kind == EventKind::Snapshot { &event.patches } else { &images.after };
+        let content = splice.apply(after).filter(|text| text.len() <= PAST_VERSION_BYTES_MAX);
+        let Some(content) = content else { return Ok(()) };
+        (version.content, version.is_wrapped) = (content, images.is_before_wrapped);
+    }
+    version.until = work.entry.now;
+    let key = keys::past_version(formation, document, version.until, version.document_sequence);
+    Ok(work.rows.put_record(Space::DocumentCheckpoint, key, &version)?)
+}
+
+/// Deletes a bounded number of the versions that the policies no longer keep.
+pub(in crate::apply) fn trim(work: &mut ApplyContext<'_>, command: &TrimPastVersions) -> Decided {
+    let formation = (&command.org_id, &command.app_id);
+    let policies = query::collection_policies(&work.rows, formation.0, formation.1)?;
+    let mut total = Deleted::default();
+    for document in &command.documents {
+        let cutoff = match policies.of(document).and_then(|policy| policy.keep_versions_ms) {
+            Some(kept_ms) => work.entry.now.saturating_sub(kept_ms),
+            None => u64::MAX,
+        };
+        if !delete_before(work, (formation, document), cutoff, &mut total)? {
+            break;
+        }
+    }
+    Ok(Outcome::Done)
+}
+
+/// Deletes a bounded number of a document's versions. Returns whether none is left.
+pub(in crate::apply) fn erase(
+    work: &mut ApplyContext<'_>,
+    document: (Owner<'_>, &DocumentKey),
+) -> Decided<bool> {
+    delete_before(work, document, u64::MAX, &mut Deleted::default())
+}
+
+/// Deletes versions that were superseded before `cutoff`, and adds them to `total`. Returns whether there is room left.
+fn delete_before(
+    work: &mut ApplyContext<'_>,
+    (formation, document): (Owner<'_>, &DocumentKey),
+    cutoff: u64,
+    total: &mut Deleted,
+) -> Decided<bool> {
+    let range = (
+        keys::past_version(formation, document, 0, 0),
+        keys::past_version(formation, document, cutoff, 0),
+    );
+    let (rows, bytes) = (total.rows, total.bytes);
+    let has_room = |more: &Deleted| {
+        rows + more.rows < DELETED_ROWS_MAX && bytes + more.bytes < DELETED_BYTES_MAX
+    };
+    let deleted = work.rows.delete_range(Space::DocumentCheckpoint, &range, &has_room)?;
+    (total.rows, total.bytes) = (rows + deleted.rows, bytes + deleted.bytes);
+    Ok(has_room(&deleted))
+}

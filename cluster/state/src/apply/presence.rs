@@ -1,0 +1,116 @@
+//! Stores what is expected of devices and whether they are in contact, and journals their transitions. (ADR 0067)
+
+use super::journal;
+use super::work::{ApplyContext, Decided, reject};
+use crate::command::{ChangePresence, PEERS_PER_COMMAND_MAX, PresenceChange, ReportPresence};
+use crate::hash::sha256;
+use crate::ids::{AppId, DocumentKey, PublicKey};
+use crate::outcome::Outcome;
+use crate::record::presence::PRESENCE_ACTOR;
+use crate::record::{
+    CONTACT_INTERVAL_MS_MIN, DevicePresence, EventKind, EventRun, Images, POLICY_TEXT_BYTES_MAX,
+    PresenceState, RunEvent,
+};
+use crate::rejection::Message;
+use crate::space::Space;
+use crate::{keys, query};
+
+pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangePresence) -> Decided {
+    let ChangePresence { org_id: org, app_id: app, device, changes } = command;
+    work.parent_formation(&org, &app)?;
+    let mut settings = query::presence_settings(&work.rows, &org, &app)?;
+    let mut own = DevicePresence::default();
+    if let Some(key) = &device {
+        if query::peer(&work.rows, &org, &app, &key.to_string())?.is_none()
+            && query::node_of_key(&work.rows, &org, &app, key)?.is_none()
+        {
+            return reject(Message::PeerNotFound { key: *key });
+        }
+        own = query::device_presence(&work.rows, (&org, &app), key)?;
+    }
+    let is_collection =
+        |name: &String| (1..=POLICY_TEXT_BYTES_MAX).contains(&name.len()) && !name.contains(':');
+    for change in changes {
+        let expectation =
+            if device.is_some() { &mut own.expectation } else { &mut settings.expectation };
+        match change {
+            PresenceChange::Interval(ms) if ms.is_none_or(|ms| ms >= CONTACT_INTERVAL_MS_MIN) => {
+                expectation.interval_ms = ms;
+            }
+            PresenceChange::Mute(ms) => {
+                expectation.muted_until = ms.map(|ms| work.entry.now.saturating_add(ms));
+            }
+            PresenceChange::Retire(is_retired) if device.is_some() => own.is_retired = is_retired,
+            PresenceChange::HeartbeatCollection(name)
+                if device.is_none() && name.as_ref().is_none_or(is_collection) =>
+            {
+                settings.heartbeat_collection = name;
+            }
+            _ => return reject(Message::InvalidPresenceSettings),
+        }
+    }
+    match &device {
+        Some(key) => {
+            work.rows.put_record(Space::Peer, keys::device_presence(&org, &app, key), &own)
+        }
+        None => work.rows.put_record(Space::Peer, keys::presence_settings(&org, &app), &settings),
+    }?;
+    Ok(Outcome::Done)
+}
+
+pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportPresence) -> Decided {
+    let ReportPresence { org_id: org, app_id: app, transitions, .. } = command;
+    if transitions.len() > PEERS_PER_COMMAND_MAX {
+        return reject(Message::TooManyPeers { count: transitions.len() });
+    }
+    work.parent_formation(&org, &app)?;
+    let mut runs = Vec::new();
+    for transition in transitions {
+        let (device, state) = (&transition.device, transition.state);
+        let key = keys::device_presence(&org, &app, device);
+        let before = query::device_presence(&work.rows, (&org, &app), device)?;
+        if state.is_none() {
+            work.rows.delete(Space::Peer, key)?;
+        } else if state != before.state {
+            // A device that was retired while it was connected stays retired when it disconnects.
+            let has_returned = state == Some(PresenceState::Connected)
+                || before.state == Some(PresenceState::Retired);
+            let after = DevicePresence {
+                state,
+                since: work.entry.now,
+                last_contact: transition.last_contact,
+                is_retired: before.is_retired && !has_returned,
+                ..before
+            };
+            work.rows.put_record(Space::Peer, key, &after)?;
+        }
+        let event = transition.event.filter(|_| state != before.state);
+        runs.extend(event.map(|event| run_of(work, &app, device, event)));
+    }
+    if !runs.is_empty() {
+        // Unlike a change, a transition can't wait in the mesh, so a full journal must not hold it back.
+        let mut organization = work.parent_organization(&org)?;
+        organization.quotas.max_journal_bytes = u64::MAX;
+        journal::write_row(work, &organization, runs, 0)?;
+    }
+    Ok(Outcome::Done)
+}
+
+fn run_of(work: &ApplyContext<'_>, app: &AppId, device: &PublicKey, event: String) -> EventRun {
+    EventRun {
+        app_id: app.clone(),
+        // Sinks keep the events of one key in order.
+        document: DocumentKey::from_trusted(format!("_presence:{device}")),
+        kind: EventKind::Snapshot,
+        actor: PRESENCE_ACTOR.to_owned(),
+        observed_at: work.entry.now,
+        document_sequence: 0,
+        events: vec![RunEvent {
+            change_hash: sha256([&work.entry.index.to_be_bytes()[..], event.as_bytes()]),
+            patches: event.into_bytes(),
+            wrapping: None,
+            images: Some(Images::default()),
+        }],
+        provenance: None,
+    }
+}

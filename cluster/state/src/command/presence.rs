@@ -1,0 +1,109 @@
+//! Commands about the presence of devices.
+
+use minicbor::{Decode, Encode};
+
+use super::Fence;
+use crate::ids::{AppId, OrgId, PublicKey};
+use crate::record::PresenceState;
+
+/// A client request about what is expected of one device, or of a formation. Rejected with: `formation_not_found`,
+/// `not_found`, `invalid_settings`.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct ChangePresence {
+    /// The organization that owns the formation.
+    #[n(0)]
+    pub org_id: OrgId,
+    /// The formation's ID.
+    #[n(1)]
+    pub app_id: AppId,
+    /// `None` selects the formation.
+    #[n(2)]
+    pub device: Option<PublicKey>,
+    /// What to change.
+    #[n(3)]
+    pub changes: Vec<PresenceChange>,
+}
+
+impl ChangePresence {
+    /// Creates the command.
+    pub fn new(
+        (org_id, app_id): (OrgId, AppId),
+        device: Option<PublicKey>,
+        changes: Vec<PresenceChange>,
+    ) -> Self {
+        Self { org_id, app_id, device, changes }
+    }
+}
+
+/// One setting of a [`ChangePresence`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub enum PresenceChange {
+    /// Sets or removes the contact interval, in ms.
+    #[n(0)]
+    Interval(#[n(0)] Option<u64>),
+    /// Mutes silence for this many ms from now, or ends the muting.
+    #[n(1)]
+    Mute(#[n(0)] Option<u64>),
+    /// Retires a device, or reinstates it.
+    #[n(2)]
+    Retire(#[n(0)] bool),
+    /// Sets or removes a formation's [`crate::record::PresenceSettings::heartbeat_collection`].
+    #[n(3)]
+    HeartbeatCollection(#[n(0)] Option<String>),
+}
+
+/// Records that devices have changed their state. Rejected with: `formation_not_found`, `too_many_peers`.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct ReportPresence {
+    /// The proposing leader's term and epoch.
+    #[n(0)]
+    pub fence: Fence,
+    /// The organization that owns the formation.
+    #[n(1)]
+    pub org_id: OrgId,
+    /// The formation's ID.
+    #[n(2)]
+    pub app_id: AppId,
+    /// At most [`super::PEERS_PER_COMMAND_MAX`].
+    #[n(3)]
+    pub transitions: Vec<Transition>,
+}
+
+impl ReportPresence {
+    /// Creates the command.
+    pub fn new(
+        fence: Fence,
+        (org_id, app_id): (OrgId, AppId),
+        transitions: Vec<Transition>,
+    ) -> Self {
+        Self { fence, org_id, app_id, transitions }
+    }
+}
+
+/// A device's new state. It has no effect if the device is already in that state.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct Transition {
+    /// The device's key.
+    #[n(0)]
+    pub device: PublicKey,
+    /// `None` if the device is no longer part of the formation.
+    #[n(1)]
+    pub state: Option<PresenceState>,
+    /// Unix time in ms of its last contact.
+    #[n(2)]
+    pub last_contact: Option<u64>,
+    /// The JSON object to journal, if a sink wants presence events.
+    #[n(3)]
+    pub event: Option<String>,
+}
+
+impl Transition {
+    /// Creates a transition without an event.
+    pub fn new(device: PublicKey, state: Option<PresenceState>, last_contact: Option<u64>) -> Self {
+        Self { device, state, last_contact, event: None }
+    }
+}

@@ -1,0 +1,68 @@
+//! Reads of the versions that policies keep.
+
+use super::scan_records;
+use crate::ids::{AppId, DocumentKey, OrgId};
+use crate::keys;
+use crate::record::PastVersion;
+use crate::space::{ReadError, Reader, Space};
+
+/// Returns the superseded version that was current at a time (Unix ms); `None` if it wasn't kept.
+pub fn past_version_at(
+    reader: &dyn Reader,
+    formation: (&OrgId, &AppId),
+    document: &DocumentKey,
+    at: u64,
+) -> Result<Option<PastVersion>, ReadError> {
+    Ok(past_version_after(reader, formation, document, at)?.filter(|version| version.from <= at))
+}
+
+/// Returns the oldest kept version that was superseded after a time (Unix ms).
+pub fn past_version_after(
+    reader: &dyn Reader,
+    formation: (&OrgId, &AppId),
+    document: &DocumentKey,
+    at: u64,
+) -> Result<Option<PastVersion>, ReadError> {
+    let start = keys::past_version(formation, document, at.saturating_add(1), 0);
+    let range = (start, keys::past_version_range(formation, Some(document)).1);
+    Ok(super::records(reader, Space::DocumentCheckpoint, &range, 1)?.pop())
+}
+
+/// Visits a document's kept versions, newest first, until `visit` returns `false`. `before` is the `until` and the
+/// document sequence of the last version that the caller has seen.
+pub fn scan_past_versions(
+    reader: &dyn Reader,
+    formation: (&OrgId, &AppId),
+    document: &DocumentKey,
+    before: Option<(u64, u64)>,
+    visit: &mut dyn FnMut(PastVersion) -> bool,
+) -> Result<(), ReadError> {
+    let mut range = keys::past_version_range(formation, Some(document));
+    if let Some((until, document_sequence)) = before {
+        range.1 = keys::past_version(formation, document, until, document_sequence);
+    }
+    scan_records(reader, Space::DocumentCheckpoint, &range, true, &mut |_, version| visit(version))
+}
+
+/// Returns the first document after `after` that has kept versions, with the `until` of its oldest.
+pub fn next_with_past_versions(
+    reader: &dyn Reader,
+    formation: (&OrgId, &AppId),
+    after: Option<&DocumentKey>,
+) -> Result<Option<(DocumentKey, u64)>, ReadError> {
+    let (mut range, mut found) = (keys::past_version_range(formation, None), None);
+    if after.is_some() {
+        range.0 = keys::past_version_range(formation, after).1;
+    }
+    scan_records(
+        reader,
+        Space::DocumentCheckpoint,
+        &range,
+        false,
+        &mut |key, one: PastVersion| {
+            found = keys::past_version_document(key).map(|document| (document, one.until));
+            false
+        },
+    )?;
+    Ok(found)
+}

@@ -1,0 +1,55 @@
+//! Reads of the presence of devices.
+
+use std::collections::BTreeMap;
+
+use super::{record, records, scan_records};
+use crate::ids::{AppId, OrgId, PublicKey};
+use crate::keys;
+use crate::record::{CONTACT_HOURS, ContactHour, DevicePresence, PresenceSettings};
+use crate::space::{ReadError, Reader, Space};
+
+/// Returns a formation's presence settings.
+pub fn presence_settings(
+    reader: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+) -> Result<PresenceSettings, ReadError> {
+    Ok(record(reader, Space::Peer, &keys::presence_settings(org, app))?.unwrap_or_default())
+}
+
+/// Returns a device's presence, which is empty before its first report.
+pub fn device_presence(
+    reader: &dyn Reader,
+    (org, app): (&OrgId, &AppId),
+    device: &PublicKey,
+) -> Result<DevicePresence, ReadError> {
+    Ok(record(reader, Space::Peer, &keys::device_presence(org, app, device))?.unwrap_or_default())
+}
+
+/// Returns the presence of all devices of a formation that have one.
+pub fn device_presences(
+    reader: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+) -> Result<BTreeMap<PublicKey, DevicePresence>, ReadError> {
+    let (range, mut found) = (keys::device_presence_range(org, app), BTreeMap::new());
+    scan_records(reader, Space::Peer, &range, false, &mut |key, presence| {
+        found.extend(key.last_chunk().map(|device| (PublicKey(*device), presence)));
+        true
+    })?;
+    Ok(found)
+}
+
+/// Returns the hours of the week before `now` (Unix ms) in which a device was connected, oldest first.
+pub fn contact_hours(
+    reader: &dyn Reader,
+    (org, app): (&OrgId, &AppId),
+    device: &PublicKey,
+    now: u64,
+) -> Result<Vec<ContactHour>, ReadError> {
+    let range = keys::contact_range(org, app, device);
+    let mut hours: Vec<ContactHour> = records(reader, Space::Peer, &range, usize::MAX)?;
+    hours.retain(|one| one.hour + CONTACT_HOURS > now / 3_600_000);
+    hours.sort_by_key(|one| one.hour);
+    Ok(hours)
+}
