@@ -24,7 +24,7 @@ use serde::Serialize;
 use serde::de::IgnoredAny;
 use sha2::{Digest, Sha256};
 
-use super::sinks::{Delivery, TEST_KIND};
+use super::sinks::{Delivery, PRESENCE_KIND, TEST_KIND};
 
 /// The fields that precede `patches` in the JSON object.
 #[derive(Serialize)]
@@ -87,6 +87,28 @@ pub(crate) fn encode(org: &OrgId, stored: &JournaledEvent) -> Bytes {
     let versions = event.provenance.as_ref().and_then(|from| from.versions.as_ref());
     let versions = versions.map(|text| ("versions", text.as_bytes()));
     join(&head, [("patches", event.patches.as_slice())].into_iter().chain(versions), &tail)
+}
+
+/// Returns the delivery of a presence event, which is the same for every payload.
+pub(crate) fn presence(org: &OrgId, stored: &JournaledEvent) -> Delivery {
+    let JournaledEvent { sequence, event } = stored;
+    let head = json(&serde_json::json!({
+        "org_id": org.as_str(), "app_id": event.app_id.as_str(), "document_id": event.document.as_str(),
+        "kind": PRESENCE_KIND, "timestamp_ms": event.observed_at,
+    }));
+    let tail =
+        json(&serde_json::json!({"event_id": event.event_id.to_string(), "sequence": sequence}));
+    Delivery {
+        sequence: *sequence,
+        event_id: event.event_id,
+        app: event.app_id.clone(),
+        document: event.document.clone(),
+        kind: PRESENCE_KIND,
+        observed_at: event.observed_at,
+        body: join(&head, [("device", event.patches.as_slice())].into_iter(), &tail),
+        is_letter: false,
+        unjournalled: None,
+    }
 }
 
 /// The parts of a `state` event that depend on the sink's settings, as JSON text.

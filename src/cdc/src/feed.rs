@@ -49,8 +49,12 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    fn wants(&self, event: &JournalEvent) -> bool {
-        self.sink.filter.matches(&event.app_id, &event.document, event.kind)
+    pub(crate) fn wants(&self, event: &JournalEvent) -> bool {
+        let filter = &self.sink.filter;
+        match event.is_presence() {
+            true => self.renderer.has_presence && filter.has_formation(&event.app_id),
+            false => filter.matches(&event.app_id, &event.document, event.kind),
+        }
     }
 }
 

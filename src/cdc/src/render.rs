@@ -23,6 +23,7 @@ pub(crate) struct Renderer {
     unwrap_value: Option<bool>,
     redactor: Option<Redactor>,
     omits_before: bool,
+    pub(crate) has_presence: bool,
     /// Events up to this sequence may have been delivered with other settings, so their IDs depend on their bytes.
     pub(crate) reformatted_through: u64,
     pub(crate) decoder: Decoder,
@@ -49,6 +50,7 @@ impl Renderer {
             unwrap_value: if redactor.is_some() { Some(true) } else { sink.unwrap_value },
             redactor,
             omits_before: options.omit_before,
+            has_presence: options.presence,
             reformatted_through: 0,
             decoder,
         })
@@ -62,11 +64,17 @@ impl Renderer {
 
     /// Returns an event with its patches and versions decoded, unwrapped and redacted.
     pub(crate) fn prepare(&self, stored: &JournaledEvent) -> JournaledEvent {
+        if stored.event.is_presence() {
+            return stored.clone();
+        }
         self.prepared(&self.decoder.event(stored, self.unwrap_value == Some(true))).into_owned()
     }
 
     /// Encodes an event for delivery.
     pub(crate) fn delivery(&self, stored: &JournaledEvent, is_letter: bool) -> Delivery {
+        if stored.event.is_presence() {
+            return Delivery { is_letter, ..encoder::presence(&self.org, stored) };
+        }
         let stored = &*self.decoder.event(stored, self.unwrap_value == Some(true));
         let (event, mut body) = (&stored.event, self.body(stored));
         let mut event_id = event.event_id;

@@ -9,5 +9,6 @@ pub const ALL: &[(&str, &str)] = &[
     ("cloudevent.json", include_str!("../schemas/cloudevent.json")),
     ("debezium-event.json", include_str!("../schemas/debezium-event.json")),
     ("patches-event.json", include_str!("../schemas/patches-event.json")),
+    ("presence-event.json", include_str!("../schemas/presence-event.json")),
     ("state-event.json", include_str!("../schemas/state-event.json")),
 ];

@@ -22,6 +22,10 @@ pub struct SinkOptions {
     /// Whether the sink waits for an operator's decision before it repairs a destination that has lost data.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub confirm_repairs: bool,
+    /// Whether the sink also receives an event of the kind `presence` when a device changes its state. Of the filter,
+    /// only the formations apply to these.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub presence: bool,
     /// Whether a sink with `s3` or `kafka.msk_iam_region` signs its requests with the AWS identity of the nodes instead
     /// of its own credentials. Only a platform administrator can save such a sink.
     #[serde(default, skip_serializing_if = "Not::not")]
@@ -61,8 +65,8 @@ impl SinkOptions {
 
     /// Whether these options differ from `other` at most in what events contain and in how repairs start.
     pub fn has_destination_of(&self, other: &Self) -> bool {
-        let Self { keep_fields, omit_before, confirm_repairs, .. } = other.clone();
-        Self { keep_fields, omit_before, confirm_repairs, ..self.clone() } == *other
+        let Self { keep_fields, omit_before, confirm_repairs, presence, .. } = other.clone();
+        Self { keep_fields, omit_before, confirm_repairs, presence, ..self.clone() } == *other
     }
 
     /// Removes the groups that set nothing, so that equivalent options are equal.

@@ -63,7 +63,7 @@ impl Replay {
 
     /// Advances past the next event. Returns its images if it has none and they can be rebuilt.
     pub(crate) fn advance(&mut self, event: &JournalEvent) -> Option<Images> {
-        if !self.filter.matches(&event.app_id, &event.document, event.kind) {
+        if event.is_presence() || !self.filter.matches(&event.app_id, &event.document, event.kind) {
             return None;
         }
         let id = (event.app_id.clone(), event.document.clone());

@@ -6,7 +6,7 @@ use serde_json::json;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::{AUDIT_KIND, Delivery};
+use super::{AUDIT_KIND, Delivery, PRESENCE_KIND};
 
 /// The ASCII characters that the HTTP and NATS bindings percent-encode in header values.
 const ENCODED_IN_HEADERS: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
@@ -34,6 +34,10 @@ fn attributes(org: &OrgId, delivery: &Delivery) -> [(&'static str, String); 8] {
         AUDIT_KIND => {
             (format!("/audit/{}", delivery.document), "dev.peat.audit.entry.v1".to_owned())
         }
+        PRESENCE_KIND => (
+            format!("/orgs/{org}/formations/{}", delivery.app),
+            "dev.peat.device.presence.v1".to_owned(),
+        ),
         kind => {
             // A type implies the shape of the data, so the two payloads never share one.
             let shape = if has_state_payload(&delivery.body) { "state" } else { kind };

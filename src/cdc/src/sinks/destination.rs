@@ -22,6 +22,8 @@ pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 pub const TEST_KIND: &str = "test";
 /// The [`Delivery::kind`] of a forwarded audit entry, whose `document` names its chain.
 pub const AUDIT_KIND: &str = "audit";
+/// The [`Delivery::kind`] of an event about a device's presence.
+pub const PRESENCE_KIND: &str = "presence";
 
 /// An event being delivered to a sink.
 #[derive(Clone, Debug)]

@@ -48,8 +48,8 @@ use serde::{Deserialize, Serialize};
 pub use channel::Channel;
 pub use credential_check::validate_credentials;
 pub use destination::{
-    AUDIT_KIND, Delivery, DeliveryLimits, Destination, Failure, FailureClass, Receipt, Stored,
-    StoredContent, TEST_KIND,
+    AUDIT_KIND, Delivery, DeliveryLimits, Destination, Failure, FailureClass, PRESENCE_KIND,
+    Receipt, Stored, StoredContent, TEST_KIND,
 };
 pub(crate) use destination::{Loss, RESPONSE_TIMEOUT};
 pub use kind::NodeSettings;

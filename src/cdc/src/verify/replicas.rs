@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::{DocumentId, Error};
 use crate::redaction::Node;
-use crate::sinks::{AUDIT_KIND, Destination, Stored, StoredContent, TEST_KIND};
+use crate::sinks::{AUDIT_KIND, Destination, PRESENCE_KIND, Stored, StoredContent, TEST_KIND};
 
 /// Number of items that the destination reads ahead of hashing before it waits.
 const ITEMS_AHEAD: usize = 32;
@@ -98,7 +98,10 @@ impl Replica {
             StoredContent::Event(body) => {
                 let event = Node::parse(body);
                 let kind = event.as_ref().and_then(|event| event.get("kind")?.string());
-                if kind.as_deref().is_some_and(|kind| [TEST_KIND, AUDIT_KIND].contains(&kind)) {
+                if kind
+                    .as_deref()
+                    .is_some_and(|kind| [TEST_KIND, AUDIT_KIND, PRESENCE_KIND].contains(&kind))
+                {
                     return None;
                 }
                 match event.zip(kind).and_then(|(event, kind)| Self::of_event(&event, &kind)) {

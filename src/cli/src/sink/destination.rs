@@ -62,6 +62,9 @@ pub(crate) struct Destination {
     /// Wait for `sink repair` before repairing a destination that has lost data
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     confirm_repairs: Option<bool>,
+    /// Also deliver an event when a device connects, disconnects or goes silent
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    presence: Option<bool>,
     /// Display name of the sink; '' removes it
     #[arg(long)]
     name: Option<String>,
@@ -102,6 +105,7 @@ impl Destination {
         }
         options.omit_before = self.omit_before.unwrap_or(options.omit_before);
         options.confirm_repairs = self.confirm_repairs.unwrap_or(options.confirm_repairs);
+        options.presence = self.presence.unwrap_or(options.presence);
         spec.options = Some(options).filter(|options| *options != old_options);
         spec.name = self.name;
         spec.order = self.order;

@@ -59,6 +59,13 @@ impl PayloadSettings {
                 "omit_before requires the payload 'state', because only those events have 'before'";
             return Err(Error::field(INVALID_PAYLOAD, "/options/omit_before", detail));
         }
+        if options.presence
+            && (needs_state(sink_type) || matches!(sink_type, SinkType::Postgres(_)))
+        {
+            let detail = "a Postgres sink and the envelope 'debezium' can only carry documents; send presence \
+                          events to another sink";
+            return Err(Error::field(INVALID_PAYLOAD, "/options/presence", detail));
+        }
         let fields = self.redaction.clone().unwrap_or_default();
         if fields.is_empty() && options.keep_fields.is_empty() {
             return Ok(());

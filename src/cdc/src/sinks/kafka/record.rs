@@ -16,7 +16,9 @@ use super::config::KafkaSink;
 use super::debezium;
 use super::ids::Ids;
 use super::topic::{Template, Topic};
-use crate::sinks::{AUDIT_KIND, Delivery, Failure, FailureClass, Stored, StoredContent, TEST_KIND};
+use crate::sinks::{
+    AUDIT_KIND, Delivery, Failure, FailureClass, PRESENCE_KIND, Stored, StoredContent, TEST_KIND,
+};
 
 /// A record to produce.
 pub(super) struct Record<'d> {
@@ -97,6 +99,9 @@ impl Format {
         if self == Self::Patches || *kind == AUDIT_KIND {
             return Ok((document.to_string(), body.clone(), false));
         }
+        if *kind == PRESENCE_KIND {
+            return Ok((format!("{org}/{app}/{document}"), body.clone(), false));
+        }
         if let Self::Debezium { has_schema } = self {
             return debezium::encode(body, has_schema);
         }
@@ -117,7 +122,8 @@ pub(super) fn decode(org: &OrgId, key: Option<&[u8]>, value: Option<&[u8]>) -> O
         }
         (None, Some(value)) => {
             let Plain { org_id, app_id, document_id, kind } = serde_json::from_slice(value).ok()?;
-            let event = (kind != TEST_KIND).then(|| Bytes::copy_from_slice(value))?;
+            let event = (![TEST_KIND, PRESENCE_KIND].contains(&&*kind))
+                .then(|| Bytes::copy_from_slice(value))?;
             (Ids { org_id, app_id, document_id }, StoredContent::Event(event))
         }
     };

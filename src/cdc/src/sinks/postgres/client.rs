@@ -18,8 +18,8 @@ use super::tables::Catalog;
 use super::text::Charset;
 use crate::sinks::session::Server;
 use crate::sinks::{
-    Delivery, Destination, Documents, Failure, Invalid, Open, OpenContext, Receipt, Stored,
-    TEST_KIND,
+    Delivery, Destination, Documents, Failure, Invalid, Open, OpenContext, PRESENCE_KIND, Receipt,
+    Stored, TEST_KIND,
 };
 
 struct Database {
@@ -77,9 +77,10 @@ impl Server for Database {
     ) -> Result<Receipt, Failure> {
         let Connection { sql, insert_events, has_collection } = &*connection;
         let charset = self.charset();
-        let events: Vec<Event<'_>> = (batch.iter().filter(|delivery| delivery.kind != TEST_KIND))
-            .map(|delivery| Event { delivery, key: charset.key(delivery.document.as_str()) })
-            .collect();
+        let events: Vec<Event<'_>> =
+            (batch.iter().filter(|delivery| ![TEST_KIND, PRESENCE_KIND].contains(&delivery.kind)))
+                .map(|delivery| Event { delivery, key: charset.key(delivery.document.as_str()) })
+                .collect();
         let bodies = bodies(batch, &charset);
         let watched = if let Some(monitor) = &self.monitor {
             Some((monitor, monitor.begin(sql, &events).await.map_err(outage)?))
