@@ -3,7 +3,7 @@
 //! The observation updates a document's entry after every message about it, from what it did with the message. An entry
 //! ends only when the document is committed or deleted, or when the device turns out not to have it any more.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use automerge::ChangeHash;
@@ -16,6 +16,10 @@ use crate::reply::LinkId;
 const ENTRIES_MAX: usize = 200_000;
 /// Estimated memory of an entry, including its table slot and excluding its key.
 const ENTRY_BYTES: usize = 192;
+/// Maximum number of outstanding documents that a report names.
+const SAMPLE_DOCUMENTS_MAX: usize = 20;
+/// Maximum size of a key that a report names.
+const SAMPLE_KEY_BYTES_MAX: usize = 256;
 /// How long a live write may take before it counts. Otherwise a busy formation would never be complete.
 const LIVE_WRITE_GRACE: Duration = Duration::from_secs(1);
 
@@ -200,13 +204,32 @@ impl Outstanding {
 
     /// Returns the number of documents with an entry. While `is_connected`, live writes count only once they are late.
     pub(super) fn count(&self, now: Instant, is_connected: bool) -> u64 {
-        let counted = self.entries.values().filter(|entry| {
+        self.counted(now, is_connected).count() as u64
+    }
+
+    /// Returns the first keys of the documents that count, in order.
+    pub(super) fn sample(&self, now: Instant, is_connected: bool) -> Vec<DocumentKey> {
+        let mut first = BTreeSet::new();
+        for document in self.counted(now, is_connected) {
+            if first.len() < SAMPLE_DOCUMENTS_MAX {
+                first.insert(document);
+            } else if first.last().is_some_and(|last| document < *last) {
+                first.insert(document);
+                first.pop_last();
+            }
+        }
+        // A command carries the reports of many devices.
+        let short = first.into_iter().filter(|key| key.as_str().len() <= SAMPLE_KEY_BYTES_MAX);
+        short.cloned().collect()
+    }
+
+    fn counted(&self, now: Instant, is_connected: bool) -> impl Iterator<Item = &DocumentKey> {
+        self.entries.iter().filter_map(move |(document, entry)| {
             let is_on_time =
                 matches!(entry.pending, Pending::Requested(_) | Pending::Uncommitted(_))
                     && now < entry.updated_at + LIVE_WRITE_GRACE;
-            !(is_connected && is_on_time && !entry.source.is_backlog)
-        });
-        counted.count() as u64
+            (!(is_connected && is_on_time && !entry.source.is_backlog)).then_some(document)
+        })
     }
 }
 

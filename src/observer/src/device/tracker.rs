@@ -459,6 +459,8 @@ impl Tracker {
             listed.max(self.outstanding.unnamed).max(late_frames).max(is_cut_short.into());
         let outstanding = self.outstanding.count(now, !self.links.is_empty()) + unnamed;
         let mut report = self.account.report.clone();
+        report.outstanding_sample = Some(self.outstanding.sample(now, !self.links.is_empty()))
+            .filter(|keys| !keys.is_empty());
         report.is_checking = match connection {
             Some(_) => self.checker.is_owed() || self.account.requested_check().is_some(),
             None => self.awaited_until.is_some_and(|until| now < until),

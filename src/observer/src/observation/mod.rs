@@ -305,7 +305,10 @@ impl<J: Journal> Observation<J> {
     ) -> Result<(), ReadError> {
         self.received_at = peat_gateway_trace::now();
         let Some(mut replica) = self.replica(document, now)? else { return Ok(()) };
-        let needs_images = self.store.needs_images()?;
+        // `apply` keeps the versions that a policy asks for from the events' `before` images.
+        let keeps_versions =
+            self.reviews.policy(document).is_some_and(|policy| policy.keep_versions_ms.is_some());
+        let needs_images = keeps_versions || self.store.needs_images()?;
         // Automerge may panic on untrusted input, and a half-changed replica must be dropped.
         let result = catch_unwind(AssertUnwindSafe(|| {
             replica.begin_message(self.store.aging(), self.output.committed());

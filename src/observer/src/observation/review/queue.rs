@@ -194,7 +194,7 @@ impl Reviews {
         Some(document)
     }
 
-    pub(super) fn policy(&self, document: &DocumentKey) -> Option<&CollectionPolicy> {
+    pub(crate) fn policy(&self, document: &DocumentKey) -> Option<&CollectionPolicy> {
         self.policies.as_ref()?.of(document)
     }
 
