@@ -3,8 +3,8 @@
 use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{
-    DocumentChangesQuery, DocumentDecodingQuery, DocumentFilterQuery, DocumentForm, DocumentOrder,
-    DocumentOrderQuery, DocumentQuery, ListQuery, PageQuery,
+    AsOfQuery, DocumentChangesQuery, DocumentDecodingQuery, DocumentFilterQuery, DocumentForm,
+    DocumentOrder, DocumentOrderQuery, DocumentQuery, ListQuery, PageQuery,
 };
 use peat_gateway_api_types::{DocumentChange, DocumentCounts, DocumentView, SummaryView};
 use peat_gateway_control::Error;
@@ -113,15 +113,25 @@ async fn count_documents(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}",
     tag = "documents",
-    params(DocumentQuery, DocumentDecodingQuery),
+    params(DocumentQuery, DocumentDecodingQuery, AsOfQuery),
     responses((status = 200, body = DocumentView))
 )]
 async fn get_document(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    request: ReadRequest<(DocumentQuery, DocumentDecodingQuery)>,
+    request: ReadRequest<(DocumentQuery, DocumentDecodingQuery, AsOfQuery)>,
 ) -> HandlerResult<DocumentView> {
-    let (DocumentQuery { form, heads, fields }, decoding) = request.parameters;
+    let (DocumentQuery { form, heads, fields }, decoding, AsOfQuery { at, .. }) =
+        request.parameters;
+    if at.is_some()
+        && (heads.is_some() || fields == Some(true) || form == Some(DocumentForm::Stored))
+    {
+        return Err(invalid_parameter(
+            "at",
+            "can't be combined with 'heads', 'fields' or the stored form",
+        )
+        .into());
+    }
     let heads: Result<_, _> = heads
         .iter()
         .flat_map(|heads| heads.split(','))
@@ -139,7 +149,7 @@ async fn get_document(
     let reply = api
         .service
         .documents
-        .get_decoded(&request.call, (&org, &app), &key, (options, decoding))
+        .get_as_of(&request.call, (&org, &app), &key, (options, decoding), at)
         .await?;
     Ok(ApiResponse::of(reply, |document| document))
 }

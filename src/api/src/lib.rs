@@ -30,7 +30,9 @@ mod content;
 mod convert;
 mod cookie;
 mod deletion;
+mod devices;
 mod disconnections;
+mod document_queries;
 mod documents;
 mod enrollment;
 mod etag_and_gzip;
@@ -49,6 +51,7 @@ mod links;
 mod members;
 mod metric_totals;
 mod metrics;
+mod notifiers;
 mod openapi;
 mod organizations;
 mod origin;
@@ -274,6 +277,8 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(inbox::routes())
         .merge(presence::routes())
         .merge(links::routes())
+        .merge(devices::routes())
+        .merge(notifiers::routes())
         .merge(rotation::routes())
         .merge(content::routes())
         .merge(disconnections::routes())
@@ -283,6 +288,7 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(rules::routes())
         .merge(token_exchange::routes())
         .merge(documents::routes())
+        .merge(document_queries::routes())
         .merge(sinks::routes())
         .merge(schemas::routes())
         .merge(jobs::routes())

@@ -40,6 +40,7 @@ use super::problem;
         (name = "rules", description = "Admission rules for devices"),
         (name = "documents", description = "Documents shared within a mesh"),
         (name = "sinks", description = "Destinations for events"),
+        (name = "notifiers", description = "Open problems, and the webhooks that are told about them"),
         (name = "ingress", description = "Commands that arrive over NATS"),
         (name = "jobs", description = "Long-running operations and their progress"),
         (name = "journal", description = "The ordered log of events"),

@@ -5,6 +5,9 @@ use peat_gateway_api_types::query::ScopeQuery;
 use peat_gateway_control::scope::Scope;
 use peat_gateway_control::{Page, Reply};
 
+use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
+
+use super::Api;
 use super::paging::cursor_after;
 use super::response::ApiResponse;
 
@@ -30,4 +33,21 @@ pub(super) fn paged<T, V>(
     });
     ApiResponse::of(reply, |page| page.items.into_iter().map(to_view).collect())
         .with_next_page(next)
+}
+
+/// Serves an organization's routes under `/cluster` too, where `noun` in their operation IDs gets that prefix.
+pub(super) fn also_for_cluster(noun: &str, routes: UtoipaMethodRouter<Api>) -> OpenApiRouter<Api> {
+    let (schemas, mut paths, handlers) = routes.clone();
+    for (path, mut item) in std::mem::take(&mut paths.paths) {
+        for operation in
+            [&mut item.get, &mut item.post, &mut item.put, &mut item.delete].into_iter().flatten()
+        {
+            operation.operation_id = operation
+                .operation_id
+                .take()
+                .map(|id| id.replace(noun, &format!("cluster_{noun}")));
+        }
+        paths.paths.insert(path.replace("/orgs/{org_id}", "/cluster"), item);
+    }
+    OpenApiRouter::new().routes(routes).routes((schemas, paths, handlers))
 }

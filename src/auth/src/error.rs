@@ -256,6 +256,12 @@ impl From<KeyError> for Error {
     }
 }
 
+impl From<documents::query::InvalidQuery> for Error {
+    fn from(error: documents::query::InvalidQuery) -> Self {
+        Self::new(Kind::Invalid, "invalid_query", error.to_string())
+    }
+}
+
 impl From<documents::Error> for Error {
     fn from(error: documents::Error) -> Self {
         match error {

@@ -70,6 +70,16 @@ operations! {
     create_session(): POST "/session" => SessionView;
     sign_out(): POST "/session/logout" body SignOutBody => SignedOutView;
 
+    list_problems(): GET "/problems" => Vec<OpenProblem>;
+    list_cluster_notifiers(): GET "/cluster/notifiers" => Vec<NotifierView>;
+    set_cluster_notifier(notifier): PUT "/cluster/notifiers/{notifier}" body NotifierBody => NotifierView;
+    delete_cluster_notifier(notifier): DELETE "/cluster/notifiers/{notifier}" => ();
+    test_cluster_notifier(notifier): POST "/cluster/notifiers/{notifier}/test" => NotifierTest;
+    list_notifiers(org_id): GET "/orgs/{org_id}/notifiers" => Vec<NotifierView>;
+    set_notifier(org_id, notifier): PUT "/orgs/{org_id}/notifiers/{notifier}" body NotifierBody => NotifierView;
+    delete_notifier(org_id, notifier): DELETE "/orgs/{org_id}/notifiers/{notifier}" => ();
+    test_notifier(org_id, notifier): POST "/orgs/{org_id}/notifiers/{notifier}/test" => NotifierTest;
+
     get_cluster_audit(): GET "/cluster/audit" => Vec<AuditEntryView>;
     sign_cluster_audit(): POST "/cluster/audit/checkpoints" => AuditEntryView;
     count_cluster_audit(): GET "/cluster/audit/count" => AuditCountView;
@@ -132,6 +142,9 @@ operations! {
     count_documents(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/collections" => DocumentCounts;
     list_documents(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/documents" => Vec<SummaryView>;
     get_document(org_id, app_id, document_id): GET "/orgs/{org_id}/formations/{app_id}/documents/{document_id}" => DocumentView;
+    query_documents(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/query" => QueryResult;
+    export_documents(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/query/export" => Stream;
+    list_document_versions(org_id, app_id, document_id): GET "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions" => Vec<ObservedVersion>;
     list_document_changes(org_id, app_id, document_id): GET "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes" => Vec<DocumentChange>;
 
     list_all_enrollments(): GET "/enrollments" => Vec<InboxEntry>;
@@ -171,6 +184,12 @@ operations! {
     finish_rotation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/rotation/finish" => RotationView;
     get_renewal_grace(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/renewal-grace" => RenewalGrace;
     set_renewal_grace(org_id, app_id): PUT "/orgs/{org_id}/formations/{app_id}/renewal-grace" body RenewalGrace => RenewalGrace;
+    get_presence(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/presence" => FormationPresence;
+    update_presence(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}/presence" body PresenceUpdate => FormationPresence;
+    list_devices(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/devices" => Vec<DevicePresenceView>;
+    get_device(org_id, app_id, device): GET "/orgs/{org_id}/formations/{app_id}/devices/{device}" => DeviceDetail;
+    update_device(org_id, app_id, device): PATCH "/orgs/{org_id}/formations/{app_id}/devices/{device}" body PresenceUpdate => DeviceDetail;
+    list_relays(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/relays" => Vec<RelayView>;
     list_links(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/links" => Vec<LinkView>;
     get_link_budget(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/links/budget" => LinkBudget;
     set_link_budget(org_id, app_id): PUT "/orgs/{org_id}/formations/{app_id}/links/budget" body LinkBudget => LinkBudget;

@@ -144,6 +144,11 @@ pub struct Stream {
 }
 
 impl Stream {
+    /// Returns a header of the response, if it is text.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.response.headers().get(name)?.to_str().ok()
+    }
+
     /// Waits for the next chunk. Returns `None` at the end of the stream.
     ///
     /// # Errors

@@ -83,7 +83,7 @@ impl Capacity {
 }
 
 impl Slots {
-    fn new(count: usize, when_full: &str) -> Self {
+    pub(crate) fn new(count: usize, when_full: &str) -> Self {
         Self { free: Arc::new(Semaphore::new(count)), full_message: format!("{count} {when_full}") }
     }
 

@@ -84,38 +84,40 @@ impl Links {
         authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let device = match device {
-            Some(device) => Some(self.key_of(call, &scope, device.trim()).await?),
+            Some(device) => Some(key_of(&self.store, call, &scope, device).await?),
             None => None,
         };
         let command = ChangeLinks::new((scope.org, scope.app), device, change);
         let command = Command::Extension(Extension::ChangeLinks(command));
         Ok(self.store.propose(call, command).await?.map(drop))
     }
-
-    async fn key_of(
-        &self,
-        call: &Call,
-        scope: &FormationRef,
-        device: &str,
-    ) -> Result<PublicKey, Error> {
-        if let Some(key) = PublicKey::from_hex(&device.to_ascii_lowercase()) {
-            return Ok(key);
-        }
-        let FormationRef { org, app, .. } = scope;
-        let formation = Resource::Formation(org.as_str(), app.as_str());
-        authorize(&call.caller, Operation::ReadCertificate, formation)?;
-        let snapshot = self.store.read(call).await?;
-        scope.formation(&snapshot)?;
-        let certificate = match MeshNodeId::parse(device) {
-            Ok(node) => query::certificate(snapshot.reader(), org, app, &node)?,
-            Err(_) => None,
-        };
-        let missing = || Error::not_found("device with the node ID or endpoint ID", device);
-        certificate.map(|certificate| certificate.subject).ok_or_else(missing)
-    }
 }
 
-fn view(known: KnownPeer, report: LinkReport, settings: &LinkSettings) -> LinkView {
+/// Returns the key of the device with this node ID or endpoint ID.
+pub(crate) async fn key_of(
+    store: &Store,
+    call: &Call,
+    scope: &FormationRef,
+    device: &str,
+) -> Result<PublicKey, Error> {
+    let device = device.trim();
+    if let Some(key) = PublicKey::from_hex(&device.to_ascii_lowercase()) {
+        return Ok(key);
+    }
+    let FormationRef { org, app, .. } = scope;
+    let formation = Resource::Formation(org.as_str(), app.as_str());
+    authorize(&call.caller, Operation::ReadCertificate, formation)?;
+    let snapshot = store.read(call).await?;
+    scope.formation(&snapshot)?;
+    let certificate = match MeshNodeId::parse(device) {
+        Ok(node) => query::certificate(snapshot.reader(), org, app, &node)?,
+        Err(_) => None,
+    };
+    let missing = || Error::not_found("device with the node ID or endpoint ID", device);
+    certificate.map(|certificate| certificate.subject).ok_or_else(missing)
+}
+
+pub(crate) fn view(known: KnownPeer, report: LinkReport, settings: &LinkSettings) -> LinkView {
     let KnownPeer { peer, connected_since, node_id } = known;
     let key = PublicKey::from_hex(&peer.peer_id);
     let own = key.and_then(|key| settings.devices.get(&key)?.hourly_budget_bytes);

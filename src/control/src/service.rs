@@ -19,6 +19,7 @@ use crate::audit::forwarding::AuditForwarding;
 use crate::audit::{Audit, Checkpoints};
 use crate::completeness::Completeness;
 use crate::cpu_pool::CpuPool;
+use crate::devices::Devices;
 use crate::disconnections::Disconnections;
 use crate::documents::Documents;
 use crate::enrollment::certificates::Certificates;
@@ -39,6 +40,7 @@ use crate::keys::Keys;
 use crate::limits::Capacity;
 use crate::links::Links;
 use crate::members::Members;
+use crate::notifiers::Notifiers;
 use crate::organizations::Organizations;
 use crate::port_range::PortRange;
 use crate::presence::Presence;
@@ -85,6 +87,10 @@ pub struct Resources {
     pub presence: Presence,
     /// Reports on the links to devices, and changes how the gateway uses them.
     pub links: Links,
+    /// Reports which devices are in contact, and changes what is expected of them.
+    pub devices: Devices,
+    /// Lists problems, and manages the webhooks that are told about them.
+    pub notifiers: Notifiers,
     /// Previews which devices an action would disconnect.
     pub disconnections: Disconnections,
     /// Reports whether the gateway has all of each formation's data.
@@ -260,10 +266,22 @@ impl Resources {
             formations,
             presence: Presence::new(store.clone()),
             links: Links::new(store.clone()),
+            devices: Devices::new(store.clone(), mesh_node_name.clone()),
+            notifiers: Notifiers::new(
+                store.clone(),
+                keyring.clone(),
+                nodes.clone(),
+                sink_settings.clone(),
+            ),
             disconnections: Disconnections::new(store.clone()),
             completeness: Completeness::new(store.clone(), nodes.clone(), port_range.clone()),
             port_range,
-            documents: Documents::new(store.clone(), access_log.clone(), keyring.clone()),
+            documents: Documents::new(
+                store.clone(),
+                authenticator.clone(),
+                access_log.clone(),
+                keyring.clone(),
+            ),
             journal: Journal::new(store.clone(), authenticator.clone(), access_log.clone()),
             sinks,
             dead_letters: DeadLetters::new(store.clone(), access_log.clone()),

@@ -3,6 +3,7 @@
 pub use peat_gateway_api_types::Usage;
 use peat_gateway_api_types::{FormationSummary, FormationUsage, QuotaUse, Status};
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{Due, Formation, FormationStatus, OrganizationQuotas, Peer};
 use peat_gateway_state::{Reader, Space, keys, query};
 
@@ -66,12 +67,6 @@ impl Quotas {
                 let found = query::organization(reader, &org)?;
                 let quotas =
                     found.ok_or_else(|| Error::not_found("organization", org.as_str()))?.quotas;
-                let counters = query::counters(reader, &org)?;
-                let first_minute = (unix_ms() / 60_000).saturating_sub(60);
-                let minutes = query::enrollment_window(reader, &org)?.minutes.into_iter();
-                let enrollments = minutes
-                    .filter(|past| past.minute >= first_minute)
-                    .map(|past| u64::from(past.enrollments));
                 let mut formations = query::formations(reader, &org, None, usize::MAX)?;
                 formations.retain(|one| {
                     caller.may(
@@ -79,22 +74,126 @@ impl Quotas {
                         Resource::Formation(org.as_str(), one.app_id.as_str()),
                     )
                 });
-                Ok(Usage {
-                    formations: quota(counters.formations, quotas.max_formations),
-                    sinks: quota(counters.sinks, quotas.max_cdc_sinks),
-                    enrollments_last_hour: quota(
-                        enrollments.sum::<u64>(),
-                        quotas.max_enrollments_per_hour,
-                    ),
-                    journal_bytes: quota(counters.journal_bytes, quotas.max_journal_bytes),
-                    by_formation: formations
-                        .iter()
-                        .map(|one| of_formation(reader, one, &quotas))
-                        .collect::<Result<_, _>>()?,
-                })
+                usage_of(reader, &org, &quotas, &formations)
             })
             .await
     }
+}
+
+fn usage_of(
+    reader: &dyn Reader,
+    org: &OrgId,
+    quotas: &OrganizationQuotas,
+    formations: &[Formation],
+) -> Result<Usage, Error> {
+    let counters = query::counters(reader, org)?;
+    let first_minute = (unix_ms() / 60_000).saturating_sub(60);
+    let minutes = query::enrollment_window(reader, org)?.minutes.into_iter();
+    let enrollments =
+        minutes.filter(|past| past.minute >= first_minute).map(|past| u64::from(past.enrollments));
+    Ok(Usage {
+        formations: quota(counters.formations, quotas.max_formations),
+        sinks: quota(counters.sinks, quotas.max_cdc_sinks),
+        enrollments_last_hour: quota(enrollments.sum::<u64>(), quotas.max_enrollments_per_hour),
+        journal_bytes: quota(counters.journal_bytes, quotas.max_journal_bytes),
+        by_formation: formations
+            .iter()
+            .map(|one| of_formation(reader, one, quotas))
+            .collect::<Result<_, _>>()?,
+    })
+}
+
+/// The names of all quotas: four of an organization, and two of each formation.
+pub const QUOTA_NAMES: [&str; 6] = [
+    "max_formations",
+    "max_cdc_sinks",
+    "max_enrollments_per_hour",
+    "max_journal_bytes",
+    "max_peers_per_formation",
+    "max_documents_per_formation",
+];
+/// What happens at each limit in [`QUOTA_NAMES`].
+const CONSEQUENCES: [&str; QUOTA_NAMES.len()] = [
+    "at the quota, no formation can be created",
+    "at the quota, no sink can be created",
+    "at the quota, devices have to wait to enroll",
+    "these are undelivered events, and at 80 % the slowest sink is suspended",
+    "at the quota, no further device can enroll",
+    "at the quota, new documents stay in the mesh",
+];
+/// The share of each quota from which an organization is warned. A lagging sink is suspended at 80 % of the journal's.
+const WARNING_PERCENT: [u128; QUOTA_NAMES.len()] = [80, 80, 80, 50, 80, 80];
+
+/// A quota that is mostly used.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct NearQuota {
+    /// The organization's ID.
+    pub org: String,
+    /// The formation's ID, for a quota per formation.
+    pub app: Option<String>,
+    /// One of [`QUOTA_NAMES`].
+    pub quota: &'static str,
+    /// The usage.
+    pub used: u64,
+    /// The limit, which is never 0.
+    pub allowed: u64,
+    /// What happens at the limit.
+    pub consequence: &'static str,
+}
+
+/// Returns the quotas of all organizations that are close to their limits.
+///
+/// # Errors
+/// The state can't be read.
+pub fn near_quotas(reader: &dyn Reader) -> Result<Vec<NearQuota>, Error> {
+    let mut near = Vec::new();
+    for organization in query::organizations(reader, None, usize::MAX)? {
+        let org = &organization.org_id;
+        let mut usage = usage_of(
+            reader,
+            org,
+            &organization.quotas,
+            &query::formations(reader, org, None, usize::MAX)?,
+        )?;
+        usage.journal_bytes.used = undelivered_bytes(reader, org, usage.journal_bytes.used)?;
+        let own =
+            [&usage.formations, &usage.sinks, &usage.enrollments_last_hour, &usage.journal_bytes];
+        let of_formations = (usage.by_formation.iter()).flat_map(|one| {
+            [(4, &one.certificates, Some(&one.app_id)), (5, &one.documents, Some(&one.app_id))]
+        });
+        let all =
+            own.into_iter().enumerate().map(|(at, used)| (at, used, None)).chain(of_formations);
+        for (at, &QuotaUse { used, allowed }, app) in all {
+            if allowed > 0 && u128::from(used) * 100 >= u128::from(allowed) * WARNING_PERCENT[at] {
+                let (quota, consequence) = (QUOTA_NAMES[at], CONSEQUENCES[at]);
+                near.push(NearQuota {
+                    org: org.to_string(),
+                    app: app.cloned(),
+                    quota,
+                    used,
+                    allowed,
+                    consequence,
+                });
+            }
+        }
+    }
+    Ok(near)
+}
+
+/// Estimates how much of a journal its slowest sink still needs. The rest is trimmed when the space is needed, so a busy
+/// organization's journal is always nearly full.
+fn undelivered_bytes(reader: &dyn Reader, org: &OrgId, journal_bytes: u64) -> Result<u64, Error> {
+    let (bounds, mut lag) = (query::journal_bounds(reader, org)?, 0);
+    for sink in query::sinks(reader, org, None, usize::MAX)?.into_iter().filter(|sink| sink.enabled)
+    {
+        lag = query::cursor(reader, org, &sink.sink_id)?
+            .unwrap_or_default()
+            .lag(bounds.last)
+            .max(lag);
+    }
+    let events = bounds.last.saturating_sub(bounds.trimmed).max(1);
+    Ok((u128::from(journal_bytes) * u128::from(lag.min(events)) / u128::from(events)) as u64)
 }
 
 fn quota(used: impl Into<u64>, allowed: impl Into<u64>) -> QuotaUse {

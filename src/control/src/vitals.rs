@@ -124,7 +124,7 @@ impl Nodes {
     /// Queries all members and returns their responses, sorted by member name.
     pub(super) async fn query_all<T: DeserializeOwned>(
         &self,
-        query: MemberQuery,
+        query: impl Serialize,
     ) -> Result<Survey<T>, Error> {
         let query = serde_json::to_string(&query).map_err(Error::internal)?;
         let read = |text: String| {

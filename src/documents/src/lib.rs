@@ -1,9 +1,10 @@
 //! Reads a stored document: its content at any retained version, its history, its fields, and the versions that devices
-//! disagree on. The caller authorizes the read, and provides a consistent view of the state.
+//! disagree on. [`query`] finds documents by their content. The caller authorizes the read, and provides a consistent view of the state.
 
 mod error;
 mod fields;
 mod history;
+pub mod query;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -12,9 +13,10 @@ mod versions;
 use automerge::{ChangeHash, ReadDoc};
 use peat_gateway_api_types::DocumentView;
 use peat_gateway_materialized::State;
+use peat_gateway_state::Reader;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
+use peat_gateway_state::query::{DocumentContent, document_base, erasures, past_version_at};
 use peat_gateway_state::record::Document;
-use peat_gateway_state::{Reader, query};
 use serde_json::value::RawValue;
 
 pub use error::Error;
@@ -41,6 +43,17 @@ pub struct ReadOptions {
     pub with_fields: bool,
 }
 
+/// What is known about a document at a time in the past.
+#[derive(Debug)]
+pub enum AsOf {
+    /// It had this version.
+    Known(Box<DocumentView>),
+    /// It didn't exist yet.
+    Absent,
+    /// Its collection's policy hasn't kept the version.
+    NotKept,
+}
+
 /// A document that was loaded for one request.
 pub struct LoadedDocument<'r> {
     reader: &'r dyn Reader,
@@ -63,13 +76,13 @@ impl<'r> LoadedDocument<'r> {
         reader: &'r dyn Reader,
         (org, app): (OrgId, AppId),
         key: DocumentKey,
-        stored: query::DocumentContent,
+        stored: DocumentContent,
     ) -> Result<Self, Error> {
         let changes = stored.changes.iter().map(|change| change.bytes.as_slice());
         let state = State::load(&stored.base, changes).map_err(Error::internal)?;
         let (record, mut trimmed_changes) = (stored.document, 0);
         if record.is_trimmed() {
-            let base = query::document_base(reader, &org, &app, &key)?;
+            let base = document_base(reader, &org, &app, &key)?;
             trimmed_changes = timeline::changes_before(&base)?;
         }
         Ok(Self { reader, org, app, key, record, state, trimmed_changes })
@@ -121,6 +134,32 @@ impl<'r> LoadedDocument<'r> {
             fields,
             fields_cut,
         })
+    }
+
+    /// Returns the version that was current at a Unix time in ms, which has no heads unless it still is.
+    ///
+    /// # Errors
+    /// As for [`LoadedDocument::view`].
+    pub fn view_at(&self, at: u64) -> Result<AsOf, Error> {
+        let mut view = self.view(&ReadOptions::default())?;
+        if at >= view.last_modified {
+            return Ok(AsOf::Known(view.into()));
+        }
+        let erasures = erasures(self.reader, &self.org)?;
+        let is_erasing =
+            erasures.iter().any(|one| one.app_id == self.app && one.document == self.key);
+        let version = match past_version_at(self.reader, (&self.org, &self.app), &self.key, at)? {
+            Some(past) if past.from == 0 => return Ok(AsOf::Absent),
+            Some(past) if !is_erasing => query::Version::from(past),
+            _ => return Ok(AsOf::NotKept),
+        };
+        let json = version.json.as_deref().unwrap_or("null");
+        view.content = RawValue::from_string(json.to_owned()).map_err(Error::internal)?;
+        (view.last_modified, view.document_sequence) =
+            (version.modified, version.document_sequence);
+        (view.deleted, view.bytes) = (version.json.is_none(), json.len() as u64);
+        (view.heads, view.diverged, view.versions) = (Vec::new(), false, None);
+        Ok(AsOf::Known(view.into()))
     }
 
     /// Returns the number of changes in the whole history, including trimmed ones.

@@ -35,7 +35,7 @@ enum Base {
 }
 
 #[derive(Default)]
-struct Rows(BTreeMap<(Space, Vec<u8>), Vec<u8>>);
+pub(crate) struct Rows(pub(crate) BTreeMap<(Space, Vec<u8>), Vec<u8>>);
 
 impl Reader for Rows {
     fn look(
@@ -112,7 +112,8 @@ fn store(changes: &[Change], layout: Layout) -> Rows {
 
 fn load(rows: &Rows) -> LoadedDocument<'_> {
     let (scope, key) = names();
-    let stored = query::document_state(rows, &scope.0, &scope.1, &key).expect("valid rows");
+    let stored = peat_gateway_state::query::document_state(rows, &scope.0, &scope.1, &key)
+        .expect("valid rows");
     LoadedDocument::new(rows, scope, key, stored.expect("it exists")).expect("the document loads")
 }
 

@@ -1,4 +1,4 @@
-//! Leader tasks for jobs, the audit log and the NATS ingress.
+//! Leader tasks for jobs, the audit log, presence, notifiers and the NATS ingress.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use peat_gateway_cdc::sinks::NodeSettings;
 use peat_gateway_cluster::Handle;
 use peat_gateway_config::Config;
 use peat_gateway_control::Service;
+use peat_gateway_control::documents::expiry;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
 use prometheus::Registry;
@@ -72,15 +73,21 @@ impl LeaderTasks {
                 Box::pin(ingress.run(work.clone())).await;
             }
         };
+        let notifications = service.notifiers.clone().run(work.clone(), problems.clone());
         let audit = async {
             // A restored cluster may be a drill. Its chains fork from the real ones and must not reach the SIEM,
-            // and it must not take the real cluster's commands.
+            // and it must neither take the real cluster's commands nor page its operators.
             if held::released(&work.handle, &problems, &work.shutdown).await {
                 tokio::join!(
                     work.shutdown
                         .run_until_cancelled(service.checkpoints.run_schedule(checkpoint_interval)),
                     service.audit_forwarding.clone().run(work.clone(), sinks, problems.clone()),
                     peat_gateway_control::cleanup::run(work.clone()),
+                    work.shutdown.run_until_cancelled(Box::pin(
+                        service.devices.clone().monitor(work.clone())
+                    )),
+                    work.shutdown.run_until_cancelled(Box::pin(expiry::run(work.clone()))),
+                    work.shutdown.run_until_cancelled(Box::pin(notifications)),
                     commands,
                 );
             }

@@ -193,6 +193,8 @@ where
         handle: handle.clone(),
         completeness: service.completeness.clone(),
         providers: service.providers.clone(),
+        devices: service.devices.clone(),
+        documents: service.documents.clone(),
         peer_ca: config.cluster.peer_ca.clone(),
         registry: registry.clone(),
         problems: problems.clone(),

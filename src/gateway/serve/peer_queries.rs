@@ -1,4 +1,4 @@
-//! Handles peer queries about this node's vitals, backups, diagnostics, CRLs and observed formations.
+//! Handles peer queries about this node's vitals, problems, backups, diagnostics, CRLs and observed formations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,12 +6,14 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_api::{ApiSettings, Server, ServerCertificate, Ui};
 use peat_gateway_api_types::Diagnostics;
-use peat_gateway_backup::{BackupControl, Backups};
+use peat_gateway_backup::{BackupControl, BackupStatus, Backups};
 use peat_gateway_cluster::{Handle, PeerQueryHandler};
 use peat_gateway_config::{Config, recent_problems};
 use peat_gateway_control::formations::BoundPorts;
+use peat_gateway_control::notifiers::{NodeProblem, PROBLEMS_QUERY};
 use peat_gateway_control::providers::Providers;
 use peat_gateway_control::vitals::{MemberQuery, Vitals};
+use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry, Scope};
 use peat_gateway_observer::{Gaps, Observer, Peers};
 
 /// Maximum size of the metrics in diagnostics, which must fit in a peer message. Larger metrics are omitted.
@@ -20,6 +22,7 @@ const METRICS_BYTES_MAX: usize = 4 << 20;
 struct LocalQueryHandler {
     configuration: BTreeMap<String, Option<String>>,
     server: Server,
+    problems: ProblemRegistry,
     handle: Handle,
     started: Instant,
     certificate: Option<ServerCertificate>,
@@ -43,6 +46,7 @@ pub(super) fn start(
     let handler: Arc<dyn PeerQueryHandler> = Arc::new(LocalQueryHandler {
         configuration: config.redacted(),
         server: server.clone(),
+        problems: api.notices.clone(),
         handle: handle.clone(),
         started: Instant::now(),
         certificate: api.certificate.clone(),
@@ -60,6 +64,9 @@ pub(super) fn start(
 
 impl PeerQueryHandler for LocalQueryHandler {
     fn answer(&self, query: &str) -> Option<String> {
+        if serde_json::from_str::<&str>(query).is_ok_and(|name| name == PROBLEMS_QUERY) {
+            return serde_json::to_string(&self.problems()).ok();
+        }
         let Ok(parsed) = serde_json::from_str(query) else {
             return self.runtime.block_on(Box::pin(self.providers.respond_about_crls(query)));
         };
@@ -74,14 +81,25 @@ impl PeerQueryHandler for LocalQueryHandler {
             MemberQuery::BackUpNow => self.backups.iter().for_each(|backups| backups.request()),
             MemberQuery::Backups => {}
         }
-        let backups = self.backups.as_ref().zip(self.handle.cluster_id());
-        let status =
-            backups.map(|(backups, cluster)| backups.status(cluster, self.handle.node_id()));
-        serde_json::to_string(&status).ok()
+        serde_json::to_string(&self.backup_status()).ok()
     }
 }
 
 impl LocalQueryHandler {
+    fn backup_status(&self) -> Option<BackupStatus> {
+        Some(self.backups.as_ref()?.status(self.handle.cluster_id()?, self.handle.node_id()))
+    }
+
+    /// Returns this node's own problems. A failed backup is one, although it doesn't degrade `/health`.
+    fn problems(&self) -> Vec<NodeProblem> {
+        let failure = self.backup_status().and_then(|status| status.failure);
+        let backup = failure.map(|one| {
+            Problem::new(ProblemKind::BACKUPS, format!("the last backup failed: {}", one.reason))
+        });
+        let own = self.problems.current(|kind| kind.scope == Scope::Node);
+        own.into_iter().chain(backup).map(NodeProblem::from).collect()
+    }
+
     fn diagnostics(&self) -> Diagnostics {
         let (metrics, metrics_problem) = match self.server.metrics() {
             Ok(text) if text.len() <= METRICS_BYTES_MAX => {

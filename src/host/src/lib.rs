@@ -13,6 +13,7 @@ pub mod open_files;
 pub mod parent;
 pub mod pem;
 pub mod periodic;
+pub mod priority;
 pub mod private_file;
 pub mod problems;
 pub mod saved_text;

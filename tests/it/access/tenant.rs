@@ -46,6 +46,8 @@ pub async fn create(cluster: &Cluster, org: &str) -> Ids {
         ("node_id", "00000000000000aa"),
         ("public_key", KEY),
         ("document_id", "notes:1"),
+        ("notifier", "ops"),
+        ("device", "0101010101010101010101010101010101010101010101010101010101010101"),
         ("sequence", "1"),
         ("number", "1"),
         ("crl_id", KEY),

@@ -12,6 +12,8 @@ pub const WEBHOOK_KEY: &[u8; 32] = b"canary-webhook-key-41f7d2a60be93";
 pub const HEADER: &str = "canary-header-51ce0d94";
 /// Sent with webhooks as a bearer token.
 pub const BEARER: &str = "canary-bearer-8e27fb10";
+/// The secret part of a notifier's URL.
+pub const NOTIFIER_PATH: &str = "canary-notifier-path-3d91c5";
 /// The password of a NATS sink, one of its three authentication methods.
 pub const NATS_PASSWORD: &str = "canary-nats-password-77d0";
 /// The token of a NATS sink; see [`NATS_PASSWORD`].

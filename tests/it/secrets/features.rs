@@ -40,6 +40,7 @@ impl RecordedCluster {
         self.sign_in_through_provider().await;
         self.create_sinks().await;
         self.forward_audit().await;
+        self.notify().await;
         self.enroll_with_token().await;
         self.decide_on_devices().await;
         self.use_api_token().await;
@@ -61,6 +62,20 @@ impl RecordedCluster {
         self.run_ok("audit checkpoint").await;
         let job = self.run_ok("job start verify").await;
         self.ids.extend([("job_id", string(&job["job_id"])), ("number", "1".to_owned())]);
+    }
+
+    /// Sends heartbeats to a secret URL, whose endpoint echoes the request.
+    async fn notify(&mut self) {
+        let url =
+            self.file("url", format!("{}{}", echoing_endpoint().await, canary::NOTIFIER_PATH));
+        self.canaries.push(Canary::sealed("a notifier's URL", canary::NOTIFIER_PATH));
+        let secret = format!("whsec_{}", STANDARD.encode(canary::WEBHOOK_KEY));
+        let file = self.file(
+            "credentials",
+            json!({ "bearer_token": canary::BEARER, "signing_secret": secret }).to_string(),
+        );
+        let options = format!("--webhook-file {url} --credentials-file {file} --heartbeat 1m");
+        self.run_ok(&format!("notifier set ops --org acme {options}")).await;
     }
 
     async fn create_sinks(&mut self) {
@@ -200,7 +215,7 @@ impl RecordedCluster {
     }
 
     /// Waits until all secrets are migrated: the genesis, the audit signing key, the credentials of five sinks, two
-    /// providers and audit forwarding, and a refresh token if a user has signed in. This takes about 15 seconds.
+    /// providers, audit forwarding and a notifier, and a refresh token if a user has signed in. This takes about 15 seconds.
     pub async fn finish_migrating_keys(&self) {
         let any = self.cluster.any();
         let rewrap = wait_for("the migration to finish", TIMEOUT, || async {
@@ -209,7 +224,7 @@ impl RecordedCluster {
         })
         .await;
         let has_signed_in = self.canaries.iter().any(|canary| canary.name == "a refresh token");
-        let all = json!(10 + usize::from(has_signed_in));
+        let all = json!(11 + usize::from(has_signed_in));
         assert_eq!((&rewrap["total"], &rewrap["rewrapped"]), (&all, &all), "{rewrap}");
     }
 
@@ -252,6 +267,8 @@ impl RecordedCluster {
         let any = self.cluster.any();
         let documents = any.read("/orgs/acme/formations/field/documents").await;
         self.ids.push(("document_id", string(&documents[0]["doc_id"])));
+        let devices = any.read("/orgs/acme/formations/field/devices").await;
+        self.ids.push(("device", string(&devices[0]["endpoint_id"])));
         self.ids.push(("name", "state-event.json".to_owned()));
         let bundle = self.run_ok("support-bundle -").await;
         assert!(bundle["nodes"].to_string().contains("[redacted]"), "{}", bundle["missing"]);
@@ -325,7 +342,7 @@ async fn echoing_endpoint() -> String {
     url
 }
 
-async fn repeat(headers: HeaderMap) -> (StatusCode, String) {
+async fn repeat(uri: axum::http::Uri, headers: HeaderMap) -> (StatusCode, String) {
     let sent = [headers.get("authorization"), headers.get("x-key")];
-    (StatusCode::BAD_REQUEST, format!("nobody knows {sent:?}"))
+    (StatusCode::BAD_REQUEST, format!("nobody at {} knows {sent:?}", uri.path()))
 }

@@ -98,3 +98,85 @@ pub struct DocumentChangesQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
 }
+
+/// Selects documents by their content.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct ContentQuery {
+    /// Only this collection: the part of the key before the first `:`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub collection: Option<String>,
+    /// Only keys that start with this text. With `collection`, it applies to the ID after the `:`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prefix: Option<String>,
+    /// A condition in the syntax of SCIM filters, such as `battery lt 20 and status eq "active"`. Besides the dotted
+    /// paths of the content, it can use `@key`, `@collection`, `@id`, `@modified` and `@sender`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub filter: Option<String>,
+    /// Only documents whose key or values contain each of these words, ignoring case.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub q: Option<String>,
+    /// Only documents with a position in this box: `west,south,east,north` in degrees.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bbox: Option<String>,
+    /// The comma-separated dotted paths to return instead of the whole content.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fields: Option<String>,
+    /// The field to sort by, with a leading `-` for descending order. Documents that lack it come last. Default: the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sort: Option<String>,
+}
+
+/// Selects a time in the past.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct AsOfQuery {
+    /// Reads what the gateway had at this Unix time in ms. The collection's policy must keep versions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at: Option<u64>,
+}
+
+impl AsOfQuery {
+    /// Selects a Unix time in ms, or the present.
+    pub fn new(at: Option<u64>) -> Self {
+        Self { at }
+    }
+}
+
+/// Asks for the number of matches.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct TotalQuery {
+    /// Counts the matches on all pages, which examines every document. `sort` implies it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total: Option<bool>,
+}
+
+/// The file format of a query's export.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct QueryFormatQuery {
+    /// `ndjson` (the default), `csv` or `geojson`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub format: Option<String>,
+}
+
+/// Selects a document's kept versions.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct VersionsQuery {
+    /// Only versions that were current at this Unix time in ms, or later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<u64>,
+    /// Only versions that were observed by this Unix time in ms.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<u64>,
+    /// The comma-separated dotted paths to return instead of the whole content.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fields: Option<String>,
+}

@@ -34,6 +34,9 @@ pub struct PolicyRule {
     /// How many ms a disconnected device still counts as holding its documents. Default: 24 hours.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub absence_ms: Option<u64>,
+    /// Keeps each observed version for this many ms after it was superseded, for reads as of a time; at least 1000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_versions_ms: Option<u64>,
 }
 
 impl PolicyRule {
@@ -78,6 +81,7 @@ impl From<PolicyRule> for CollectionPolicy {
         let mut policy = Self::default();
         (policy.collection, policy.version_fields) = (rule.collection, rule.version_fields);
         (policy.expire_after_ms, policy.absence_ms) = (rule.expire_after_ms, rule.absence_ms);
+        policy.keep_versions_ms = rule.keep_versions_ms;
         (policy.expire_unheld, policy.soft_delete, policy.ignore) =
             (rule.expire_unheld, rule.soft_delete, rule.ignore);
         policy
@@ -94,6 +98,7 @@ impl From<CollectionPolicy> for PolicyRule {
             ignore,
             version_fields,
             absence_ms,
+            keep_versions_ms,
             ..
         } = policy;
         Self {
@@ -104,6 +109,7 @@ impl From<CollectionPolicy> for PolicyRule {
             ignore,
             version_fields,
             absence_ms,
+            keep_versions_ms,
         }
     }
 }

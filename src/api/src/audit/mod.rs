@@ -30,17 +30,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 /// Serves and documents the routes under `/orgs/{org_id}/audit` under `/cluster/audit` as well.
 fn for_both_chains(routes: UtoipaMethodRouter<Api>) -> OpenApiRouter<Api> {
-    let (schemas, mut paths, handlers) = routes.clone();
-    for (path, mut item) in std::mem::take(&mut paths.paths) {
-        for operation in
-            [&mut item.get, &mut item.post, &mut item.put, &mut item.delete].into_iter().flatten()
-        {
-            operation.operation_id =
-                operation.operation_id.take().map(|id| id.replace("audit", "cluster_audit"));
-        }
-        paths.paths.insert(path.replace("/orgs/{org_id}", "/cluster"), item);
-    }
-    OpenApiRouter::new().routes(routes).routes((schemas, paths, handlers))
+    crate::scope::also_for_cluster("audit", routes)
 }
 
 /// The chain identified by a path. Without an organization, it is the cluster's chain.

@@ -1,9 +1,9 @@
 //! What each listing can search, filter and sort. `docs/reference/api.md` has the same table.
 
 use peat_gateway_api_types::{
-    ApiTokenView, BindingView, DeviceView, FormationResource, FormationSummary, InboxEntry,
-    LinkView, OpenSessionView, OrganizationView, PeerView, RevocationView, SinkResource,
-    SummaryView, TokenView,
+    ApiTokenView, BindingView, DevicePresenceView, DeviceView, FormationResource, FormationSummary,
+    InboxEntry, LinkView, OpenSessionView, OrganizationView, PeerView, RevocationView,
+    SinkResource, SummaryView, TokenView,
 };
 use peat_gateway_host::clock::unix_ms;
 use serde::Serialize;
@@ -188,6 +188,25 @@ impl Row for LinkView {
     fn texts(&self) -> Vec<&str> {
         let name = self.node_id.as_deref().unwrap_or(&self.endpoint_id);
         self.addresses.iter().map(String::as_str).chain([name]).collect()
+    }
+}
+
+impl Row for DevicePresenceView {
+    const FIELDS: &'static [Field<Self>] = &[
+        Field("node_id", &[], |row| text(row.node_id.as_deref().unwrap_or(&row.endpoint_id))),
+        Field("state", &["connected", "disconnected", "silent", "retired", "never_seen"], |row| {
+            text(&row.state)
+        }),
+        Field("muted", BOOLEANS, |row| word(row.muted_until.is_some())),
+        Field("last_contact", &[], |row| Number(row.last_contact.unwrap_or(0))),
+    ];
+
+    fn id(&self) -> String {
+        self.endpoint_id.clone()
+    }
+
+    fn texts(&self) -> Vec<&str> {
+        vec![self.node_id.as_deref().unwrap_or(&self.endpoint_id)]
     }
 }
 

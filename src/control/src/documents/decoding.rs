@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_api_types::{ApplicationKeyView, DocumentView};
+use peat_gateway_documents::AsOf;
 use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_mesh::decode::{self, ApplicationKey, KEY_BYTES};
 use peat_gateway_state::command::{Extension, SetApplicationKey};
@@ -39,6 +40,22 @@ impl Documents {
         key: &str,
         (options, decoding): (ReadOptions, Decoding),
     ) -> Result<Reply<DocumentView>, Error> {
+        self.get_as_of(call, (org, app), key, (options, decoding), None).await
+    }
+
+    /// Like [`Documents::get_decoded`]. With `at`, a Unix time in ms, it ignores `options` and returns the version that
+    /// was current then.
+    ///
+    /// # Errors
+    /// Also `version_not_kept`.
+    pub async fn get_as_of(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        key: &str,
+        (options, decoding): (ReadOptions, Decoding),
+        at: Option<u64>,
+    ) -> Result<Reply<DocumentView>, Error> {
         let mut application_key = None;
         if decoding.decrypt {
             authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
@@ -47,9 +64,13 @@ impl Documents {
             application_key = self.open_key(&scope, sealed).await?;
         }
         let read = self.with_document(call, (org, app), (key, decoding.decrypt), move |loaded| {
-            loaded.view(&options)
+            at.map_or_else(
+                || Ok(AsOf::Known(loaded.view(&options)?.into())),
+                |at| loaded.view_at(at),
+            )
         });
-        let (mut reply, key) = (read.await?, document_key(key)?);
+        let (Reply { value, index }, key) = (read.await?, document_key(key)?);
+        let mut reply = Reply { value: super::queries::known(value, app, &key)?, index };
         let rewrite = |content: &mut Box<RawValue>| {
             let decrypt = |()| decode::decrypt(content.get().as_bytes(), application_key.as_ref());
             let plaintext = decoding.decrypt.then_some(()).map_or(Ok(None), decrypt)?;

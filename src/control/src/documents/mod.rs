@@ -1,9 +1,12 @@
 //! Authorizes and audits reads of documents, and manages how they end.
 
 mod decoding;
+pub mod expiry;
 pub mod history;
 pub mod lifecycle;
 pub mod listing;
+pub mod queries;
+mod query_thread;
 
 pub use peat_gateway_api_types::DocumentView;
 use peat_gateway_documents::{self as documents, LoadedDocument};
@@ -12,7 +15,8 @@ use peat_gateway_keys::Keyring;
 use peat_gateway_state::record::AuditAction;
 use peat_gateway_state::{Reader, query};
 
-use super::access::{Operation, Resource, authorize};
+use self::query_thread::QueryThread;
+use super::access::{Authenticator, Operation, Resource, authorize};
 use super::audit::accesses::AccessLog;
 use super::formation_ref::FormationRef;
 use super::store::Store;
@@ -29,11 +33,23 @@ pub struct Documents {
     store: Store,
     access_log: AccessLog,
     keyring: Keyring,
+    authenticator: Authenticator,
+    query_thread: QueryThread,
 }
 
 impl Documents {
-    pub(crate) fn new(store: Store, access_log: AccessLog, keyring: Keyring) -> Self {
-        Self { store, access_log, keyring }
+    pub(crate) fn new(
+        store: Store,
+        authenticator: Authenticator,
+        access_log: AccessLog,
+        keyring: Keyring,
+    ) -> Self {
+        Self { store, access_log, keyring, authenticator, query_thread: QueryThread::new() }
+    }
+
+    /// Frees the memory that queries have cached for formations that nobody queries any more.
+    pub fn trim_query_cache(&self) {
+        self.query_thread.drop_idle();
     }
 
     /// Returns a document with its content.

@@ -91,6 +91,8 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
             &[
                 ("~/peers", ReadFormation),
                 ("~/links*", ReadFormation),
+                ("~/presence", ReadFormation),
+                ("~/devices*", ReadFormation),
                 ROTATION,
                 DEVICES,
                 USAGE,
@@ -103,6 +105,8 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
                 ("~/certificates*", ReadCertificate),
                 ("~/peers", ReadCertificate),
                 ("~/links", ReadCertificate),
+                ("~/presence", ReadCertificate),
+                ("~/devices*", ReadCertificate),
                 ROTATION,
                 DEVICES,
             ],

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_control::completeness::{CompletenessStatus, FormationCompleteness, GapReason};
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::ProblemKind;
+use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog};
 
 use super::Context;
@@ -41,10 +41,10 @@ pub(super) async fn watch(Context { completeness, registry, problems, .. }: Cont
         }
         problems.report(ProblemKind::OPEN_FILES, exceeded_limit(&all, GapReason::OpenFileLimit));
         problems.report(ProblemKind::MESH_PORTS, exceeded_limit(&all, GapReason::PortNotExposed));
-        problems.report(
-            ProblemKind::COMPLETENESS,
-            problem(&all, last_known.elapsed() >= UNKNOWN_GRACE),
-        );
+        let includes_unknown = last_known.elapsed() >= UNKNOWN_GRACE;
+        problems.report(ProblemKind::COMPLETENESS, problem(&all, includes_unknown));
+        let of_tenants = all.iter().filter_map(|one| tenant_problem(one, includes_unknown));
+        problems.report_of_tenants(ProblemKind::COMPLETENESS, of_tenants.collect());
         Ok(())
     };
     Periodic::new("check the completeness of formations", INTERVAL).run(refresh).await;
@@ -76,6 +76,24 @@ fn problem(all: &[FormationCompleteness], includes_unknown: bool) -> Option<Stri
     }
     (!parts.is_empty())
         .then(|| format!("{}; see `peat-gateway formation completeness`", parts.join(", ")))
+}
+
+fn tenant_problem(one: &FormationCompleteness, includes_unknown: bool) -> Option<TenantProblem> {
+    let reasons =
+        one.gaps_by_reason.iter().map(|(reason, count)| format!("{}: {count}", label(*reason)));
+    let state = match one.status {
+        CompletenessStatus::Incomplete => {
+            format!("is incomplete ({})", reasons.collect::<Vec<_>>().join("; "))
+        }
+        CompletenessStatus::Unknown if includes_unknown => {
+            "has no report from the leader".to_owned()
+        }
+        _ => return None,
+    };
+    let message =
+        format!("formation {0} {state}; see `peat-gateway formation completeness {0}`", one.app_id);
+    let problem = Problem::new(ProblemKind::COMPLETENESS, message).about(one.app_id.clone());
+    Some(problem.of_tenant(&one.org_id, Some(&one.app_id)))
 }
 
 /// Describes the newest gap with this reason and its remedy. Only for gaps whose text identifies no tenant.

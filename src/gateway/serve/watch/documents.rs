@@ -19,13 +19,14 @@ const IDLE_FACTOR: u32 = 200;
 const INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 /// Keeps the metrics and the problem up to date for as long as it is polled.
-pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
+pub(super) async fn watch(Context { registry, problems, handle, documents, .. }: Context) {
     let mut live = Series::register(&registry, &catalog::DOCUMENTS_LIVE);
     let mut quota = Series::register(&registry, &catalog::DOCUMENTS_QUOTA);
     let mut diverged = Series::register(&registry, &catalog::DOCUMENTS_DIVERGED);
     let near_quota = register(&registry, catalog::FORMATIONS_NEAR_QUOTA.int_gauge());
     let mut seen = None;
     let refresh = async move || {
+        documents.trim_query_cache();
         let changes = *handle.changes().borrow();
         if seen == Some((changes.journal, changes.configuration)) {
             return Ok(());

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::ProblemKind;
+use peat_gateway_host::problems::{Problem, ProblemKind};
 use peat_gateway_metrics::{Series, catalog};
 use peat_gateway_state::query;
 
@@ -29,6 +29,11 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
         over_limit.replace(flags);
         let count = all.iter().filter(|(_, usage)| usage.over_limit).count();
         problems.report(ProblemKind::HISTORY, (count > 0).then(|| problem(count)));
+        let of_tenants = all.iter().filter(|(_, usage)| usage.over_limit).map(|(org, _)| {
+            let message = "the history exceeds its size limit, and no more can be trimmed; see `peat-gateway org history`";
+            Problem::new(ProblemKind::HISTORY, message.to_owned()).of_tenant(org.as_str(), None)
+        });
+        problems.report_of_tenants(ProblemKind::HISTORY, of_tenants.collect());
         Ok(())
     };
     Periodic::new("read history usage", INTERVAL).run(refresh).await;

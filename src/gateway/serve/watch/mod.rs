@@ -2,10 +2,14 @@
 
 mod completeness;
 mod crls;
+mod disk;
 mod documents;
 mod expiry;
 mod history;
+mod notifiers;
+mod presence;
 mod providers;
+mod quotas;
 mod sinks;
 mod tokens;
 
@@ -13,6 +17,8 @@ use std::path::PathBuf;
 
 use peat_gateway_cluster::Handle;
 use peat_gateway_control::completeness::Completeness;
+use peat_gateway_control::devices::Devices;
+use peat_gateway_control::documents::Documents;
 use peat_gateway_control::providers::Providers;
 use peat_gateway_host::problems::ProblemRegistry;
 use prometheus::Registry;
@@ -24,6 +30,8 @@ pub(super) struct Context {
     pub handle: Handle,
     pub completeness: Completeness,
     pub providers: Providers,
+    pub devices: Devices,
+    pub documents: Documents,
     pub peer_ca: Option<PathBuf>,
     pub registry: Registry,
     pub problems: ProblemRegistry,
@@ -36,6 +44,10 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(documents::watch(context.clone()));
     tasks.spawn(history::watch(context.clone()));
     tasks.spawn(providers::watch(context.clone()));
+    tasks.spawn(disk::watch(context.clone()));
+    tasks.spawn(notifiers::watch(context.clone()));
+    tasks.spawn(presence::watch(context.clone()));
+    tasks.spawn(quotas::watch(context.clone()));
     tasks.spawn(sinks::watch(context.clone()));
     tasks.spawn(tokens::watch(context.clone()));
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use peat_gateway_cdc::SinkState;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::ProblemKind;
+use peat_gateway_host::problems::{Problem, ProblemKind};
 use peat_gateway_metrics::{Series, catalog};
 use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
@@ -63,6 +63,25 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
             .iter()
             .map(|(sink, cursor, _, warns)| (SinkState::of(sink, cursor), cursor, *warns));
         problems.report(ProblemKind::SINKS, problem(states, unix_ms()));
+        let of_tenants = sinks.iter().filter_map(|(sink, cursor, _, warns)| {
+            let what = trouble((SinkState::of(sink, cursor), cursor, *warns), unix_ms())?;
+            let (name, id) = (sink.name.as_deref().unwrap_or(sink.sink_id.as_str()), &sink.sink_id);
+            let state = what
+                .strip_prefix("with ")
+                .map_or_else(|| format!("is {what}"), |rest| format!("has {rest}"));
+            let message = format!("sink {name} {state}; see `peat-gateway sink status {id}`");
+            // A sink that gets worse has a new problem, which notifiers then send.
+            let subject = format!(
+                "{id}/{}",
+                what.split(" (").next().unwrap_or(what).replace("with ", "").replace(' ', "_")
+            );
+            Some(
+                Problem::new(ProblemKind::SINKS, message)
+                    .about(subject)
+                    .of_tenant(sink.org_id.as_str(), None),
+            )
+        });
+        problems.report_of_tenants(ProblemKind::SINKS, of_tenants.collect());
         Ok(())
     };
     Periodic::new("read sink states", INTERVAL).run(refresh).await;
@@ -84,25 +103,28 @@ fn problem<'c>(
     now_ms: u64,
 ) -> Option<String> {
     let mut counts = std::collections::BTreeMap::<&str, usize>::new();
-    for (state, cursor, has_warnings) in sinks {
-        let fails_for_long = cursor
-            .trouble
-            .as_ref()
-            .is_some_and(|trouble| trouble.since + FAILING_NOTICE_MS <= now_ms);
-        let what = match state {
-            SinkState::Suspended => "suspended",
-            SinkState::Off => "disabled",
-            SinkState::Waiting if fails_for_long => "failing (disabled after five days)",
-            SinkState::Waiting | SinkState::Refusing if cursor.letters.is_some() => {
-                "with dead letters"
-            }
-            SinkState::Running | SinkState::Waiting if has_warnings => "with warnings",
-            _ => continue,
-        };
+    for what in sinks.filter_map(|sink| trouble(sink, now_ms)) {
         *counts.entry(what).or_default() += 1;
     }
     let parts: Vec<String> = counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
     (!parts.is_empty()).then(|| format!("{}; see `peat-gateway sink status`", parts.join(", ")))
+}
+
+/// Returns why a sink needs an operator.
+fn trouble(
+    (state, cursor, has_warnings): (SinkState, &Cursor, bool),
+    now_ms: u64,
+) -> Option<&'static str> {
+    let fails_for_long =
+        cursor.trouble.as_ref().is_some_and(|trouble| trouble.since + FAILING_NOTICE_MS <= now_ms);
+    Some(match state {
+        SinkState::Suspended => "suspended",
+        SinkState::Off => "disabled",
+        SinkState::Waiting if fails_for_long => "failing (disabled after five days)",
+        SinkState::Waiting | SinkState::Refusing if cursor.letters.is_some() => "with dead letters",
+        SinkState::Running | SinkState::Waiting if has_warnings => "with warnings",
+        _ => return None,
+    })
 }
 
 #[cfg(test)]

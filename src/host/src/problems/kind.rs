@@ -31,14 +31,20 @@ impl ProblemKind {
     pub const API_CERTIFICATE_FILE: Self = Self::node("api_certificate");
     /// Audit entries can't be forwarded.
     pub const AUDIT_FORWARDING: Self = Self::cluster("audit_forwarding");
+    /// A node's last backup has failed.
+    pub const BACKUPS: Self = Self::node("backups");
     /// The cluster token's file can't be reloaded.
     pub const CLUSTER_TOKEN_FILE: Self = Self::node("cluster_token");
     /// Formations are incomplete, or their status is unknown.
     pub const COMPLETENESS: Self = Self::cluster("completeness");
     /// CRLs are missing or out of date.
     pub const CRLS: Self = Self::node("crls");
+    /// The disk is filling up.
+    pub const DISK_FORECAST: Self = Self::node("disk_forecast");
     /// Formations are close to their quota of documents.
     pub const DOCUMENT_QUOTA: Self = Self::cluster("document_quota");
+    /// No device of a formation is connected. The subject is the formation's ID.
+    pub const FORMATION_LOST: Self = Self::cluster("formation_lost");
     /// Organizations exceed their history size limit.
     pub const HISTORY: Self = Self::cluster("history");
     /// Identity providers fail their probes.
@@ -67,18 +73,39 @@ impl ProblemKind {
     pub const DUPLICATE_DEVICE_KEYS: Self = Self::cluster("mesh keys");
     /// A formation's UDP port isn't exposed.
     pub const MESH_PORTS: Self = Self::cluster("mesh_ports");
+    /// A member doesn't respond to the leader.
+    pub const NODE_DOWN: Self = Self::node("node_down");
+    /// Notifiers fail to deliver their messages.
+    pub const NOTIFIERS: Self = Self::cluster("notifiers");
     /// The leader's open file limit holds formations back.
     pub const OPEN_FILES: Self = Self::cluster("open_files");
     /// The peer certificate files can't be reloaded.
     pub const PEER_CERTIFICATE_FILES: Self = Self::node("peer_certificates");
+    /// An organization uses most of a quota.
+    pub const QUOTA: Self = Self::cluster("quota");
     /// A restored cluster is waiting to be released.
     pub const RESTORED: Self = Self::cluster("restored");
     /// A rollout is waiting for a pod.
     pub const ROLLOUT: Self = Self::cluster("rollout");
+    /// Devices have exceeded their contact interval.
+    pub const SILENT_DEVICES: Self = Self::cluster("silent_devices");
     /// Sinks need an operator.
     pub const SINKS: Self = Self::cluster("sinks");
     /// The name of a trusted proxy doesn't resolve.
     pub const TRUSTED_PROXY_NAMES: Self = Self::node("trusted_proxy_names");
+
+    /// Whether a problem of this kind only counts problems that are also reported for each organization.
+    pub fn is_summary(self) -> bool {
+        matches!(
+            self,
+            Self::COMPLETENESS
+                | Self::DOCUMENT_QUOTA
+                | Self::HISTORY
+                | Self::NOTIFIERS
+                | Self::SILENT_DEVICES
+                | Self::SINKS
+        )
+    }
 
     pub(crate) const fn node(name: &'static str) -> Self {
         Self { name, scope: Scope::Node }

@@ -3,6 +3,7 @@
 //! ```text
 //!   tasks that detect a problem ─────────report──►┌──────────┐
 //!   alarms, key providers, admin token ◄──query───│ registry │──► /health, /readyz, /cluster/health
+//!   problems of organizations ───────────report──►│          │──► /problems, notifiers
 //!                                                 └──────────┘
 //! ```
 //!
@@ -52,12 +53,32 @@ impl fmt::Display for Problem {
     }
 }
 
+/// A problem of one organization. Its message may name the organization's resources, so `/health` never shows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TenantProblem {
+    /// The organization's ID.
+    pub org: String,
+    /// The formation's ID, if the problem is a formation's.
+    pub app: Option<String>,
+    /// The problem. Its subject is unique in the organization.
+    pub problem: Problem,
+}
+
+impl Problem {
+    /// Attributes the problem to an organization, or to one of its formations.
+    pub fn of_tenant(self, org: &str, app: Option<&str>) -> TenantProblem {
+        TenantProblem { org: org.to_owned(), app: app.map(str::to_owned), problem: self }
+    }
+}
+
 type Source = Arc<dyn Fn() -> Vec<Problem> + Send + Sync>;
 
 #[derive(Default)]
 struct Entries {
     reported: BTreeMap<&'static str, Problem>,
     sources: Vec<(ProblemKind, Source)>,
+    of_tenants: BTreeMap<&'static str, Arc<[TenantProblem]>>,
 }
 
 /// A node's current problems. Clones share them.
@@ -72,6 +93,17 @@ impl ProblemRegistry {
             Some(problem) => reported.insert(kind.name, problem.clone()) != Some(problem),
             None => reported.remove(kind.name).is_some(),
         }
+    }
+
+    /// Replaces all organizations' problems of this kind.
+    pub fn report_of_tenants(&self, kind: ProblemKind, problems: Vec<TenantProblem>) {
+        self.lock().of_tenants.insert(kind.name, problems.into());
+    }
+
+    /// Returns the problems of the selected organizations, ordered by kind.
+    pub fn of_tenants(&self, is_selected: impl Fn(&TenantProblem) -> bool) -> Vec<TenantProblem> {
+        let kinds: Vec<_> = self.lock().of_tenants.values().cloned().collect();
+        kinds.iter().flat_map(|all| all.iter()).filter(|one| is_selected(one)).cloned().collect()
     }
 
     /// Sets the function that returns the problems of this kind. It is called on request threads, so it must be fast.

@@ -7,6 +7,7 @@ const FORMATIONS: &str = "All, for each active formation";
 const STORING: &str = "All, for each active formation with documents";
 const MEASURED: &str = "All, once the organization is measured";
 const SINKS: &str = "All, for each sink";
+const POPULATED: &str = "All, for each active formation that has devices";
 const WORKER: &str = "The leader, for each sink that it delivers to";
 const INGRESS: &str = "Nodes with the ingress enabled";
 
@@ -18,6 +19,26 @@ catalog! { DATA:
             "1 for the completeness status that a formation has.";
         FORMATION_GAPS = GAUGE "peat_formation_gaps" [org, formation, reason] "All, while a formation has gaps",
             "Documents and devices whose content is missing from a formation, by reason.";
+    }
+    "Presence" {
+        DEVICES = GAUGE "peat_devices" [state] ALL,
+            "Devices of all active formations, by state: connected, disconnected, silent, muted, retired or never_seen.";
+        FORMATION_DEVICES = GAUGE "peat_formation_devices" [org, formation, state] POPULATED,
+            "Devices of a formation, by state. A silent device that is muted counts only as muted.";
+        FORMATIONS_LOST = GAUGE "peat_formations_lost" [] ALL,
+            "Active formations that have lost all their devices.";
+        FORMATION_LOST = GAUGE "peat_formation_lost" [org, formation] POPULATED,
+            "1 while no device of a formation is connected, unless intervals, muting or retirement explain that.";
+    }
+    "Early warnings" {
+        QUOTAS_NEAR_LIMIT = GAUGE "peat_quotas_near_limit" [quota] ALL,
+            "Organizations and formations that use at least 80 % of a quota, or half of the journal's for undelivered events.";
+        QUOTA_USED_PERCENT = GAUGE "peat_quota_used_percent" [org, formation, quota] "All, while a quota is near its limit",
+            "How much of a quota is used. The formation is empty for a quota of the whole organization.";
+        DISK_FULL_IN_SECONDS = GAUGE "peat_disk_full_in_seconds" [] ALL,
+            "Time until the node's disk is full at the current rate; -1 unless that is within a week.";
+        NOTIFIERS_FAILING = GAUGE "peat_notifiers_failing" [] ALL,
+            "Notifiers whose last attempt failed.";
     }
     "Meshes" {
         MESH_FORMATIONS = GAUGE "peat_mesh_formations" [] OBSERVER,

@@ -1,0 +1,49 @@
+//! The results of a document query, and the versions that a policy keeps.
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+/// A page of the documents that match a query.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryResult {
+    /// The matches. A page may have fewer than `limit`, or none, although another follows.
+    pub documents: Vec<ObservedVersion>,
+    /// The `cursor` of the next page, which is also in the `Link` header; null on the last page.
+    pub next_cursor: Option<String>,
+    /// The number of matches on all pages. Null unless the query sorts or sets `total`.
+    pub total: Option<u64>,
+    /// The number of examined documents that were left out because their content at that time wasn't kept, or can't be
+    /// decoded.
+    pub unknown: u64,
+    /// False if a match may be missing: `unknown` isn't 0, or a deletion since that time has been forgotten.
+    pub complete: bool,
+}
+
+/// A document as the gateway observed it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ObservedVersion {
+    /// The document's key.
+    pub doc_id: String,
+    /// Unix time in ms at which the gateway observed this version.
+    pub last_modified: u64,
+    /// The device that sent it, which is its writer or a relay: a node ID, or else an endpoint ID.
+    pub received_from: Option<String>,
+    /// The position in the content, if there is one.
+    pub position: Option<GeoPosition>,
+    /// The document's JSON, or an object of the requested fields by their paths. Null for a deletion.
+    #[schema(value_type = Value)]
+    pub content: Box<RawValue>,
+}
+
+/// A position in WGS 84.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct GeoPosition {
+    /// Degrees north.
+    pub latitude: f64,
+    /// Degrees east.
+    pub longitude: f64,
+}

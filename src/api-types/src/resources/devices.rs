@@ -1,0 +1,125 @@
+//! API types for the presence of devices.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::LinkView;
+
+/// Whether a device is in contact.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DevicePresenceView {
+    /// The device's endpoint ID: 64 hexadecimal digits.
+    pub endpoint_id: String,
+    /// The node ID in the device's certificate; null if it has no certificate, or if the caller lacks permission to
+    /// read certificates.
+    pub node_id: Option<String>,
+    /// `connected`; `disconnected`; `silent` once it has exceeded its contact interval; `retired`; or `never_seen`.
+    pub state: String,
+    /// Unix time in ms at which the device entered the state; null if it was never seen.
+    pub since: Option<u64>,
+    /// Unix time in ms of its last connection or relayed heartbeat, to within a minute.
+    pub last_contact: Option<u64>,
+    /// The device's own contact interval, or else the formation's.
+    pub interval_ms: Option<u64>,
+    /// Whether the device's interval overrides the formation's.
+    pub has_own_interval: bool,
+    /// Unix time in ms until which its silence isn't a problem; null unless the device or its formation is muted.
+    pub muted_until: Option<u64>,
+    /// Whether an operator has retired the device. A connected one gets that state when it disconnects.
+    pub retired: bool,
+}
+
+/// A device with its link and its contacts.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DeviceDetail {
+    /// Whether the device is in contact.
+    #[serde(flatten)]
+    pub presence: DevicePresenceView,
+    /// Its link to the gateway; null if none is recorded.
+    pub link: Option<LinkView>,
+    /// The keys of up to 20 of its outstanding documents, as far as the gateway knows them. Empty if the caller lacks
+    /// permission to read documents.
+    pub outstanding_documents: Vec<String>,
+    /// The hours of the last week in which it was connected, oldest first.
+    pub contacts: Vec<ContactHourView>,
+}
+
+/// A device's connections during one hour.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ContactHourView {
+    /// Unix time in ms at which the hour began.
+    pub began_at: u64,
+    /// The minutes of the hour, from 0 to 59, during which the device was connected.
+    pub minutes: Vec<u32>,
+    /// The number of connections that began.
+    pub connections: u64,
+    /// Bytes received from the device.
+    pub received_bytes: u64,
+    /// Bytes sent to the device.
+    pub sent_bytes: u64,
+    /// The share of the packets to the device that were lost, from 0 to 1.
+    pub loss: Option<f64>,
+    /// The highest smoothed round-trip time.
+    pub round_trip_ms: Option<u64>,
+}
+
+/// What is expected of a formation's devices, and how many are in each state.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FormationPresence {
+    /// A device without an interval of its own is silent after this long without contact.
+    pub interval_ms: Option<u64>,
+    /// Unix time in ms until which no device's silence is a problem; null unless the formation is muted.
+    pub muted_until: Option<u64>,
+    /// An update of the document `<collection>:<node ID>` counts as contact with that device, whoever relays it.
+    pub heartbeat_collection: Option<String>,
+    /// Devices with a connection to the gateway.
+    pub connected: u64,
+    /// Devices without a connection that aren't overdue.
+    pub disconnected: u64,
+    /// Devices that have exceeded their interval, and aren't muted.
+    pub silent: u64,
+    /// Devices that have exceeded their interval, and are muted.
+    pub muted: u64,
+    /// Devices from which no contact is expected.
+    pub retired: u64,
+    /// Devices that have a certificate and have never been in contact.
+    pub never_seen: u64,
+    /// Unix time in ms of the last contact, if no device is connected although one has no interval to explain that.
+    pub lost_since: Option<u64>,
+}
+
+/// Changes what is expected of a device or a formation. Omitted fields stay as they are.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PresenceUpdate {
+    /// The longest expected time without contact, in ms: at least 10,000. 0 removes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval_ms: Option<u64>,
+    /// Silence isn't a problem for this many ms from now. 0 ends the muting.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mute_ms: Option<u64>,
+    /// For a device: whether no more contact is expected. The retirement ends if the device returns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retired: Option<bool>,
+    /// For a formation: the collection whose documents are heartbeats. An empty name removes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub heartbeat_collection: Option<String>,
+}
+
+/// Evidence that a device reaches the gateway through another: a document whose key names the device has arrived from
+/// the other one since the device was last connected.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RelayView {
+    /// The device's endpoint ID.
+    pub endpoint_id: String,
+    /// The endpoint ID of the device that delivered the document. There may be further relays between the two.
+    pub via: String,
+    /// Unix time in ms at which the document arrived.
+    pub observed_at: u64,
+}

@@ -1,0 +1,87 @@
+//! API types for open problems, and for the webhooks that are told about them.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::secrets::redacted_debug;
+use crate::{Credentials, SecretText};
+
+/// A current problem of an organization.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct OpenProblem {
+    /// The organization's ID.
+    pub org_id: String,
+    /// The formation's ID, if the problem is a formation's.
+    pub app_id: Option<String>,
+    /// `silent_devices`, `formation_lost`, `quota`, `completeness`, `sinks`, `history` or `notifiers`. More may be added.
+    pub kind: String,
+    /// Distinguishes an organization's problems of one kind.
+    pub subject: String,
+    /// What is wrong and what to do.
+    pub message: String,
+}
+
+/// The settings of a webhook that is told about problems.
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct NotifierBody {
+    /// The `http` or `https` URL, which is stored as a secret. If it is omitted, an existing notifier keeps its URL and
+    /// its credentials.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub url: Option<SecretText>,
+    /// The credentials, as for a webhook sink. Requires `url`. Without a `signing_secret`, the notifier keeps its own,
+    /// or one is generated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<Credentials>,
+    /// `json` (the default), or `slack` for the incoming webhooks of Slack and Mattermost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub format: Option<String>,
+    /// How many ms a problem must last before it is sent, and be gone before its resolution is. It is also the minimum
+    /// time between two messages about problems. Default: 30,000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delay_ms: Option<u64>,
+    /// Sends a heartbeat after this many ms without a message; at least 1000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub heartbeat_interval_ms: Option<u64>,
+}
+
+redacted_debug!(NotifierBody { format, delay_ms, heartbeat_interval_ms });
+
+/// A webhook that is told about problems.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct NotifierView {
+    /// The notifier's name.
+    pub name: String,
+    /// The scheme, host and port of its URL. The rest is secret.
+    pub origin: String,
+    /// `json` or `slack`.
+    pub format: String,
+    /// How many ms a problem must last before it is sent, and be gone before its resolution is.
+    pub delay_ms: u64,
+    /// A heartbeat is sent after this many ms without a message.
+    pub heartbeat_interval_ms: Option<u64>,
+    /// The number of problems that are announced and not yet resolved.
+    pub open_problems: u64,
+    /// Unix time in ms at which the webhook last acknowledged a message.
+    pub delivered_at: Option<u64>,
+    /// Why the last attempt failed; null after a success.
+    pub failure: Option<String>,
+    /// The notifier's revision, for `If-Match`.
+    pub revision: u64,
+    /// The signing secret that the gateway generated. Returned only once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub signing_secret: Option<SecretText>,
+}
+
+/// The result of sending a test message.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct NotifierTest {
+    /// Why the webhook didn't acknowledge the message; null if it did.
+    pub failure: Option<String>,
+}

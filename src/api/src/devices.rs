@@ -1,0 +1,131 @@
+//! Routes for the presence of a formation's devices.
+
+use axum::extract::State;
+use axum::http::Uri;
+use peat_gateway_api_types::query::{ListQuery, PeersQuery};
+use peat_gateway_api_types::{
+    DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate, RelayView,
+};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::presence::peer_paging;
+use super::request::{Body, Ids, ReadRequest, WriteRequest};
+use super::response::{ApiResponse, HandlerResult};
+use super::selection::Selection;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(get_presence, update_presence))
+        .routes(routes!(list_devices))
+        .routes(routes!(get_device, update_device))
+        .routes(routes!(list_relays))
+}
+
+/// Returns what is expected of the formation's devices, and how many are in each state.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/presence",
+    tag = "formations",
+    responses((status = 200, body = FormationPresence))
+)]
+async fn get_presence(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    request: ReadRequest<()>,
+) -> HandlerResult<FormationPresence> {
+    let reply = api.service.devices.summary(&request.call, (&org, &app)).await?;
+    Ok(ApiResponse::of(reply, |summary| summary))
+}
+
+/// Sets the formation's contact interval or heartbeat collection, or mutes all of its devices.
+#[utoipa::path(
+    patch,
+    path = "/orgs/{org_id}/formations/{app_id}/presence",
+    tag = "formations",
+    request_body = PresenceUpdate,
+    responses((status = 200, body = FormationPresence))
+)]
+async fn update_presence(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    request: WriteRequest<Body<PresenceUpdate>>,
+) -> HandlerResult<FormationPresence> {
+    let reply =
+        api.service.devices.update_formation(&request.call, (&org, &app), request.body.0).await?;
+    Ok(ApiResponse::of(reply, |summary| summary))
+}
+
+/// Lists the devices that have been connected or have a valid certificate, with their states. Revoked ones are omitted.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/devices",
+    tag = "formations",
+    params(PeersQuery, ListQuery),
+    responses((status = 200, body = [DevicePresenceView]))
+)]
+async fn list_devices(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    uri: Uri,
+    request: ReadRequest<(PeersQuery, ListQuery)>,
+) -> HandlerResult<Vec<DevicePresenceView>> {
+    let (page, list) = request.parameters;
+    let all = api.service.devices.list(&request.call, (&org, &app)).await?;
+    let (cursor, limit) = peer_paging(page)?;
+    Selection::new(list, cursor.as_deref(), limit)?.respond(&uri, all, |device| device).await
+}
+
+/// Returns a device, by node ID or endpoint ID, with its link and a week of contacts.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/devices/{device}",
+    tag = "formations",
+    responses((status = 200, body = DeviceDetail))
+)]
+async fn get_device(
+    State(api): State<Api>,
+    Ids((org, app, device)): Ids<(String, String, String)>,
+    request: ReadRequest<()>,
+) -> HandlerResult<DeviceDetail> {
+    let reply = api.service.devices.get(&request.call, (&org, &app), &device).await?;
+    Ok(ApiResponse::of(reply, |detail| detail))
+}
+
+/// Sets a device's own contact interval, mutes it, or retires it.
+#[utoipa::path(
+    patch,
+    path = "/orgs/{org_id}/formations/{app_id}/devices/{device}",
+    tag = "formations",
+    request_body = PresenceUpdate,
+    responses((status = 200, body = DeviceDetail))
+)]
+async fn update_device(
+    State(api): State<Api>,
+    Ids((org, app, device)): Ids<(String, String, String)>,
+    request: WriteRequest<Body<PresenceUpdate>>,
+) -> HandlerResult<DeviceDetail> {
+    let reply = api
+        .service
+        .devices
+        .update_device(&request.call, (&org, &app), &device, request.body.0)
+        .await?;
+    Ok(ApiResponse::of(reply, |detail| detail))
+}
+
+/// Lists the devices that reach the gateway through others, as far as the keys of their documents show.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/relays",
+    tag = "formations",
+    responses((status = 200, body = [RelayView]))
+)]
+async fn list_relays(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    request: ReadRequest<()>,
+) -> HandlerResult<Vec<RelayView>> {
+    let reply = api.service.devices.relays(&request.call, (&org, &app)).await?;
+    Ok(ApiResponse::of(reply, |relays| relays))
+}

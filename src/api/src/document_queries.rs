@@ -1,0 +1,148 @@
+//! Routes for finding documents by their content, and for the versions that policies keep.
+
+use std::io;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderName, Uri, header};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream;
+use peat_gateway_api_types::query::{
+    AsOfQuery, ContentQuery, PageQuery, QueryFormatQuery, TotalQuery, VersionsQuery,
+};
+use peat_gateway_api_types::{ObservedVersion, QueryResult};
+use peat_gateway_control::documents::queries::{Format, QueryExport, QueryPage};
+use peat_gateway_control::{Error, Reply};
+use tokio::sync::mpsc;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::layers::INDEX;
+use super::paging::{Paging, cursor_after, next_page_url};
+use super::problem::Failure;
+use super::request::{Ids, ReadRequest};
+use super::response::{ApiResponse, HandlerResult};
+
+/// An export is aborted if the client reads nothing for this long.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(query_documents))
+        .routes(routes!(export_documents))
+        .routes(routes!(list_document_versions))
+}
+
+fn query_page(page: PageQuery, with_total: bool) -> Result<QueryPage, Error> {
+    let Paging { limit, cursor } = page.try_into()?;
+    Ok(QueryPage { limit, cursor, with_total })
+}
+
+/// Finds the documents that aren't deleted by their content, at the present or at a time in the past. All pages of a
+/// query share one audit entry.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/query",
+    tag = "documents",
+    params(ContentQuery, AsOfQuery, TotalQuery, PageQuery),
+    responses((status = 200, body = QueryResult))
+)]
+async fn query_documents(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    uri: Uri,
+    request: ReadRequest<(ContentQuery, AsOfQuery, TotalQuery, PageQuery)>,
+) -> HandlerResult<QueryResult> {
+    let (query, as_of, count, page) = request.parameters;
+    let page = query_page(page, count.total == Some(true))?;
+    let mut reply =
+        api.service.documents.query(&request.call, (&org, &app), (&query, as_of.at), page).await?;
+    reply.value.next_cursor = reply.value.next_cursor.as_deref().map(cursor_after);
+    let next = reply.value.next_cursor.as_ref().map(|cursor| next_page_url(&uri, "cursor", cursor));
+    Ok(ApiResponse::of(reply, |result| result).with_next_page(next))
+}
+
+/// Streams all matches of a query as a file, from one consistent view. The header `x-peat-total` has their number, and
+/// `x-peat-complete` is `false` if one may be missing. A failure during streaming aborts the connection.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/query/export",
+    tag = "documents",
+    params(ContentQuery, AsOfQuery, QueryFormatQuery),
+    responses((
+        status = 200,
+        content((String = "application/x-ndjson"), (String = "text/csv"), (String = "application/geo+json"))
+    ))
+)]
+async fn export_documents(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    request: ReadRequest<(ContentQuery, AsOfQuery, QueryFormatQuery)>,
+) -> Result<Response, Failure> {
+    let (query, as_of, format) = request.parameters;
+    let format = Format::parse(format.format.as_deref()).map_err(Error::from)?;
+    let Reply { value: export, index } = api
+        .service
+        .documents
+        .export(&request.call, (&org, &app), (&query, as_of.at), format)
+        .await?;
+    let (media_type, extension) = format.names();
+    let headers = [
+        (INDEX, index.to_string()),
+        (HeaderName::from_static("x-peat-total"), export.total.to_string()),
+        (HeaderName::from_static("x-peat-complete"), export.is_complete.to_string()),
+        (header::CONTENT_TYPE, media_type.to_owned()),
+        (header::CACHE_CONTROL, "no-store".to_owned()),
+        (
+            header::CONTENT_DISPOSITION,
+            format!("attachment; filename=\"{org}-{app}-{index}.{extension}\""),
+        ),
+    ];
+    Ok((headers, body_of(export)).into_response())
+}
+
+/// Writes the parts from a task of their own, so that a client that stops reading can't hold on to the export's view.
+fn body_of(mut export: QueryExport) -> Body {
+    let (sender, receiver) = mpsc::channel(1);
+    tokio::spawn(async move {
+        loop {
+            let part = export.next().await;
+            let is_last = !matches!(part, Ok(Some(_)));
+            if sender.send_timeout(part, STALL_TIMEOUT).await.is_err() || is_last {
+                break;
+            }
+        }
+    });
+    Body::from_stream(stream::try_unfold(receiver, |mut receiver| async move {
+        // Only the export's own end may look like the end of the file.
+        let part = receiver.recv().await.ok_or(io::ErrorKind::TimedOut)?;
+        Ok::<_, io::Error>(part.map_err(io::Error::other)?.map(|part| (part, receiver)))
+    }))
+}
+
+/// Lists a document's current version and those that its collection's policy has kept, newest first.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions",
+    tag = "documents",
+    params(VersionsQuery, PageQuery),
+    responses((status = 200, body = [ObservedVersion]))
+)]
+async fn list_document_versions(
+    State(api): State<Api>,
+    Ids((org, app, key)): Ids<(String, String, String)>,
+    uri: Uri,
+    request: ReadRequest<(VersionsQuery, PageQuery)>,
+) -> HandlerResult<Vec<ObservedVersion>> {
+    let (query, page) = request.parameters;
+    let reply = api
+        .service
+        .documents
+        .versions(&request.call, (&org, &app), &key, (query, query_page(page, false)?))
+        .await?;
+    let next =
+        reply.value.1.as_deref().map(|cursor| next_page_url(&uri, "cursor", cursor_after(cursor)));
+    Ok(ApiResponse::of(reply, |(versions, _)| versions).with_next_page(next))
+}

@@ -1,0 +1,226 @@
+//! Which devices are in contact, and which have gone silent. (ADR 0067)
+//!
+//! ```text
+//!   peers, certificates, heartbeats ──► Roster ──► monitor (leader) ──ReportPresence──► stored states, journal
+//!                                          └─────► API, metrics and problems on every node read the stored states
+//! ```
+//!
+//! Only the leader decides a state, so all nodes agree, and a new leader starts from what the old one reported.
+
+mod monitor;
+mod relays;
+pub mod roster;
+
+use std::sync::Arc;
+
+use peat_gateway_api_types::{
+    ContactHourView, DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate, RelayView,
+};
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::command::{ChangePresence, Extension, PRESENCE_FROM, PresenceChange};
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::ContactHour;
+use peat_gateway_state::{Reader, query};
+
+use self::roster::Roster;
+use crate::access::{Operation, Resource, authorize};
+use crate::formation_ref::FormationRef;
+use crate::links::{self, key_of};
+use crate::presence::KnownPeer;
+use crate::store::Store;
+use crate::{Call, Error, Kind, Page, Reply, Snapshot};
+
+/// Reports on the presence of devices, and changes what is expected of them.
+#[derive(Clone)]
+pub struct Devices {
+    store: Store,
+    /// The node ID of the gateway's own certificates.
+    gateway: Arc<str>,
+}
+
+impl Devices {
+    pub(crate) fn new(store: Store, gateway: Arc<str>) -> Self {
+        Self { store, gateway }
+    }
+
+    /// Returns the node ID of the gateway's own certificates, which a [`Roster`] leaves out.
+    pub fn gateway(&self) -> Arc<str> {
+        self.gateway.clone()
+    }
+
+    /// Returns what is expected of a formation's devices, and how many are in each state.
+    ///
+    /// # Errors
+    /// `not_found` and `version_not_enabled`, as for all other methods.
+    pub async fn summary(
+        &self,
+        call: &Call,
+        formation: (&str, &str),
+    ) -> Result<Reply<FormationPresence>, Error> {
+        self.with_roster(call, formation, 0, |_, roster| Ok(roster.summary())).await
+    }
+
+    /// Lists a formation's devices, ordered by endpoint ID.
+    pub async fn list(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+    ) -> Result<Reply<Page<DevicePresenceView>>, Error> {
+        let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
+        let list = move |_: &dyn Reader, roster: Roster| {
+            let items =
+                roster.devices.iter().map(|device| roster.view(device, sees_names)).collect();
+            Ok(Page { items, more: false })
+        };
+        self.with_roster(call, (org, app), 0, list).await
+    }
+
+    /// Lists the devices that reach the gateway through others, as far as their documents show.
+    pub async fn relays(
+        &self,
+        call: &Call,
+        formation: (&str, &str),
+    ) -> Result<Reply<Vec<RelayView>>, Error> {
+        self.with_roster(call, formation, 0, |reader, roster| Ok(relays::find(reader, &roster)?))
+            .await
+    }
+
+    /// Returns a device, by node ID or endpoint ID, with its link and a week of contacts.
+    pub async fn get(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        device: &str,
+    ) -> Result<Reply<DeviceDetail>, Error> {
+        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
+        let key = key_of(&self.store, call, &FormationRef::parse(org, app)?, device).await?;
+        self.detail(call, (org, app), key, 0).await
+    }
+
+    /// Changes what is expected of all of a formation's devices.
+    pub async fn update_formation(
+        &self,
+        call: &Call,
+        formation: (&str, &str),
+        update: PresenceUpdate,
+    ) -> Result<Reply<FormationPresence>, Error> {
+        let index = self.propose(call, formation, None, update).await?;
+        self.with_roster(call, formation, index, |_, roster| Ok(roster.summary())).await
+    }
+
+    /// Changes what is expected of one device.
+    pub async fn update_device(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        device: &str,
+        update: PresenceUpdate,
+    ) -> Result<Reply<DeviceDetail>, Error> {
+        authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
+        let key = key_of(&self.store, call, &FormationRef::parse(org, app)?, device).await?;
+        let index = self.propose(call, (org, app), Some(key), update).await?;
+        self.detail(call, (org, app), key, index).await
+    }
+
+    async fn propose(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        device: Option<PublicKey>,
+        update: PresenceUpdate,
+    ) -> Result<u64, Error> {
+        authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
+        let (scope, unless_zero) =
+            (FormationRef::parse(org, app)?, |ms: u64| (ms > 0).then_some(ms));
+        let collection = update.heartbeat_collection.map(|name| name.trim().to_owned());
+        let changes = [
+            update.interval_ms.map(|ms| PresenceChange::Interval(unless_zero(ms))),
+            update.mute_ms.map(|ms| PresenceChange::Mute(unless_zero(ms))),
+            update.retired.map(PresenceChange::Retire),
+            collection.map(|name| {
+                PresenceChange::HeartbeatCollection(Some(name).filter(|name| !name.is_empty()))
+            }),
+        ];
+        let command = ChangePresence::new(
+            (scope.org, scope.app),
+            device,
+            changes.into_iter().flatten().collect(),
+        );
+        Ok(self.store.propose(call, Extension::ChangePresence(command).into()).await?.index)
+    }
+
+    async fn detail(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        key: PublicKey,
+        index: u64,
+    ) -> Result<Reply<DeviceDetail>, Error> {
+        let may = |operation| call.caller.may(operation, Resource::Formation(org, app));
+        let (sees_names, sees_documents) =
+            (may(Operation::ReadCertificate), may(Operation::ReadDocument));
+        let describe = move |reader: &dyn Reader, roster: Roster| {
+            let (org, app) = (&roster.formation.org_id, &roster.formation.app_id);
+            let device = roster.devices.iter().find(|device| device.key == key);
+            let device = device.ok_or_else(|| {
+                Error::not_found("unrevoked device with the endpoint ID", &key.to_string())
+            })?;
+            let mut detail = DeviceDetail::default();
+            detail.presence = roster.view(device, sees_names);
+            let hours = query::contact_hours(reader, (org, app), &key, roster.now)?;
+            detail.contacts = hours.iter().map(contact_view).collect();
+            if let Some(peer) = device.peer.clone() {
+                let report = query::link_report(reader, org, app, &key)?;
+                let sample = report.outstanding_sample.iter().flatten();
+                let is_shown = sees_documents && peer.documents_behind > Some(0);
+                detail.outstanding_documents =
+                    sample.filter(|_| is_shown).map(ToString::to_string).collect();
+                let node_id = device.node_id.clone().filter(|_| sees_names);
+                let known = KnownPeer { peer, connected_since: device.connected_since, node_id };
+                detail.link =
+                    Some(links::view(known, report, &query::link_settings(reader, org, app)?));
+            }
+            Ok(detail)
+        };
+        self.with_roster(call, (org, app), index, describe).await
+    }
+
+    /// Reads a formation's roster, from a state that includes the log index `index` unless that is 0.
+    async fn with_roster<T: Send + 'static>(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        index: u64,
+        describe: impl FnOnce(&dyn Reader, Roster) -> Result<T, Error> + Send + 'static,
+    ) -> Result<Reply<T>, Error> {
+        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
+        let scope = FormationRef::parse(org, app)?;
+        let snapshot: Snapshot = match index {
+            0 => self.store.read(call).await?,
+            _ => self.store.read_since(index).await?,
+        };
+        let (formation, gateway) = (scope.formation(&snapshot)?, self.gateway());
+        if self.store.cluster_version() < PRESENCE_FROM {
+            let detail = format!(
+                "the presence of devices requires cluster version {PRESENCE_FROM}: finish the upgrade"
+            );
+            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
+        }
+        let read = move |reader: &dyn Reader| {
+            describe(reader, Roster::read(reader, formation, &gateway, unix_ms())?)
+        };
+        snapshot.read_long(read).await
+    }
+}
+
+fn contact_view(hour: &ContactHour) -> ContactHourView {
+    let mut view = ContactHourView::default();
+    view.began_at = hour.hour * 3_600_000;
+    view.minutes = (0..60).filter(|minute| hour.minutes >> minute & 1 == 1).collect();
+    (view.connections, view.round_trip_ms) = (hour.connections, hour.round_trip_ms);
+    (view.received_bytes, view.sent_bytes) = (hour.received_bytes, hour.sent_bytes);
+    view.loss = (hour.sent_packets > 0)
+        .then(|| (hour.lost_packets as f64 / hour.sent_packets as f64).min(1.0));
+    view
+}

@@ -1,0 +1,108 @@
+//! The leader's task that reports each device's change of state.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use peat_gateway_api_types::SinkOptions;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::periodic::{Activation, Periodic};
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_state::command::{
+    Extension, PEERS_PER_COMMAND_MAX, PRESENCE_FROM, ReportPresence, Transition,
+};
+use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::record::PresenceState;
+use peat_gateway_state::{ReadError, Reader, query};
+use serde_json::json;
+
+use super::Devices;
+use super::roster::Roster;
+
+/// Interval between two looks at all devices.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// With many devices, the pause is this multiple of the time that a look takes, up to the maximum.
+const IDLE_FACTOR: u32 = 100;
+const INTERVAL_MAX: Duration = Duration::from_secs(20);
+
+/// The Unix time in ms since which this leader has observed each active formation.
+type Observed = BTreeMap<(OrgId, AppId), u64>;
+type Reports = Vec<((OrgId, AppId), Vec<Transition>)>;
+
+impl Devices {
+    /// Reports changes of state until the future is dropped.
+    pub async fn monitor(self, work: LeaderWork) {
+        let mut observed = Observed::new();
+        let schedule = Periodic::new("report the presence of devices", INTERVAL);
+        let activate = async move || self.report(&work, &mut observed).await;
+        schedule.throttled(IDLE_FACTOR, INTERVAL_MAX).run(activate).await;
+    }
+
+    async fn report(&self, work: &LeaderWork, observed: &mut Observed) -> Activation {
+        if self.store.cluster_version() < PRESENCE_FROM {
+            return Ok(());
+        }
+        let (gateway, before) = (self.gateway(), observed.clone());
+        let reports;
+        (*observed, reports) = work.read(move |view| look(view, &gateway, &before)).await?;
+        for (formation, transitions) in reports {
+            for chunk in transitions.chunks(PEERS_PER_COMMAND_MAX) {
+                let command = ReportPresence::new(work.fence, formation.clone(), chunk.to_vec());
+                work.propose(Extension::ReportPresence(command).into()).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn look(
+    view: &dyn Reader,
+    gateway: &str,
+    before: &Observed,
+) -> Result<(Observed, Reports), ReadError> {
+    let (mut observed, mut reports, now) = (Observed::new(), Reports::new(), unix_ms());
+    for formation in query::active_formations(view)? {
+        let id = (formation.org_id.clone(), formation.app_id.clone());
+        let since = before.get(&id).copied().unwrap_or(now);
+        let mut transitions = transitions(&Roster::read(view, formation, gateway, now)?, since);
+        if !transitions.is_empty() {
+            let sinks = query::sinks(view, &id.0, None, usize::MAX)?;
+            if !sinks.iter().any(|sink| {
+                sink.filter.has_formation(&id.1) && SinkOptions::of(&sink.sink_type).presence
+            }) {
+                transitions.iter_mut().for_each(|transition| transition.event = None);
+            }
+            reports.push((id.clone(), transitions));
+        }
+        observed.insert(id, since);
+    }
+    Ok((observed, reports))
+}
+
+/// Returns the devices whose stored state is out of date, each with its event.
+fn transitions(roster: &Roster, observed_since: u64) -> Vec<Transition> {
+    let present = roster.devices.iter().filter_map(|device| {
+        let state = roster.next_state(device, observed_since);
+        // A certificate alone isn't worth a row.
+        let is_new = state != device.stored.state.unwrap_or(PresenceState::NeverSeen);
+        let is_muted = roster.expectation(device).muted_until.is_some();
+        let transition = Transition::new(device.key, Some(state), device.last_contact);
+        is_new.then_some((transition, device.node_id.as_ref(), device.stored.state, is_muted))
+    });
+    let departed = (roster.departed.iter()).map(|(key, stored)| {
+        (Transition::new(*key, None, stored.last_contact), None, stored.state, false)
+    });
+    let with_event =
+        present.chain(departed).map(|(mut transition, node_id, previous, is_muted)| {
+            let event = json!({
+                "endpoint_id": transition.device.to_string(),
+                "node_id": node_id.map(ToString::to_string),
+                "state": transition.state.map_or("removed", PresenceState::word),
+                "previous_state": previous.map(PresenceState::word),
+                "last_contact": transition.last_contact,
+                "muted": is_muted,
+            });
+            transition.event = Some(event.to_string());
+            transition
+        });
+    with_event.collect()
+}

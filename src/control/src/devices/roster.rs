@@ -1,0 +1,308 @@
+//! A formation's devices, and the state that each should have.
+
+use std::collections::BTreeMap;
+
+use peat_gateway_api_types::{DevicePresenceView, FormationPresence};
+use peat_gateway_state::ids::{DocumentKey, MeshNodeId, PublicKey};
+use peat_gateway_state::record::{
+    DevicePresence, Expectation, Formation, FormationStatus, Peer, PresenceSettings, PresenceState,
+};
+use peat_gateway_state::{ReadError, Reader, query};
+
+/// How long a device still counts as connected after its last packet, so that a reconnect isn't two transitions.
+const LINGER_MS: u64 = 10_000;
+/// How long devices get to return to a new leader. Their old connections take up to 35 s to time out.
+const RETURN_GRACE_MS: u64 = 60_000;
+
+/// The devices that have been connected or have a valid certificate, except for the revoked ones.
+#[non_exhaustive]
+pub struct Roster {
+    /// The formation.
+    pub formation: Formation,
+    /// Its settings.
+    pub settings: PresenceSettings,
+    /// Ordered by key.
+    pub devices: Vec<Device>,
+    /// The devices that have a stored state, and no longer belong to the formation.
+    pub(super) departed: BTreeMap<PublicKey, DevicePresence>,
+    /// Unix time in ms at which the roster was read.
+    pub(super) now: u64,
+}
+
+/// What is known about one device.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Device {
+    /// Its key, which is also its endpoint ID.
+    pub key: PublicKey,
+    /// The node ID in its certificate.
+    pub node_id: Option<MeshNodeId>,
+    /// Unix time in ms of its last connection or heartbeat.
+    pub last_contact: Option<u64>,
+    pub(super) stored: DevicePresence,
+    pub(super) peer: Option<Peer>,
+    pub(super) connected_since: Option<u64>,
+    certified_at: Option<u64>,
+}
+
+impl Device {
+    fn new(key: PublicKey) -> Self {
+        let (node_id, last_contact, peer, connected_since, certified_at) = Default::default();
+        Self {
+            key,
+            node_id,
+            last_contact,
+            stored: DevicePresence::default(),
+            peer,
+            connected_since,
+            certified_at,
+        }
+    }
+
+    /// Returns its node ID, or else its endpoint ID.
+    pub fn name(&self) -> String {
+        self.node_id.as_ref().map_or_else(|| self.key.to_string(), ToString::to_string)
+    }
+}
+
+impl Roster {
+    /// Reads a formation's devices at a Unix time in ms. `gateway` is the node ID of the gateway's own certificate.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    pub fn read(
+        reader: &dyn Reader,
+        formation: Formation,
+        gateway: &str,
+        now: u64,
+    ) -> Result<Self, ReadError> {
+        let (org, app) = (&formation.org_id, &formation.app_id);
+        let settings = query::presence_settings(reader, org, app)?;
+        let mut departed = query::device_presences(reader, org, app)?;
+        let epoch = query::epoch(reader)?.filter(|_| formation.status == FormationStatus::Active);
+        let mut devices = BTreeMap::new();
+        for peer in query::peers(reader, org, app)? {
+            let Some(key) = PublicKey::from_hex(&peer.peer_id) else { continue };
+            let connected_since =
+                peer.connected_since(epoch.as_ref().map(|current| current.epoch), now);
+            let last_contact = Some(peer.last_seen);
+            devices.insert(
+                key,
+                Device { peer: Some(peer), connected_since, last_contact, ..Device::new(key) },
+            );
+        }
+        for certificate in query::certificates(reader, org, app, None, usize::MAX)? {
+            let key = certificate.subject;
+            // A device whose certificate expires while it is silent must stay silent.
+            let was_seen = departed.get(&key).is_some_and(|stored| stored.last_contact.is_some());
+            if certificate.revoked_at.is_some() || certificate.node_id.as_str() == gateway {
+                devices.remove(&key);
+            } else if certificate.is_valid_at(now) || was_seen || devices.contains_key(&key) {
+                let device = devices.entry(key).or_insert_with(|| Device::new(key));
+                (device.node_id, device.certified_at) =
+                    (Some(certificate.node_id), Some(certificate.issued_at));
+            }
+        }
+        let mut listed = Vec::with_capacity(devices.len());
+        for (key, mut device) in devices {
+            if device.node_id.is_none() && query::revocation(reader, org, app, &key)?.is_some() {
+                continue;
+            }
+            device.stored = departed.remove(&key).unwrap_or_default();
+            device.last_contact = device.last_contact.max(device.stored.last_contact);
+            if let Some(collection) = &settings.heartbeat_collection {
+                let heartbeat =
+                    DocumentKey::from_trusted(format!("{collection}:{}", device.name()));
+                let head =
+                    query::document(reader, org, app, &heartbeat)?.filter(|head| !head.deleted);
+                device.last_contact = device.last_contact.max(head.map(|head| head.last_modified));
+            }
+            listed.push(device);
+        }
+        Ok(Self { formation, settings, devices: listed, departed, now })
+    }
+
+    /// Returns a device's state as the leader has reported it.
+    pub fn state(&self, device: &Device) -> PresenceState {
+        let is_observed = self.formation.status == FormationStatus::Active;
+        match device.stored.state {
+            Some(PresenceState::Connected) if is_observed => PresenceState::Connected,
+            // The leader's report follows within seconds.
+            _ if device.connected_since.is_some() => PresenceState::Connected,
+            _ if device.stored.is_retired => PresenceState::Retired,
+            Some(PresenceState::Silent) if is_observed => PresenceState::Silent,
+            _ if device.last_contact.is_some() => PresenceState::Disconnected,
+            _ => PresenceState::NeverSeen,
+        }
+    }
+
+    /// Returns the state that a device should have. The leader has observed the formation since `observed_since`.
+    pub(super) fn next_state(&self, device: &Device, observed_since: u64) -> PresenceState {
+        let (stored, now) = (&device.stored, self.now);
+        let last_seen = device.peer.as_ref().map(|peer| peer.last_seen);
+        if device.connected_since.is_some() || last_seen.is_some_and(|at| now < at + LINGER_MS) {
+            return PresenceState::Connected;
+        }
+        // The device may have tried to make contact while nobody was listening.
+        let is_awaited = now < observed_since + RETURN_GRACE_MS
+            && last_seen.is_some_and(|at| at < observed_since);
+        if is_awaited && stored.state == Some(PresenceState::Connected) {
+            return PresenceState::Connected;
+        }
+        let has_returned = stored.state == Some(PresenceState::Retired)
+            && device.last_contact > Some(stored.since);
+        if stored.is_retired && !has_returned {
+            return PresenceState::Retired;
+        }
+        // A spare in storage isn't silent, unless an operator expects this very device.
+        let certified_at = stored.expectation.interval_ms.and(device.certified_at);
+        let expected_since = device.last_contact.or(certified_at);
+        let deadline = expected_since
+            .zip(self.expectation(device).interval_ms)
+            .map(|(at, ms)| at.saturating_add(ms));
+        let is_excused = is_awaited && stored.state != Some(PresenceState::Silent);
+        match deadline {
+            Some(deadline) if now > deadline && !is_excused => PresenceState::Silent,
+            _ if device.last_contact.is_some() => PresenceState::Disconnected,
+            _ => PresenceState::NeverSeen,
+        }
+    }
+
+    /// Returns what applies to a device. It isn't muted unless that lasts beyond now.
+    pub fn expectation(&self, device: &Device) -> Expectation {
+        let mut expectation = device.stored.expectation.within(self.settings.expectation);
+        expectation.muted_until.take_if(|until| *until <= self.now);
+        expectation
+    }
+
+    /// Returns the devices whose silence is a problem.
+    pub fn silent(&self) -> impl Iterator<Item = &Device> {
+        let is_muted = |device: &Device| self.expectation(device).muted_until.is_some();
+        self.devices
+            .iter()
+            .filter(move |device| self.state(device) == PresenceState::Silent && !is_muted(device))
+    }
+
+    /// Returns the formation's settings, and the number of devices in each state.
+    pub fn summary(&self) -> FormationPresence {
+        let (mut summary, mut is_missed) = (FormationPresence::default(), false);
+        summary.interval_ms = self.settings.expectation.interval_ms;
+        summary.muted_until =
+            self.settings.expectation.muted_until.filter(|until| *until > self.now);
+        summary.heartbeat_collection.clone_from(&self.settings.heartbeat_collection);
+        for device in &self.devices {
+            let (state, expectation) = (self.state(device), self.expectation(device));
+            is_missed |=
+                state == PresenceState::Disconnected && expectation == Expectation::default();
+            *match state {
+                PresenceState::Connected => &mut summary.connected,
+                PresenceState::Silent if expectation.muted_until.is_some() => &mut summary.muted,
+                PresenceState::Silent => &mut summary.silent,
+                PresenceState::Retired => &mut summary.retired,
+                PresenceState::NeverSeen => &mut summary.never_seen,
+                _ => &mut summary.disconnected,
+            } += 1;
+        }
+        let is_lost =
+            is_missed && summary.connected == 0 && self.formation.status == FormationStatus::Active;
+        summary.lost_since =
+            self.devices.iter().filter_map(|device| device.last_contact).max().filter(|_| is_lost);
+        summary
+    }
+
+    pub(super) fn view(&self, device: &Device, with_name: bool) -> DevicePresenceView {
+        let (state, expectation) = (self.state(device), self.expectation(device));
+        let mut view = DevicePresenceView::default();
+        view.endpoint_id = device.key.to_string();
+        view.node_id = device.node_id.as_ref().filter(|_| with_name).map(ToString::to_string);
+        view.state = state.word().to_owned();
+        view.since = match device.stored.state {
+            _ if state == PresenceState::NeverSeen => None,
+            Some(stored) if stored == state => Some(device.stored.since),
+            _ => device.connected_since.or(device.last_contact),
+        };
+        view.last_contact = device.last_contact;
+        (view.interval_ms, view.muted_until) = (expectation.interval_ms, expectation.muted_until);
+        view.has_own_interval = device.stored.expectation.interval_ms.is_some();
+        view.retired = device.stored.is_retired;
+        view
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_state::ids::{AppId, OrgId};
+    use peat_gateway_state::record::EnrollmentPolicy;
+
+    use super::PresenceState::{Connected, Disconnected, Silent};
+    use super::*;
+
+    /// The second at which the new leader takes over.
+    const FAILOVER: u64 = 10_000;
+
+    /// Returns each second at which the new leader reports another state, for a device with an interval of 10 s.
+    fn transitions(
+        before: PresenceState,
+        last_seen: u64,
+        returns_at: u64,
+    ) -> Vec<(u64, PresenceState)> {
+        let formation = Formation {
+            org_id: OrgId::from_trusted("acme"),
+            app_id: AppId::from_trusted("field"),
+            mesh_id: String::new(),
+            enrollment_policy: EnrollmentPolicy::Open,
+            status: FormationStatus::Active,
+            created_at: 0,
+            revision: 0,
+            static_peers: Vec::new(),
+            documents: 0,
+            enrollment: None,
+            mesh_slot: None,
+            changed: None,
+            shared_port: None,
+        };
+        let (settings, devices, departed) = Default::default();
+        let mut roster = Roster { formation, settings, devices, departed, now: 0 };
+        roster.settings.expectation.interval_ms = Some(10_000);
+        let (peer_id, addresses, dialect, documents_behind, link, uncertified) = Default::default();
+        let last_seen = last_seen * 1000;
+        let peer =
+            Peer { peer_id, addresses, last_seen, dialect, documents_behind, link, uncertified };
+        let mut device = Device {
+            peer: Some(peer),
+            last_contact: Some(last_seen),
+            ..Device::new(PublicKey([0; 32]))
+        };
+        device.stored.state = Some(before);
+        let mut reported = Vec::new();
+        for second in FAILOVER..FAILOVER + 200 {
+            (roster.now, device.connected_since) =
+                (second * 1000, (second >= returns_at).then_some(0));
+            let state = roster.next_state(&device, FAILOVER * 1000);
+            reported.extend(
+                (device.stored.state.replace(state) != Some(state)).then_some((second, state)),
+            );
+        }
+        reported
+    }
+
+    /// However long the cluster was down, and however old its last record of the device is.
+    #[test]
+    fn no_state_gets_worse_before_a_device_has_had_time_to_return() {
+        for last_seen in [0, FAILOVER - 3600, FAILOVER - 60, FAILOVER - 11] {
+            for returns_at in FAILOVER..=FAILOVER + 60 {
+                assert_eq!(transitions(Connected, last_seen, returns_at), []);
+                for before in [Disconnected, Silent] {
+                    assert_eq!(
+                        transitions(before, last_seen, returns_at),
+                        [(returns_at, Connected)]
+                    );
+                }
+            }
+            for before in [Connected, Disconnected] {
+                assert_eq!(transitions(before, last_seen, u64::MAX), [(FAILOVER + 60, Silent)]);
+            }
+            assert_eq!(transitions(Silent, last_seen, u64::MAX), []);
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The leader's task that deletes the versions that policies no longer keep.
+
+use std::time::Duration;
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::periodic::{Activation, Periodic};
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_state::command::{Extension, TrimPastVersions};
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
+use peat_gateway_state::record::Formation;
+use peat_gateway_state::{ReadError, Reader, Space, keys, query};
+
+/// Minimum interval between two passes over all kept versions.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// The pause is this multiple of the time that a pass takes, up to the maximum.
+const IDLE_FACTOR: u32 = 50;
+const INTERVAL_MAX: Duration = Duration::from_secs(600);
+/// Versions may outlive their time by one part in this many, so that a command deletes many at once.
+const SLACK_DIVISOR: u64 = 8;
+/// Maximum number of documents per command.
+const DOCUMENTS_PER_COMMAND_MAX: usize = 256;
+
+/// Runs until the future is dropped.
+pub async fn run(work: LeaderWork) {
+    let schedule = Periodic::new("delete expired document versions", INTERVAL);
+    schedule.throttled(IDLE_FACTOR, INTERVAL_MAX).run(async move || pass(&work).await).await;
+}
+
+async fn pass(work: &LeaderWork) -> Activation {
+    for formation in work.read(with_versions).await? {
+        let (mut after, mut previous) = (None, Vec::new());
+        loop {
+            let (id, start) = (formation.clone(), after.clone());
+            let overdue = work.read(move |view| overdue(view, (&id.0, &id.1), start)).await?;
+            // Without progress, this node's clock is ahead of the cluster's.
+            if overdue.is_empty() || overdue == previous {
+                break;
+            }
+            let documents = overdue.iter().map(|(document, ..)| document.clone()).collect();
+            let command = TrimPastVersions::new(work.fence, formation.clone(), documents);
+            work.propose(Extension::TrimPastVersions(command).into()).await?;
+            // A command deletes a bounded number of versions, so the same documents are examined again.
+            after = overdue.first().and_then(|(.., preceding)| preceding.clone());
+            previous = overdue;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the formations that have kept versions, including the suspended ones.
+fn with_versions(view: &dyn Reader) -> Result<Vec<(OrgId, AppId)>, ReadError> {
+    let (mut all, mut found) = (Vec::new(), Vec::new());
+    query::scan_records(
+        view,
+        Space::Formation,
+        &keys::full_range(),
+        false,
+        &mut |_, formation: Formation| {
+            all.push((formation.org_id, formation.app_id));
+            true
+        },
+    )?;
+    for (org, app) in all {
+        if query::next_with_past_versions(view, (&org, &app), None)?.is_some() {
+            found.push((org, app));
+        }
+    }
+    Ok(found)
+}
+
+/// A document, when its oldest version was superseded, and the document that precedes it.
+type Overdue = (DocumentKey, u64, Option<DocumentKey>);
+
+/// Returns the next documents whose oldest version is overdue.
+fn overdue(
+    view: &dyn Reader,
+    formation: (&OrgId, &AppId),
+    mut after: Option<DocumentKey>,
+) -> Result<Vec<Overdue>, ReadError> {
+    let (policies, mut found) =
+        (query::collection_policies(view, formation.0, formation.1)?, Vec::new());
+    while found.len() < DOCUMENTS_PER_COMMAND_MAX
+        && let Some((document, until)) =
+            query::next_with_past_versions(view, formation, after.as_ref())?
+    {
+        let kept_ms = policies.of(&document).and_then(|policy| policy.keep_versions_ms);
+        let preceding = after.replace(document.clone());
+        if kept_ms.is_none_or(|ms| {
+            until.saturating_add(ms).saturating_add(ms / SLACK_DIVISOR) < unix_ms()
+        }) {
+            found.push((document, until, preceding));
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,271 @@
+//! Runs document queries and exports, and reads the versions that policies keep. (ADR 0069)
+
+use std::time::{Duration, Instant};
+
+use peat_gateway_api_types::query::{ContentQuery, VersionsQuery};
+use peat_gateway_api_types::{DocumentView, ObservedVersion, QueryResult};
+use peat_gateway_documents::AsOf;
+pub use peat_gateway_documents::query::Format;
+use peat_gateway_documents::query::{Export, Extent, Fields, Query, Scan, Source};
+use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::record::AuditAction;
+
+use super::Documents;
+use super::lifecycle::document_key;
+use super::query_thread::Session;
+use crate::access::{Authenticator, Operation, Resource, authorize};
+use crate::formation_ref::FormationRef;
+use crate::{Call, Caller, Error, Kind, Reply};
+
+/// A query that has to examine everything fails after this long.
+const SCAN_TIME_MAX: Duration = Duration::from_secs(20);
+/// Any other query returns what it has found after this long, with a cursor to continue from.
+const PAGE_TIME_MAX: Duration = Duration::from_secs(5);
+/// The time for describing a page's documents, after which the page is cut short.
+const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(2);
+/// An export ends after this long, because its view keeps old rows on the disk.
+const EXPORT_TIME_MAX: Duration = Duration::from_secs(1800);
+/// Size of the content at which a page of versions is cut short.
+const PAGE_BYTES: usize = 4 << 20;
+
+/// Which page of a query to return.
+#[derive(Debug)]
+pub struct QueryPage {
+    /// Maximum number of documents.
+    pub limit: usize,
+    /// The previous page's cursor.
+    pub cursor: Option<String>,
+    /// Whether to count the matches on all pages.
+    pub with_total: bool,
+}
+
+/// A page of a document's versions, with the cursor of the next.
+pub type VersionPage = (Vec<ObservedVersion>, Option<String>);
+
+/// An export in progress.
+pub struct QueryExport {
+    /// The number of documents.
+    pub total: u64,
+    /// Whether no match can be missing.
+    pub is_complete: bool,
+    progress: Option<(Session, Export)>,
+    began: Instant,
+    access: (Authenticator, Caller, FormationRef),
+}
+
+impl Documents {
+    /// Returns a page of the documents that match a query, at the present or at a Unix time in ms.
+    ///
+    /// # Errors
+    /// `not_found`, `invalid_query`, `query_too_slow`, `overloaded`.
+    pub async fn query(
+        &self,
+        call: &Call,
+        formation: (&str, &str),
+        (parameters, at): (&ContentQuery, Option<u64>),
+        page: QueryPage,
+    ) -> Result<Reply<QueryResult>, Error> {
+        authorize(
+            &call.caller,
+            Operation::ReadDocument,
+            Resource::Formation(formation.0, formation.1),
+        )?;
+        let extent = if page.with_total { Extent::Total } else { Extent::Page };
+        let scan =
+            Scan::new(Query::parse(parameters, at)?, extent, page.limit, page.cursor.as_deref())?;
+        let (session, index) =
+            self.begin(call, formation, "query", &describe(parameters, at)).await?;
+        let (session, mut scan) = finish(session, scan).await?;
+        let describe = move |source: &mut Source<'_>, _| {
+            Ok(scan.page(source, Instant::now() + DESCRIBE_TIME_MAX)?)
+        };
+        Ok(Reply { value: session.step(describe).await?.1, index })
+    }
+
+    /// Starts to export all documents that match a query.
+    ///
+    /// # Errors
+    /// As for [`Documents::query`].
+    pub async fn export(
+        &self,
+        call: &Call,
+        formation: (&str, &str),
+        (parameters, at): (&ContentQuery, Option<u64>),
+        format: Format,
+    ) -> Result<Reply<QueryExport>, Error> {
+        authorize(
+            &call.caller,
+            Operation::ReadDocument,
+            Resource::Formation(formation.0, formation.1),
+        )?;
+        let scan = format.scan(Query::parse(parameters, at)?)?;
+        let (session, index) =
+            self.begin(call, formation, "export", &describe(parameters, at)).await?;
+        let (session, scan) = finish(session, scan).await?;
+        let (total, is_complete) = (scan.total(), scan.is_complete());
+        let access = (
+            self.authenticator.clone(),
+            call.caller.clone(),
+            FormationRef::parse(formation.0, formation.1)?,
+        );
+        let progress = Some((session, Export::new(scan, format)?));
+        Ok(Reply {
+            value: QueryExport { total, is_complete, progress, began: Instant::now(), access },
+            index,
+        })
+    }
+
+    /// Returns a document's current version and those that its policy has kept, newest first.
+    ///
+    /// # Errors
+    /// `not_found`, `invalid_query`, `overloaded`.
+    pub async fn versions(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        key: &str,
+        (parameters, page): (VersionsQuery, QueryPage),
+    ) -> Result<Reply<VersionPage>, Error> {
+        authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
+        let (key, fields) = (document_key(key)?, Fields::parse(parameters.fields.as_deref())?);
+        let before = page.cursor.as_deref().map(serde_json::from_str::<(u64, u64)>).transpose();
+        let before = before.map_err(|_| {
+            Error::new(Kind::Invalid, "invalid_query", "the cursor belongs to another listing")
+        })?;
+        let (from, until) = (parameters.from.unwrap_or(0), parameters.until.unwrap_or(u64::MAX));
+        let (session, index) = self.begin(call, (org, app), "document", key.as_str()).await?;
+        let list = move |source: &mut Source<'_>, _| {
+            let head =
+                source.head(&key)?.ok_or_else(|| Error::not_found("document", key.as_str()))?;
+            let current = (before.is_none() && head.last_modified <= until)
+                .then(|| source.version((&key, &head), None));
+            let mut found = Vec::from_iter(
+                current.transpose()?.flatten().map(|version| ((u64::MAX, 0), version)),
+            );
+            let (mut bytes, mut has_more) = (0, false);
+            source.scan_past(&key, before, until, |position @ (superseded_at, _), version| {
+                has_more =
+                    superseded_at > from && (found.len() >= page.limit || bytes >= PAGE_BYTES);
+                let is_listed = superseded_at > from && !has_more;
+                bytes += version.json.as_ref().map_or(0, |json| json.len());
+                found.extend(is_listed.then_some((position, version)));
+                is_listed
+            })?;
+            let cursor = found
+                .last()
+                .filter(|_| has_more)
+                .map(|(position, _)| serde_json::json!(position).to_string());
+            let rows = found.iter().map(|(_, version)| source.describe(&key, version, &fields));
+            Ok((rows.collect::<Result<_, _>>()?, cursor))
+        };
+        Ok(Reply { value: session.step(list).await?.1, index })
+    }
+
+    /// Records a read for the audit log, and takes a view and a place in the queue.
+    async fn begin(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        kind: &str,
+        subject: &str,
+    ) -> Result<(Session, u64), Error> {
+        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        scope.formation(&snapshot)?;
+        let target = format!("{kind}/{org}/{app}/{subject}");
+        self.access_log.record(
+            call,
+            snapshot.reader(),
+            Some(&scope.org),
+            AuditAction::ReadDocument,
+            target,
+        )?;
+        let index = snapshot.index();
+        Ok((self.query_thread.begin(snapshot, scope)?, index))
+    }
+}
+
+/// Returns the version that a document had, or the error that says why there is none.
+pub(super) fn known(as_of: AsOf, app: &str, key: &DocumentKey) -> Result<DocumentView, Error> {
+    match as_of {
+        AsOf::Known(view) => Ok(*view),
+        AsOf::Absent => Err(Error::not_found("document at that time with the key", key.as_str())),
+        AsOf::NotKept => {
+            let detail = format!(
+                "the version that {key} had at that time wasn't kept; to keep versions from now on, run \
+                 `formation policy set {app} COLLECTION --keep-versions 7d`"
+            );
+            Err(Error::new(Kind::NotFound, "version_not_kept", detail))
+        }
+    }
+}
+
+impl QueryExport {
+    /// Returns the next part of the file; `None` after the last.
+    ///
+    /// # Errors
+    /// The caller has lost its access, the export has taken too long, or the state can't be read.
+    pub async fn next(&mut self) -> Result<Option<Vec<u8>>, Error> {
+        let Some((session, mut export)) = self.progress.take() else { return Ok(None) };
+        if self.began.elapsed() > EXPORT_TIME_MAX {
+            return Err(Error::new(
+                Kind::Unavailable,
+                "timeout",
+                "the export wasn't downloaded in time",
+            ));
+        }
+        let (authenticator, caller, scope) = &self.access;
+        let caller = authenticator.refresh(caller).await?;
+        authorize(
+            &caller,
+            Operation::ReadDocument,
+            Resource::Formation(scope.org.as_str(), scope.app.as_str()),
+        )?;
+        let write = move |source: &mut Source<'_>, deadline| {
+            Ok((export.next_part(source, deadline)?, export))
+        };
+        let (session, (part, export)) = session.step(write).await?;
+        self.progress = (!export.is_done()).then_some((session, export));
+        Ok(Some(part))
+    }
+}
+
+/// Advances a scan until it is done, or has a page to return.
+async fn finish(mut session: Session, mut scan: Scan) -> Result<(Session, Scan), Error> {
+    let began = Instant::now();
+    loop {
+        let is_done;
+        let step =
+            move |source: &mut Source<'_>, deadline| Ok((scan.step(source, deadline)?, scan));
+        (session, (is_done, scan)) = session.step(step).await?;
+        if is_done || scan.may_pause() && began.elapsed() >= PAGE_TIME_MAX {
+            return Ok((session, scan));
+        }
+        if began.elapsed() >= SCAN_TIME_MAX {
+            let detail = format!(
+                "the query didn't finish within {} s; try again, which is faster, or narrow it with a collection or a \
+                 prefix, or page through it without sort and total",
+                SCAN_TIME_MAX.as_secs()
+            );
+            return Err(Error::new(Kind::Conflict, "query_too_slow", detail));
+        }
+    }
+}
+
+/// Describes a query for the audit log. Its pages and repetitions have the same text, so they share an entry.
+fn describe(parameters: &ContentQuery, at: Option<u64>) -> String {
+    let ContentQuery { collection, prefix, filter, q, bbox, fields, .. } = parameters;
+    let at = at.map(|at| at.to_string());
+    let named = [
+        ("at", &at),
+        ("prefix", prefix),
+        ("filter", filter),
+        ("q", q),
+        ("bbox", bbox),
+        ("fields", fields),
+    ];
+    let given =
+        named.into_iter().filter_map(|(name, value)| Some(format!(" {name}={}", value.as_ref()?)));
+    let conditions: String = given.collect();
+    let separator = if conditions.is_empty() { "" } else { ":" };
+    format!("{}{separator}{conditions}", collection.as_deref().unwrap_or("*"))
+}

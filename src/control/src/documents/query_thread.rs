@@ -1,0 +1,92 @@
+//! Keeps queries from slowing anything else: they take turns on one thread at a time, which has the lowest priority.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use peat_gateway_documents::query::{ContentCache, Source};
+use peat_gateway_state::ids::OrgId;
+use tokio::sync::{Mutex, OwnedSemaphorePermit, oneshot};
+
+use crate::formation_ref::FormationRef;
+use crate::limits::Slots;
+use crate::{Error, Snapshot};
+
+/// Maximum number of queries and exports in progress on a node.
+const QUERIES_MAX: usize = 24;
+/// How many of them one organization may have.
+const ORGANIZATION_QUERIES_MAX: usize = 12;
+/// The length of one query's turn.
+const TURN: Duration = Duration::from_millis(50);
+
+/// The queue of a node's queries.
+#[derive(Clone)]
+pub(super) struct QueryThread {
+    /// The mutex is fair, so it is also the queue.
+    cache: Arc<Mutex<ContentCache>>,
+    slots: Arc<Slots>,
+    /// The slots of the organizations that have a query in progress.
+    own_slots: Arc<std::sync::Mutex<BTreeMap<OrgId, Weak<Slots>>>>,
+}
+
+/// One query's view of a formation.
+pub(super) struct Session {
+    snapshot: Snapshot,
+    scope: FormationRef,
+    cache: Arc<Mutex<ContentCache>>,
+    _slots: ([OwnedSemaphorePermit; 2], Arc<Slots>),
+}
+
+impl QueryThread {
+    pub(super) fn new() -> Self {
+        let slots =
+            Slots::new(QUERIES_MAX, "queries and exports are in progress on this node; try again");
+        Self { cache: Arc::default(), slots: Arc::new(slots), own_slots: Arc::default() }
+    }
+
+    pub(super) fn begin(&self, snapshot: Snapshot, scope: FormationRef) -> Result<Session, Error> {
+        let mut all = self.own_slots.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, slots| slots.strong_count() > 0);
+        let own = all.get(&scope.org).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let when_full =
+                "queries and exports of this organization are in progress on this node; try again";
+            Arc::new(Slots::new(ORGANIZATION_QUERIES_MAX, when_full))
+        });
+        all.insert(scope.org.clone(), Arc::downgrade(&own));
+        let slots = ([own.take()?, self.slots.take()?], own);
+        Ok(Session { snapshot, scope, cache: self.cache.clone(), _slots: slots })
+    }
+
+    /// Frees the cached content of the formations that nobody queries any more, unless a query is running.
+    pub(super) fn drop_idle(&self) {
+        if let Ok(mut cache) = self.cache.try_lock() {
+            cache.drop_idle();
+        }
+    }
+}
+
+impl Session {
+    /// Waits for a turn, and runs `work`, which should return by the deadline that it is given.
+    pub(super) async fn step<T: Send + 'static>(
+        self,
+        work: impl FnOnce(&mut Source<'_>, Instant) -> Result<T, Error> + Send + 'static,
+    ) -> Result<(Self, T), Error> {
+        let (mut cache, (sender, receiver)) =
+            (self.cache.clone().lock_owned().await, oneshot::channel());
+        // A thread can't regain its priority, so this can't be one of the runtime's.
+        let turn = move || {
+            peat_gateway_host::priority::lower_this_thread();
+            let source =
+                Source::new(self.snapshot.reader(), (&self.scope.org, &self.scope.app), &mut cache);
+            let result = source
+                .map_err(Error::from)
+                .and_then(|mut source| work(&mut source, Instant::now() + TURN));
+            drop(sender.send(result.map(|value| (self, value))));
+        };
+        std::thread::Builder::new()
+            .name("query".to_owned())
+            .spawn(turn)
+            .map_err(Error::internal)?;
+        receiver.await.map_err(|_| Error::internal("a query panicked"))?
+    }
+}

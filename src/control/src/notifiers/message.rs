@@ -1,0 +1,135 @@
+//! Encodes a notifier's messages. The bytes depend only on the stored notifier, so every leader sends the same.
+
+use std::collections::BTreeMap;
+
+use peat_gateway_cdc::sinks::Delivery;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::audit::chain_name;
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
+use peat_gateway_state::record::{Notification, NotifiedProblem, Notifier, NotifierFormat};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+/// Maximum number of problems of one kind that a chat message lists.
+const LINES_PER_KIND_MAX: usize = 5;
+/// Size of a chat message's section at which further lines are only counted. Mattermost splits posts at 16,383 characters.
+const SECTION_BYTES_MAX: usize = 6000;
+
+/// Returns a queued message.
+pub(super) fn queued(notifier: &Notifier, notification: &Notification) -> Delivery {
+    let is_heartbeat = notification.raised.is_empty() && notification.resolved.is_empty();
+    encode(notifier, if is_heartbeat { "heartbeat" } else { "problems" }, notification)
+}
+
+/// Returns a test message.
+pub(super) fn test(notifier: &Notifier) -> Delivery {
+    let mut notification = Notification::default();
+    notification.at = unix_ms();
+    encode(notifier, "test", &notification)
+}
+
+fn encode(notifier: &Notifier, kind: &'static str, notification: &Notification) -> Delivery {
+    let (owner, Notification { index, at, raised, resolved, .. }) =
+        (chain_name(notifier.org_id.as_ref()), notification);
+    let id = Hash32(Sha256::digest(format!("{owner}/{}/{index}/{at}", notifier.name)).into());
+    let body = match notifier.settings.format {
+        NotifierFormat::Slack => json!({ "text": chat_text(notifier, kind, notification) }),
+        _ => json!({
+            "id": id.to_string(),
+            "type": kind,
+            "org_id": notifier.org_id,
+            "notifier": notifier.name,
+            "timestamp_ms": at,
+            "raised": raised.iter().map(problem_json).collect::<Value>(),
+            "resolved": resolved.iter().map(problem_json).collect::<Value>(),
+            "open": notifier.open.len(),
+        }),
+    };
+    Delivery {
+        sequence: *index,
+        event_id: id,
+        app: AppId::from_trusted("_notifier"),
+        document: DocumentKey::from_trusted(&notifier.name),
+        kind,
+        observed_at: *at,
+        body: body.to_string().into(),
+        is_letter: true,
+        unjournalled: None,
+    }
+}
+
+fn problem_json(problem: &NotifiedProblem) -> Value {
+    let NotifiedProblem { kind, org_id, node, subject, message, since, .. } = problem;
+    json!({"kind": kind, "org_id": org_id, "node": node, "subject": subject, "message": message, "since": since})
+}
+
+fn chat_text(notifier: &Notifier, kind: &str, notification: &Notification) -> String {
+    let owner = notifier.org_id.as_ref().map_or_else(String::new, |org| format!(" ({org})"));
+    let (raised, resolved) = (&notification.raised, &notification.resolved);
+    let headline = match kind {
+        "test" => "this is a test message".to_owned(),
+        "heartbeat" => "heartbeat".to_owned(),
+        _ => format!("{} new, {} resolved", raised.len(), resolved.len()),
+    };
+    let open = if notifier.open.len() == 1 {
+        "1 problem is".to_owned()
+    } else {
+        format!("{} problems are", notifier.open.len())
+    };
+    let sections =
+        [section(":red_circle: New", raised), section(":white_check_mark: Resolved", resolved)];
+    format!("peat-gateway{owner}: {headline}; {open} open.{}", sections.concat())
+}
+
+/// Lists problems in a code block, in which neither Slack nor Mattermost sees markup or mentions.
+fn section(title: &str, problems: &[NotifiedProblem]) -> String {
+    let (mut text, mut listed, mut unlisted) =
+        (String::new(), BTreeMap::<&str, usize>::new(), BTreeMap::<&str, usize>::new());
+    for problem in problems {
+        let count = listed.entry(&problem.kind).or_default();
+        if *count == LINES_PER_KIND_MAX || text.len() >= SECTION_BYTES_MAX {
+            *unlisted.entry(&problem.kind).or_default() += 1;
+            continue;
+        }
+        *count += 1;
+        let place =
+            problem.org_id.as_ref().or(problem.node.as_ref()).map_or("cluster", String::as_str);
+        text.extend([&inert(&format!("{place}: {}", problem.message)), "\n"]);
+    }
+    text.extend(
+        unlisted.iter().map(|(kind, count)| format!("and {count} more: {}\n", inert(kind))),
+    );
+    if text.is_empty() { text } else { format!("\n{title}\n```\n{text}```") }
+}
+
+/// Keeps a name that a device or a tenant chose from ending the block, or from becoming one of Slack's `<…>` commands.
+fn inert(text: &str) -> String {
+    let replace = |character| match character {
+        '`' => '\'',
+        '<' => '‹',
+        '>' => '›',
+        other if char::is_control(other) => ' ',
+        other => other,
+    };
+    text.chars().map(replace).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chat_message_is_bounded_and_keeps_names_from_becoming_markup() {
+        let mut problem = NotifiedProblem::default();
+        (problem.kind, problem.message) = ("sinks".into(), "```\n<!channel> @all".into());
+        let (mut notifier, mut notification) = (Notifier::default(), Notification::default());
+        (notifier.open, notification.raised) = (vec![problem.clone(); 7], vec![problem; 7]);
+        let lines = "cluster: ''' ‹!channel› @all\n".repeat(LINES_PER_KIND_MAX);
+        assert_eq!(
+            chat_text(&notifier, "problems", &notification),
+            format!(
+                "peat-gateway: 7 new, 0 resolved; 7 problems are open.\n:red_circle: New\n```\n{lines}and 2 more: sinks\n```"
+            )
+        );
+    }
+}

@@ -1,0 +1,231 @@
+//! The leader's task that collects the problems, and runs one task per notifier so that none delays another.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
+use peat_gateway_cluster::MemberResponse;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::periodic::{Activation, Periodic};
+use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry, Scope, TenantProblem};
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_state::command::{Extension, NotifierUpdate, ReportNotifier};
+use peat_gateway_state::query;
+use peat_gateway_state::record::{Notification, NotifiedProblem, Notifier};
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::tracker::Tracker;
+use super::{Notifiers, message};
+
+/// The query to which a member responds with its [`NodeProblem`]s, as a JSON string.
+pub const PROBLEMS_QUERY: &str = "Problems";
+/// Interval between two collections, and the initial retry delay.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// With many problems or notifiers, the pause is this multiple of the time that a collection takes, up to the maximum.
+const IDLE_FACTOR: u32 = 20;
+const INTERVAL_MAX: Duration = Duration::from_secs(5);
+/// Maximum retry delay.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+/// Maximum size of a problem's subject and message, which keeps a notifier's problems within one command.
+const TEXT_BYTES_MAX: usize = 512;
+
+/// A problem of one member. Other builds read it, so new fields must be optional.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct NodeProblem {
+    kind: String,
+    subject: String,
+    message: String,
+}
+
+impl From<Problem> for NodeProblem {
+    fn from(problem: Problem) -> Self {
+        Self {
+            kind: problem.kind.name.to_owned(),
+            subject: problem.subject,
+            message: problem.message,
+        }
+    }
+}
+
+/// The current problems by organization, with those of the cluster and its nodes under `None`.
+type Collected = Arc<BTreeMap<Option<String>, Vec<NotifiedProblem>>>;
+
+impl Notifiers {
+    /// Sends the notifiers' messages until the future is dropped.
+    pub async fn run(self, work: LeaderWork, registry: ProblemRegistry) {
+        let (collected, leading_since) = (watch::Sender::new(Collected::default()), unix_ms());
+        let mut tasks = BTreeMap::new();
+        let activate = async move || -> Activation {
+            let notifiers = work.read(query::all_notifiers).await?;
+            let mut previous = std::mem::take(&mut tasks);
+            for notifier in &notifiers {
+                let task = previous.remove(&notifier.revision).unwrap_or_else(|| {
+                    let sender = Sender {
+                        work: work.clone(),
+                        resource: self.clone(),
+                        notifier: notifier.clone(),
+                        tracker: Tracker::new(leading_since),
+                        retry: None,
+                    };
+                    AbortOnDropHandle::new(tokio::spawn(sender.run(collected.subscribe())))
+                });
+                tasks.insert(notifier.revision, task);
+            }
+            drop(previous);
+            if !notifiers.is_empty() {
+                let has_platform = notifiers.iter().any(|notifier| notifier.org_id.is_none());
+                collected.send_replace(self.collect(&registry, has_platform).await?);
+            }
+            Ok(())
+        };
+        let schedule = Periodic::new("collect problems for notifiers", INTERVAL);
+        schedule.throttled(IDLE_FACTOR, INTERVAL_MAX).run(activate).await;
+    }
+
+    async fn collect(
+        &self,
+        registry: &ProblemRegistry,
+        has_platform: bool,
+    ) -> Result<Collected, crate::Error> {
+        let mut collected = BTreeMap::<_, Vec<_>>::new();
+        for TenantProblem { org, problem, .. } in registry.of_tenants(|_| true) {
+            collected.entry(Some(org.clone())).or_default().push(notified(
+                problem.into(),
+                Some(org),
+                None,
+            ));
+        }
+        if has_platform {
+            let shared =
+                registry.current(|kind| kind.scope == Scope::Cluster && !kind.is_summary());
+            let mut own: Vec<_> =
+                shared.into_iter().map(|problem| notified(problem.into(), None, None)).collect();
+            for MemberResponse { name, answer, .. } in
+                self.nodes.query_all(PROBLEMS_QUERY).await?.value
+            {
+                let down = |why| {
+                    vec![
+                        Problem::new(
+                            ProblemKind::NODE_DOWN,
+                            format!("the node doesn't respond: {why}"),
+                        )
+                        .into(),
+                    ]
+                };
+                let problems: Vec<NodeProblem> = answer.unwrap_or_else(down);
+                own.extend(
+                    problems.into_iter().map(|problem| notified(problem, None, Some(name.clone()))),
+                );
+            }
+            collected.insert(None, own);
+        }
+        Ok(Arc::new(collected))
+    }
+}
+
+fn notified(problem: NodeProblem, org_id: Option<String>, node: Option<String>) -> NotifiedProblem {
+    let cut = |mut text: String| {
+        text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
+        text
+    };
+    let mut notified = NotifiedProblem::default();
+    (notified.kind, notified.org_id, notified.node) = (problem.kind, org_id, node);
+    (notified.subject, notified.message) = (cut(problem.subject), cut(problem.message));
+    notified
+}
+
+/// Runs one revision of a notifier.
+struct Sender {
+    work: LeaderWork,
+    resource: Notifiers,
+    notifier: Notifier,
+    tracker: Tracker,
+    /// After a failed attempt: when to try again, and the later delays.
+    retry: Option<(Instant, ExponentialBackoff)>,
+}
+
+impl Sender {
+    async fn run(mut self, mut collected: watch::Receiver<Collected>) {
+        let mut is_stale = false;
+        while collected.changed().await.is_ok() {
+            let current = collected.borrow_and_update().clone();
+            // A proposal whose outcome is unknown may have been applied.
+            if is_stale && self.reload(None).await.is_err() {
+                continue;
+            }
+            let failure = self.step(&current).await.err();
+            is_stale = failure.is_some();
+            if let Some(error) = failure {
+                tracing::debug!(%error, notifier = self.notifier.name, "failed to record a notifier's progress");
+            }
+        }
+    }
+
+    async fn step(&mut self, collected: &Collected) -> Activation {
+        let owner = self.notifier.org_id.as_ref().map(ToString::to_string);
+        let current: Vec<&NotifiedProblem> = match owner {
+            Some(_) => collected.get(&owner).into_iter().flatten().collect(),
+            None => collected.values().flatten().collect(),
+        };
+        if let Some(open) = self.tracker.observe(&self.notifier, &current, unix_ms()) {
+            self.report(NotifierUpdate::Queue(open)).await?;
+        }
+        let is_due = self.retry.as_ref().is_none_or(|(at, _)| *at <= Instant::now());
+        let Some(pending) = self.notifier.pending.clone().filter(|_| is_due) else { return Ok(()) };
+        let Err(failure) = self.send(&pending).await else {
+            self.retry = None;
+            return self.report(NotifierUpdate::Delivered(pending.index)).await;
+        };
+        let backoff =
+            ExponentialBuilder::new().with_min_delay(INTERVAL).with_max_delay(RETRY_DELAY_MAX);
+        let mut delays = self
+            .retry
+            .take()
+            .map_or_else(|| backoff.without_max_times().build(), |(_, delays)| delays);
+        self.retry = Some((Instant::now() + delays.next().unwrap_or(RETRY_DELAY_MAX), delays));
+        if self.notifier.failure.as_ref() == Some(&failure) {
+            return Ok(());
+        }
+        tracing::warn!(
+            error = failure,
+            notifier = self.notifier.name,
+            "failed to send a notification; retrying"
+        );
+        self.report(NotifierUpdate::Failed(failure)).await
+    }
+
+    async fn send(&self, pending: &Notification) -> Result<(), String> {
+        let open = async {
+            self.resource.open(self.resource.store.read_local().await?, &self.notifier).await
+        };
+        let webhook = open.await.map_err(|error| error.to_string())?;
+        webhook.send(message::queued(&self.notifier, pending)).await
+    }
+
+    /// Proposes an update, and reads the notifier again. `apply` ignores an update that has already been made.
+    async fn report(&mut self, update: NotifierUpdate) -> Activation {
+        let Notifier { org_id, name, revision, .. } = &self.notifier;
+        let command =
+            ReportNotifier::new(self.work.fence, (org_id.clone(), name.clone()), *revision, update);
+        let index = self.work.propose(Extension::ReportNotifier(command).into()).await?.index;
+        self.reload(Some(index)).await
+    }
+
+    /// Reads the notifier as of a log index, or else as of everything that has been committed.
+    async fn reload(&mut self, index: Option<u64>) -> Activation {
+        let snapshot = match index {
+            Some(index) => self.resource.store.read_since(index).await?,
+            None => self.resource.store.read_linearizable(0).await?,
+        };
+        let Notifier { org_id, name, revision, .. } = &self.notifier;
+        match query::notifier(snapshot.reader(), org_id.as_ref(), name)? {
+            Some(stored) if stored.revision == *revision => self.notifier = stored,
+            // The task is about to be replaced, and must not send anything meanwhile.
+            _ => self.notifier.pending = None,
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,217 @@
+//! Writes all matches of a finished scan as a file, in parts.
+
+use std::io;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use peat_gateway_api_types::ObservedVersion;
+use peat_gateway_api_types::audit::export::escape_formulas;
+use serde_json::json;
+use serde_json::value::to_raw_value;
+
+use super::fields::{self, COLUMNS_MAX};
+use super::{Extent, InvalidQuery, Query, Scan, Source, invalid};
+use crate::Error;
+
+/// Maximum number of documents per export, whose keys are held in memory.
+const DOCUMENTS_MAX: usize = 250_000;
+/// Maximum number of documents per part.
+const PART_DOCUMENTS_MAX: usize = 2000;
+
+/// The file format of an export.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Format {
+    /// One JSON object per line.
+    Ndjson,
+    /// RFC 4180, for spreadsheets.
+    Csv,
+    /// An RFC 7946 feature collection.
+    Geojson,
+}
+
+impl Format {
+    /// Parses a format's name, which is also its file extension.
+    ///
+    /// # Errors
+    /// There is no such format.
+    pub fn parse(name: Option<&str>) -> Result<Self, InvalidQuery> {
+        match name.unwrap_or("ndjson").trim().to_ascii_lowercase().as_str() {
+            "ndjson" | "jsonl" => Ok(Self::Ndjson),
+            "csv" => Ok(Self::Csv),
+            "geojson" => Ok(Self::Geojson),
+            _ => Err(invalid("format", "must be 'ndjson', 'csv' or 'geojson'")),
+        }
+    }
+
+    /// Returns the media type and the file extension.
+    pub fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Ndjson => ("application/x-ndjson", "ndjson"),
+            Self::Csv => ("text/csv; charset=utf-8", "csv"),
+            Self::Geojson => ("application/geo+json", "geojson"),
+        }
+    }
+
+    /// Starts the scan that an export in this format needs.
+    ///
+    /// # Errors
+    /// As for [`Scan::new`].
+    pub fn scan(self, query: Query) -> Result<Scan, InvalidQuery> {
+        let needs_columns = self == Self::Csv && query.fields.0.is_empty();
+        Scan::new(
+            query,
+            if needs_columns { Extent::Columns } else { Extent::Total },
+            DOCUMENTS_MAX,
+            None,
+        )
+    }
+}
+
+/// An export in progress.
+pub struct Export {
+    scan: Scan,
+    format: Format,
+    columns: Vec<String>,
+    has_begun: bool,
+}
+
+impl Export {
+    /// Starts to export a scan that is done.
+    ///
+    /// # Errors
+    /// There are too many matches, or too many columns.
+    pub fn new(mut scan: Scan, format: Format) -> Result<Self, InvalidQuery> {
+        if scan.found.len() > scan.limit {
+            let problem = format!(
+                "must select at most {} documents for one export, not {}",
+                scan.limit,
+                scan.total()
+            );
+            return Err(invalid("filter", problem));
+        }
+        if scan.columns.len() > COLUMNS_MAX {
+            let problem = format!(
+                "is required, because the documents have more than {COLUMNS_MAX} different fields"
+            );
+            return Err(invalid("fields", problem));
+        }
+        let mut columns = scan.query.fields.0.clone();
+        columns.extend(std::mem::take(&mut scan.columns));
+        Ok(Self { scan, format, columns, has_begun: false })
+    }
+
+    /// Returns the scan, for its totals.
+    pub fn scan(&self) -> &Scan {
+        &self.scan
+    }
+
+    /// Whether the last part has been returned.
+    pub fn is_done(&self) -> bool {
+        self.has_begun && self.scan.found.is_empty()
+    }
+
+    /// Returns the next part, which is cut short at the deadline.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    pub fn next_part(
+        &mut self,
+        source: &mut Source<'_>,
+        deadline: Instant,
+    ) -> Result<Vec<u8>, Error> {
+        let rows = self.scan.take(source, PART_DOCUMENTS_MAX, deadline)?;
+        let (is_first, mut part) = (!std::mem::replace(&mut self.has_begun, true), Vec::new());
+        match self.format {
+            Format::Ndjson => rows.iter().try_for_each(|row| write_line(&mut part, row)),
+            Format::Csv => self.write_csv(&mut part, &rows, is_first),
+            Format::Geojson => self.write_geojson(&mut part, &rows, is_first),
+        }
+        .map_err(Error::internal)?;
+        Ok(part)
+    }
+
+    fn write_csv(
+        &self,
+        part: &mut Vec<u8>,
+        rows: &[ObservedVersion],
+        is_first: bool,
+    ) -> io::Result<()> {
+        if is_first {
+            // Without the byte order mark, Excel misreads text that isn't ASCII.
+            part.extend("\u{feff}".as_bytes());
+        }
+        let mut table =
+            csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(part);
+        if is_first {
+            let names = ["doc_id", "last_modified"]
+                .into_iter()
+                .chain(self.columns.iter().map(String::as_str));
+            table.write_record(names.map(escape_formulas))?;
+        }
+        for row in rows {
+            let members = fields::members(&row.content);
+            let cells = self
+                .columns
+                .iter()
+                .map(|path| fields::at(&members, path).map(cell).unwrap_or_default());
+            table.write_record(
+                [escape_formulas(&row.doc_id), time(row.last_modified)].into_iter().chain(cells),
+            )?;
+        }
+        table.flush()
+    }
+
+    fn write_geojson(
+        &self,
+        part: &mut Vec<u8>,
+        rows: &[ObservedVersion],
+        is_first: bool,
+    ) -> io::Result<()> {
+        if is_first {
+            part.extend(b"{\"type\":\"FeatureCollection\",\"features\":[");
+        }
+        for (at, row) in rows.iter().enumerate() {
+            let point = row
+                .position
+                .map(|at| json!({"type": "Point", "coordinates": [at.longitude, at.latitude]}));
+            let (key, modified) =
+                (to_raw_value(&row.doc_id)?, to_raw_value(&time(row.last_modified))?);
+            let mut properties = fields::members(&row.content);
+            properties.entry("doc_id".to_owned()).or_insert(&key);
+            properties.entry("last_modified".to_owned()).or_insert(&modified);
+            let (separator, geometry) = (if is_first && at == 0 { "" } else { "," }, json!(point));
+            let head =
+                format!(r#"{{"type":"Feature","id":{key},"geometry":{geometry},"properties":"#);
+            part.extend(
+                [separator, "\n", &head, &serde_json::to_string(&properties)?, "}"]
+                    .concat()
+                    .bytes(),
+            );
+        }
+        if self.is_done() {
+            part.extend(b"\n]}\n");
+        }
+        Ok(())
+    }
+}
+
+fn write_line(part: &mut Vec<u8>, row: &ObservedVersion) -> io::Result<()> {
+    // A device's own JSON may be indented. A line break is never inside a JSON string.
+    part.extend(serde_json::to_vec(row)?.into_iter().filter(|byte| !b"\r\n".contains(byte)));
+    part.push(b'\n');
+    Ok(())
+}
+
+/// Converts JSON to a cell. A number stays a number, even if it is negative, and no text becomes a formula.
+fn cell(json: String) -> String {
+    match json.as_bytes().first() {
+        Some(b'"') => escape_formulas(&serde_json::from_str::<String>(&json).unwrap_or(json)),
+        Some(b'[' | b'{') => escape_formulas(&json),
+        Some(b'n') => String::new(),
+        _ => json,
+    }
+}
+
+fn time(unix_ms: u64) -> String {
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string()
+}

@@ -1,0 +1,199 @@
+//! Evaluates filters and text search on one document.
+//!
+//! As in SCIM, a path that passes through a list matches if any item does, and text is compared without regard to case.
+
+use std::cmp::Ordering;
+
+use peat_gateway_scim::syntax::{Expression, Operator};
+use peat_gateway_state::ids::DocumentKey;
+use serde_json::{Number, Value};
+
+use super::{InvalidQuery, invalid};
+
+/// The paths that describe a document instead of its content.
+const METADATA: [&str; 5] = ["@key", "@collection", "@id", "@modified", "@sender"];
+/// The path of content that isn't an object.
+pub(super) const WHOLE_VALUE: &str = "value";
+
+/// A document that is being examined.
+pub(super) struct Candidate<'c> {
+    pub key: &'c DocumentKey,
+    pub modified: u64,
+    /// The sender's endpoint ID, and its node ID if it has one.
+    pub sender: &'c [String],
+    /// Null if the query doesn't read it.
+    pub content: &'c Value,
+}
+
+pub(super) fn parse(text: &str) -> Result<Expression, InvalidQuery> {
+    let checked =
+        Expression::parse(text).and_then(|mut filter| prepare(&mut filter).map(|()| filter));
+    checked.map_err(|why| {
+        invalid(
+            "filter",
+            format!("is invalid: {why} (an example: battery lt 20 and status eq \"ok\")"),
+        )
+    })
+}
+
+/// Rejects comparisons that could never match, and converts text to lowercase.
+fn prepare(filter: &mut Expression) -> Result<(), String> {
+    match filter {
+        Expression::Any(all) | Expression::All(all) => all.iter_mut().try_for_each(prepare),
+        Expression::Not(inner) => prepare(inner),
+        Expression::Present(path) => check_path(path),
+        Expression::Within(path, inner) => check_path(path).and_then(|()| prepare(inner)),
+        Expression::Compare(path, operator, value) => {
+            match (operator, value) {
+                (_, Value::String(text)) => *text = text.to_lowercase(),
+                (Operator::Equal, Value::Null | Value::Bool(_) | Value::Number(_))
+                | (Operator::Ordered(..), Value::Number(_)) => {}
+                _ => return Err(format!("put the value for {path:?} in double quotes")),
+            }
+            check_path(path)
+        }
+    }
+}
+
+/// Rejects a misspelled name of metadata, which would otherwise silently match nothing.
+pub(super) fn check_path(path: &str) -> Result<(), String> {
+    match path {
+        "" => Err("needs the name of a field".to_owned()),
+        _ if path.starts_with('@') && !is_metadata(path) => {
+            Err(format!("has an unknown name with `@`; use one of {}", METADATA.join(", ")))
+        }
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn is_metadata(path: &str) -> bool {
+    METADATA.contains(&path)
+}
+
+pub(super) fn reads_content(filter: &Expression) -> bool {
+    match filter {
+        Expression::Any(all) | Expression::All(all) => all.iter().any(reads_content),
+        Expression::Not(inner) => reads_content(inner),
+        Expression::Present(path) | Expression::Compare(path, ..) => !is_metadata(path),
+        Expression::Within(..) => true,
+    }
+}
+
+impl Candidate<'_> {
+    pub(super) fn matches(&self, filter: &Expression) -> bool {
+        match filter {
+            Expression::Any(all) => all.iter().any(|one| self.matches(one)),
+            Expression::All(all) => all.iter().all(|one| self.matches(one)),
+            Expression::Not(inner) => !self.matches(inner),
+            Expression::Present(path) => {
+                self.any(path, &mut |value| !value.is_null() && value != "")
+            }
+            Expression::Compare(path, _, Value::Null) => {
+                !self.any(path, &mut |value| !value.is_null())
+            }
+            Expression::Compare(path, operator, wanted) => {
+                self.any(path, &mut |value| compare(value, *operator, wanted))
+            }
+            Expression::Within(path, inner) => {
+                self.any(path, &mut |content| Candidate { content, ..*self }.matches(inner))
+            }
+        }
+    }
+
+    /// Whether `test` holds for any value at a path.
+    pub(super) fn any(&self, path: &str, test: &mut dyn FnMut(&Value) -> bool) -> bool {
+        let key = self.key.as_str();
+        match path {
+            "@key" => test(&key.into()),
+            "@collection" => test(&self.key.collection().into()),
+            "@id" => test(&key.split_once(':').map_or(key, |(_, id)| id).into()),
+            "@modified" => test(&self.modified.into()),
+            "@sender" => self.sender.iter().rev().any(|name| test(&name.as_str().into())),
+            WHOLE_VALUE if !self.content.is_object() => any_item(self.content, test),
+            _ => any_at(self.content, path, test),
+        }
+    }
+
+    /// Whether the key or the values contain each of these lowercase words.
+    pub(super) fn contains(&self, words: &[String]) -> bool {
+        let mut text = self.key.to_string();
+        append_values(self.content, &mut text);
+        let text = text.to_lowercase();
+        words.iter().all(|word| text.contains(word.as_str()))
+    }
+}
+
+fn any_at(value: &Value, path: &str, test: &mut dyn FnMut(&Value) -> bool) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(|item| any_at(item, path, test)),
+        Value::Object(members) => match members.get(path) {
+            Some(found) => any_item(found, test),
+            // A name may itself contain dots.
+            None => splits(path)
+                .find_map(|(name, rest)| Some((members.get(name)?, rest)))
+                .is_some_and(|(inner, rest)| any_at(inner, rest, test)),
+        },
+        _ => false,
+    }
+}
+
+fn any_item(value: &Value, test: &mut dyn FnMut(&Value) -> bool) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(|item| any_item(item, test)),
+        single => test(single),
+    }
+}
+
+/// Returns every way to split a path into a first name and the rest.
+pub(super) fn splits(path: &str) -> impl Iterator<Item = (&str, &str)> {
+    path.match_indices('.').filter_map(|(at, _)| Some((path.get(..at)?, path.get(at + 1..)?)))
+}
+
+fn compare(value: &Value, operator: Operator, wanted: &Value) -> bool {
+    match (value, wanted) {
+        (_, Value::Number(wanted)) => number(value)
+            .and_then(|value| order(&value, wanted))
+            .is_some_and(|ordering| operator.holds_for(ordering)),
+        (Value::String(text), Value::String(wanted)) => {
+            operator.holds_for_text(&text.to_lowercase(), wanted)
+        }
+        (Value::Number(_) | Value::Bool(_), Value::String(wanted)) => {
+            !matches!(operator, Operator::Ordered(..))
+                && operator.holds_for_text(&value.to_string(), wanted)
+        }
+        _ => value == wanted,
+    }
+}
+
+/// Returns a value as a number. Devices also write numbers as text.
+pub(super) fn number(value: &Value) -> Option<Number> {
+    match value {
+        Value::Number(number) => Some(number.clone()),
+        Value::String(text) => {
+            let text = text.trim();
+            text.parse::<i64>()
+                .map(Number::from)
+                .ok()
+                .or_else(|| Number::from_f64(text.parse().ok()?))
+        }
+        _ => None,
+    }
+}
+
+/// Compares integers exactly, because timestamps in nanoseconds exceed the precision of a float.
+fn order(one: &Number, other: &Number) -> Option<Ordering> {
+    match (one.as_i128(), other.as_i128()) {
+        (Some(one), Some(other)) => Some(one.cmp(&other)),
+        _ => one.as_f64()?.partial_cmp(&other.as_f64()?),
+    }
+}
+
+fn append_values(value: &Value, text: &mut String) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|item| append_values(item, text)),
+        Value::Object(members) => members.values().for_each(|item| append_values(item, text)),
+        Value::String(string) => text.extend(["\n", string]),
+        Value::Number(number) => text.extend(["\n", &number.to_string()]),
+        Value::Bool(_) | Value::Null => {}
+    }
+}

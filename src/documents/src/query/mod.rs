@@ -1,0 +1,110 @@
+//! Finds documents by their content, now or at a time in the past. (ADR 0069)
+//!
+//! ```text
+//!   head records ──► Source: JSON, through the cache or a kept version ──► Query: filter, words, box
+//!                └── Scan: the first matches in sort order ──► rows ──► a page, or an Export
+//! ```
+//!
+//! There is no index, so a write costs nothing extra. A [`Scan`] advances in short steps, which lets the caller share
+//! one thread between all queries.
+
+mod cache;
+mod export;
+mod fields;
+mod filter;
+mod order;
+mod position;
+mod scan;
+mod source;
+#[cfg(test)]
+mod tests;
+
+use peat_gateway_api_types::query::ContentQuery;
+use peat_gateway_scim::syntax::Expression;
+
+pub use cache::ContentCache;
+pub use export::{Export, Format};
+pub use fields::Fields;
+use position::BoundingBox;
+pub use scan::{Extent, Scan};
+pub use source::{Source, Version};
+
+/// Maximum size of the words to search for, in bytes.
+const WORDS_BYTES_MAX: usize = 1024;
+
+/// A parameter is invalid.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the query parameter '{parameter}' {problem}")]
+#[non_exhaustive]
+pub struct InvalidQuery {
+    /// The parameter's name.
+    pub parameter: &'static str,
+    /// Completes a sentence whose subject is the parameter.
+    pub problem: String,
+}
+
+fn invalid(parameter: &'static str, problem: impl Into<String>) -> InvalidQuery {
+    InvalidQuery { parameter, problem: problem.into() }
+}
+
+/// A validated query.
+#[derive(Debug, Default)]
+pub struct Query {
+    collection: Option<String>,
+    /// The prefix of the whole key.
+    prefix: String,
+    filter: Option<Expression>,
+    /// In lowercase.
+    words: Vec<String>,
+    bounds: Option<BoundingBox>,
+    fields: Fields,
+    /// The path, and whether the order is descending.
+    sort: Option<(String, bool)>,
+    at: Option<u64>,
+}
+
+impl Query {
+    /// Validates the parameters. An empty one is the same as an absent one.
+    ///
+    /// # Errors
+    /// The first invalid parameter.
+    pub fn parse(parameters: &ContentQuery, at: Option<u64>) -> Result<Self, InvalidQuery> {
+        fn given(text: &Option<String>) -> Option<&str> {
+            text.as_deref().map(str::trim).filter(|text| !text.is_empty())
+        }
+        let collection = parameters.collection.clone().filter(|name| !name.is_empty());
+        let prefix = match (&collection, parameters.prefix.as_deref().unwrap_or_default()) {
+            // A key without a colon is its own collection.
+            (Some(collection), "") => collection.clone(),
+            (Some(collection), prefix) => format!("{collection}:{prefix}"),
+            (None, prefix) => prefix.to_owned(),
+        };
+        let words = given(&parameters.q).unwrap_or_default();
+        if words.len() > WORDS_BYTES_MAX {
+            return Err(invalid("q", format!("is longer than {WORDS_BYTES_MAX} bytes")));
+        }
+        let sort = given(&parameters.sort).map(|text| {
+            let path = text.trim_start_matches('-').trim_start();
+            filter::check_path(path).map_err(|problem| invalid("sort", problem))?;
+            Ok((path.to_owned(), text.starts_with('-')))
+        });
+        Ok(Self {
+            collection,
+            prefix,
+            filter: given(&parameters.filter).map(filter::parse).transpose()?,
+            words: words.split_whitespace().map(str::to_lowercase).collect(),
+            bounds: given(&parameters.bbox).map(BoundingBox::parse).transpose()?,
+            fields: Fields::parse(parameters.fields.as_deref())?,
+            sort: sort.transpose()?,
+            at,
+        })
+    }
+
+    /// Whether the content decides if a document matches, or where it sorts.
+    fn reads_content(&self) -> bool {
+        self.filter.as_ref().is_some_and(filter::reads_content)
+            || !self.words.is_empty()
+            || self.bounds.is_some()
+            || self.sort.as_ref().is_some_and(|(path, _)| !filter::is_metadata(path))
+    }
+}

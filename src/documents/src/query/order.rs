@@ -1,0 +1,73 @@
+//! The sort order of matches. A rank is also the cursor of the page that follows it.
+
+use std::cmp::Reverse;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::filter::{self, Candidate};
+
+/// The number of characters of a text that decide its order, which bounds the size of a rank.
+const SORTED_CHARACTERS: usize = 64;
+
+/// A match's sort value, and its key, which orders equal values.
+pub(super) type Rank = (SortValue, String);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum SortValue {
+    Ascending(Scalar),
+    Descending(Reverse<Scalar>),
+    /// The document lacks the field, or the query doesn't sort.
+    Absent,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Scalar {
+    Boolean(bool),
+    /// The float's bits in numeric order, and how far an integer is from that float.
+    Number(i64, i64),
+    /// In lowercase.
+    Text(String),
+}
+
+pub(super) fn rank(candidate: &Candidate<'_>, sort: Option<&(String, bool)>) -> Rank {
+    let mut found = None;
+    if let Some((path, _)) = sort {
+        candidate.any(path, &mut |value| {
+            found = scalar(value);
+            found.is_some()
+        });
+    }
+    let value = match (found, sort) {
+        (Some(scalar), Some((_, true))) => SortValue::Descending(Reverse(scalar)),
+        (Some(scalar), _) => SortValue::Ascending(scalar),
+        (None, _) => SortValue::Absent,
+    };
+    (value, candidate.key.to_string())
+}
+
+/// Returns the size of a rank's text.
+pub(super) fn bytes((value, key): &Rank) -> usize {
+    match value {
+        SortValue::Ascending(Scalar::Text(text))
+        | SortValue::Descending(Reverse(Scalar::Text(text))) => key.len() + text.len(),
+        _ => key.len(),
+    }
+}
+
+fn scalar(value: &Value) -> Option<Scalar> {
+    if let Some(number) = filter::number(value) {
+        // Adding zero turns -0 into 0.
+        let float = number.as_f64()? + 0.0;
+        let bits = float.to_bits().cast_signed();
+        let rest = number.as_i128().map_or(0, |exact| (exact - float as i128) as i64);
+        return Some(Scalar::Number(if bits < 0 { bits ^ i64::MAX } else { bits }, rest));
+    }
+    match value {
+        Value::Bool(flag) => Some(Scalar::Boolean(*flag)),
+        Value::String(text) => Some(Scalar::Text(
+            text.chars().take(SORTED_CHARACTERS).flat_map(char::to_lowercase).collect(),
+        )),
+        _ => None,
+    }
+}

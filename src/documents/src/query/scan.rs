@@ -1,0 +1,265 @@
+//! Examines a formation's documents in key order, and keeps the first matches in sort order.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use peat_gateway_api_types::{ObservedVersion, QueryResult};
+use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::record::Document;
+use peat_gateway_state::{ReadError, query};
+use serde_json::Value;
+
+use super::fields::COLUMNS_MAX;
+use super::filter::{Candidate, WHOLE_VALUE};
+use super::order::{self, Rank, SortValue};
+use super::{InvalidQuery, Query, Source, invalid, position};
+
+/// The number of head records that are read at a time.
+const HEADS_PER_READ: usize = 256;
+/// Size of the matches' keys and sort values at which the limit is lowered. A page never reaches it.
+const FOUND_BYTES_MAX: usize = 16 << 20;
+/// Size of the content at which a page, or a part of an export, is cut short.
+const PAGE_BYTES: usize = 4 << 20;
+
+/// How much of a formation a scan has to examine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Extent {
+    /// Only enough for the page, unless the query sorts.
+    Page,
+    /// Everything, to count the matches.
+    Total,
+    /// Everything, to also collect the paths of the matches' fields.
+    Columns,
+}
+
+/// A query in progress. All of its steps must read the same view.
+pub struct Scan {
+    pub(super) query: Query,
+    extent: Extent,
+    pub(super) limit: usize,
+    /// The last match of the previous page.
+    after: Option<Rank>,
+    /// The last document that was examined.
+    examined: Option<DocumentKey>,
+    is_done: bool,
+    /// The first `limit + 1` matches that follow `after`.
+    pub(super) found: BTreeSet<Rank>,
+    found_bytes: usize,
+    /// The last match that was returned.
+    returned: Option<Rank>,
+    total: u64,
+    unknown: u64,
+    is_forgotten: bool,
+    pub(super) columns: BTreeSet<String>,
+}
+
+impl Scan {
+    /// Starts a scan for the `limit` matches that follow a cursor.
+    ///
+    /// # Errors
+    /// The cursor belongs to another order.
+    pub fn new(
+        query: Query,
+        extent: Extent,
+        limit: usize,
+        cursor: Option<&str>,
+    ) -> Result<Self, InvalidQuery> {
+        let after = cursor.map(|cursor| {
+            let parsed = serde_json::from_str::<(Option<(String, bool)>, Rank)>(cursor).ok();
+            let rank = parsed.filter(|(sort, _)| *sort == query.sort).map(|(_, rank)| rank);
+            rank.ok_or_else(|| invalid("cursor", "belongs to a different sort order"))
+        });
+        let after = after.transpose()?;
+        let extent =
+            if query.sort.is_some() && extent == Extent::Page { Extent::Total } else { extent };
+        let resumed = after.as_ref().filter(|_| extent == Extent::Page);
+        Ok(Self {
+            examined: resumed.map(|(_, key)| DocumentKey::from_trusted(key)),
+            query,
+            extent,
+            limit,
+            after,
+            is_done: false,
+            found: BTreeSet::new(),
+            found_bytes: 0,
+            returned: None,
+            total: 0,
+            unknown: 0,
+            is_forgotten: false,
+            columns: BTreeSet::new(),
+        })
+    }
+
+    /// Whether a page can be returned before the scan is done. The next page then continues the scan.
+    pub fn may_pause(&self) -> bool {
+        self.extent == Extent::Page
+    }
+
+    /// Returns the number of matches so far.
+    pub fn total(&self) -> u64 {
+        self.total
+    }
+
+    /// Whether no match can be missing from the documents that were examined.
+    pub fn is_complete(&self) -> bool {
+        self.unknown == 0 && !self.is_forgotten
+    }
+
+    /// Examines at least one document, and further ones until the deadline. Returns whether the scan is done.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    pub fn step(&mut self, source: &mut Source<'_>, deadline: Instant) -> Result<bool, ReadError> {
+        let (reader, formation) = (source.reader, source.formation);
+        if let Some(at) = self.query.at {
+            self.is_forgotten =
+                at < query::document_totals(reader, formation.0, formation.1)?.forgotten_at;
+        }
+        while !self.is_done {
+            let mut heads = Vec::with_capacity(HEADS_PER_READ);
+            query::scan_documents(
+                reader,
+                formation,
+                &self.query.prefix,
+                self.examined.as_ref(),
+                &mut |key, head| {
+                    heads.push((key, head));
+                    heads.len() < HEADS_PER_READ
+                },
+            )?;
+            let is_last = heads.len() < HEADS_PER_READ;
+            for (key, head) in heads {
+                self.examine(source, &key, &head)?;
+                self.examined = Some(key);
+                self.is_done = self.may_pause() && self.found.len() > self.limit;
+                if self.is_done || Instant::now() >= deadline {
+                    return Ok(self.is_done);
+                }
+            }
+            self.is_done = is_last;
+        }
+        Ok(true)
+    }
+
+    fn examine(
+        &mut self,
+        source: &mut Source<'_>,
+        key: &DocumentKey,
+        head: &Document,
+    ) -> Result<(), ReadError> {
+        let query = &self.query;
+        if query.collection.as_ref().is_some_and(|name| name != key.collection()) {
+            return Ok(());
+        }
+        let mut content = Value::Null;
+        let version = if query.reads_content()
+            || query.at.is_some()
+            || head.deleted
+            || self.extent == Extent::Columns
+        {
+            let Some(version) = source.version((key, head), query.at)? else {
+                self.unknown += 1;
+                return Ok(());
+            };
+            match version.json.as_deref().map(serde_json::from_str) {
+                None => return Ok(()),
+                Some(Ok(parsed)) => content = parsed,
+                Some(Err(_)) => {
+                    self.unknown += 1;
+                    return Ok(());
+                }
+            }
+            version
+        } else {
+            Source::without_content(head)
+        };
+        let sender = source.names_of(version.sender)?;
+        let candidate = Candidate { key, modified: version.modified, sender, content: &content };
+        let is_match = query.filter.as_ref().is_none_or(|filter| candidate.matches(filter))
+            && (query.words.is_empty() || candidate.contains(&query.words))
+            && query.bounds.is_none_or(|bounds| {
+                position::find(&content).is_some_and(|at| bounds.contains(at))
+            });
+        if !is_match {
+            return Ok(());
+        }
+        self.total += 1;
+        let rank = order::rank(&candidate, query.sort.as_ref());
+        if self.after.as_ref().is_none_or(|after| rank > *after) {
+            self.found_bytes += order::bytes(&rank);
+            self.found.insert(rank);
+        }
+        if self.found_bytes > FOUND_BYTES_MAX {
+            self.limit = self.limit.min(self.found.len() - 1);
+        }
+        if self.found.len() > self.limit + 1 {
+            self.found_bytes -= self.found.pop_last().as_ref().map_or(0, order::bytes);
+        }
+        if self.extent == Extent::Columns {
+            add_columns(&mut self.columns, None, &content);
+        }
+        Ok(())
+    }
+
+    /// Removes up to `limit` matches from the front, and describes them. Stops early at the deadline.
+    pub(super) fn take(
+        &mut self,
+        source: &mut Source<'_>,
+        limit: usize,
+        deadline: Instant,
+    ) -> Result<Vec<ObservedVersion>, ReadError> {
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while rows.len() < limit
+            && bytes < PAGE_BYTES
+            && (rows.is_empty() || Instant::now() < deadline)
+            && let Some(rank) = self.found.pop_first()
+        {
+            let key = DocumentKey::from_trusted(&rank.1);
+            let head = source.head(&key)?.unwrap_or_default();
+            // A match on its metadata alone is listed even if its content can't be decoded.
+            let version = source.version((&key, &head), self.query.at)?;
+            let version = version.unwrap_or_else(|| Source::without_content(&head));
+            let row = source.describe(&key, &version, &self.query.fields)?;
+            bytes += row.content.get().len();
+            rows.push(row);
+            self.returned = Some(rank);
+        }
+        Ok(rows)
+    }
+
+    /// Returns the page, which is cut short at the deadline. Its `next_cursor` is for [`Scan::new`].
+    ///
+    /// # Errors
+    /// The state can't be read.
+    pub fn page(
+        &mut self,
+        source: &mut Source<'_>,
+        deadline: Instant,
+    ) -> Result<QueryResult, ReadError> {
+        let mut result = QueryResult::default();
+        result.documents = self.take(source, self.limit, deadline)?;
+        let last = match (self.found.is_empty(), self.is_done) {
+            (true, true) => None,
+            (true, false) => self.examined.as_ref().map(|key| (SortValue::Absent, key.to_string())),
+            (false, _) => self.returned.clone(),
+        };
+        result.next_cursor =
+            last.map(|rank| serde_json::json!([self.query.sort, rank]).to_string());
+        result.total = (!self.may_pause()).then_some(self.total);
+        (result.unknown, result.complete) = (self.unknown, self.is_complete());
+        Ok(result)
+    }
+}
+
+/// Adds the dotted paths of everything that isn't an object, until there are too many.
+fn add_columns(columns: &mut BTreeSet<String>, path: Option<String>, value: &Value) {
+    match value {
+        _ if columns.len() > COLUMNS_MAX => {}
+        Value::Object(members) => members.iter().for_each(|(name, value)| {
+            let inner = path.as_ref().map_or_else(|| name.clone(), |path| format!("{path}.{name}"));
+            add_columns(columns, Some(inner), value);
+        }),
+        _ => drop(columns.insert(path.unwrap_or_else(|| WHOLE_VALUE.to_owned()))),
+    }
+}

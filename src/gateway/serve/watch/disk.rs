@@ -1,0 +1,144 @@
+//! Forecasts when this node's disk will be full, and warns from a week before.
+//!
+//! Free space is a sawtooth, because compactions and log purges return space. So a window is split into quarters, and
+//! only the most free space of each counts. The rate is the smallest decline from one quarter to the next, so that a
+//! single large file isn't mistaken for a trend.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use peat_gateway_host::periodic::Periodic;
+use peat_gateway_host::problems::ProblemKind;
+use peat_gateway_metrics::{catalog, register};
+
+use super::Context;
+
+/// Interval between samples, in seconds.
+const SAMPLE_S: u64 = 30;
+/// The numbers of samples from which a rate is derived: ten minutes, one hour, six hours and a day.
+const WINDOWS: [usize; 4] = [20, 120, 720, 2880];
+/// A window forecasts at most this multiple of its own length.
+const REACH_FACTOR: u64 = 100;
+/// Maximum time that is forecast, in seconds.
+const HORIZON_S: u64 = 7 * 86_400;
+/// The number of samples for which a forecast outlasts its evidence, so that the warning doesn't flap.
+const HOLD_SAMPLES: u32 = 60;
+
+/// Keeps the metric and the problem up to date for as long as it is polled.
+pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
+    let (gauge, mut forecast) =
+        (register(&registry, catalog::DISK_FULL_IN_SECONDS.int_gauge()), Forecast::default());
+    let refresh = async move || {
+        let space = handle.health().space;
+        // The size is 0 until the disk has been measured, and if its monitor is turned off.
+        let full_in_s = (space.total_bytes > 0).then(|| forecast.add(space.free_bytes)).flatten();
+        gauge.set(full_in_s.map_or(-1, u64::cast_signed));
+        problems.report(ProblemKind::DISK_FORECAST, full_in_s.map(problem));
+        Ok(())
+    };
+    Periodic::new("forecast disk usage", Duration::from_secs(SAMPLE_S)).run(refresh).await;
+}
+
+#[derive(Default)]
+struct Forecast {
+    /// Free bytes, newest first.
+    samples: VecDeque<u64>,
+    /// The latest rate that gave a forecast, in bytes per second, and the number of samples since.
+    held: Option<(f64, u32)>,
+}
+
+impl Forecast {
+    /// Adds a sample, and returns the seconds until the disk is full.
+    fn add(&mut self, free_bytes: u64) -> Option<u64> {
+        self.samples.push_front(free_bytes);
+        self.samples.truncate(WINDOWS[WINDOWS.len() - 1]);
+        let full_in_s = |rate: f64| (free_bytes as f64 / rate) as u64;
+        let samples = &*self.samples.make_contiguous();
+        let rates = WINDOWS.into_iter().filter_map(|window| {
+            let reach_s = (window as u64 * SAMPLE_S * REACH_FACTOR).min(HORIZON_S);
+            rate(samples.get(..window)?).filter(|rate| full_in_s(*rate) <= reach_s)
+        });
+        self.held = match (rates.reduce(f64::max), self.held) {
+            (Some(rate), _) => Some((rate, 0)),
+            // Freeing much space ends the warning at once.
+            (None, Some((rate, age))) if age < HOLD_SAMPLES && full_in_s(rate) <= 2 * HORIZON_S => {
+                Some((rate, age + 1))
+            }
+            (None, _) => None,
+        };
+        self.held.map(|(rate, _)| full_in_s(rate))
+    }
+}
+
+/// Returns the bytes per second by which the free space has declined throughout a window; `None` if it hasn't.
+fn rate(window: &[u64]) -> Option<f64> {
+    let quarter = window.len() / 4;
+    let peaks: Vec<u64> =
+        window.chunks(quarter).filter_map(|samples| samples.iter().copied().max()).collect();
+    let decline = peaks
+        .windows(2)
+        .map(|pair| pair[1].saturating_sub(pair[0]))
+        .min()
+        .filter(|bytes| *bytes > 0)?;
+    Some(decline as f64 / (quarter as u64 * SAMPLE_S) as f64)
+}
+
+fn problem(full_in_s: u64) -> String {
+    let time = match full_in_s {
+        0..5400 => "an hour or less".to_owned(),
+        5400..129_600 => format!("about {} hours", (full_in_s + 1800) / 3600),
+        _ => format!("about {} days", (full_in_s + 43_200) / 86_400),
+    };
+    format!(
+        "at the current rate, the disk will be full in {time}, and writes stop shortly before; enlarge it, or limit \
+         the history with `peat-gateway org set-retention`"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GIB: u64 = 1 << 30;
+
+    /// Returns the forecast after each sample of a day. `used` maps the second to the bytes in use, of 20 GiB.
+    fn forecasts(used: impl Fn(u64) -> u64) -> Vec<Option<u64>> {
+        let mut forecast = Forecast::default();
+        (0..2880).map(|sample| forecast.add(20 * GIB - used(sample * SAMPLE_S))).collect()
+    }
+
+    #[test]
+    fn hundred_changes_per_second_are_announced_days_ahead_despite_compactions() {
+        for period_s in [60, 300, 840] {
+            let all =
+                forecasts(|second| second * 100 * 699 + second % period_s * (256 << 20) / period_s);
+            let first = all.iter().position(Option::is_some).unwrap();
+            assert!(first as u64 * SAMPLE_S <= 6 * 3600, "{period_s}: {first}");
+            assert!(all[720..].iter().all(Option::is_some), "{period_s}: the warning flaps");
+            assert!(
+                problem(all[2879].unwrap()).contains("about 3 days"),
+                "{period_s}: {:?}",
+                all[2879]
+            );
+        }
+    }
+
+    #[test]
+    fn steady_sawtooth_single_file_and_slow_growth_are_no_trend() {
+        let shapes: [fn(u64) -> u64; 3] = [
+            |second| second % 300 * (1 << 20),
+            |second| if second > 9000 { 15 * GIB } else { 0 },
+            |second| second * 5000,
+        ];
+        for shape in shapes {
+            assert!(forecasts(shape).iter().all(Option::is_none));
+        }
+    }
+
+    #[test]
+    fn warning_ends_when_the_growth_does() {
+        let all = forecasts(|second| second.min(3600) * (2 << 20));
+        assert!(problem(all[119].unwrap()).contains("about 2 hours"));
+        assert_eq!(all[480], None);
+    }
+}
