@@ -55,6 +55,7 @@ mod memory;
 mod mesh_enrollment;
 mod monitoring;
 mod netns;
+mod operations;
 mod overload;
 mod overview;
 mod packaging;

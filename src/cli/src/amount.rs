@@ -78,6 +78,22 @@ pub(super) fn timestamp(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "expected the year first, such as 2026-03-01, '2026-03-01 14:30' (UTC) or 2026-03-01T14:30:00+01:00".to_owned())
 }
 
+/// Parses a [`timestamp`], or a duration with a unit as that long ago.
+///
+/// # Errors
+/// The text is neither. The message completes "invalid value: …".
+pub(super) fn past(text: &str) -> Result<u64, String> {
+    let ago = text.trim().trim_end_matches("ago").trim_end();
+    match milliseconds(ago) {
+        Ok(ms) if ago.ends_with(char::is_alphabetic) => {
+            Ok(peat_gateway_host::clock::unix_ms().saturating_sub(ms))
+        }
+        _ => {
+            timestamp(text).map_err(|expected| format!("{expected}; or how long ago, such as 24h"))
+        }
+    }
+}
+
 /// Parses a size into bytes.
 ///
 /// # Errors

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::{
-    DocumentChangesQuery, DocumentDecodingQuery, DocumentFilterQuery, DocumentForm, DocumentOrder,
-    DocumentOrderQuery, DocumentQuery, PageQuery,
+    AsOfQuery, DocumentChangesQuery, DocumentDecodingQuery, DocumentFilterQuery, DocumentForm,
+    DocumentOrder, DocumentOrderQuery, DocumentQuery, PageQuery,
 };
 use peat_gateway_api_types::{
     CollectionCount, DocumentChange, DocumentCounts, DocumentField, DocumentStatus, DocumentView,
@@ -19,7 +19,7 @@ use super::fields::{columns, field};
 use super::names::FormationArgument;
 use super::newest::Pages;
 use super::output::{Column, Format};
-use super::{Connection, Context, Exit, Failure, confirm, output};
+use super::{Connection, Context, Exit, Failure, amount, confirm, document_query, output};
 
 /// Arguments of `document`.
 #[derive(Args, Debug)]
@@ -46,19 +46,28 @@ enum Verb {
         #[arg(short = 'n', long)]
         lines: Option<usize>,
     },
+    /// Find documents by their content, now or in the past, and export them
+    Query(Box<document_query::Query>),
     /// Show the number and size of documents per collection
     Count(Selection),
     /// Show a document's content; for a diverged document, also each version and the devices that hold it
     Get(Version),
     /// List a document's fields with their type, last change and its source, previous value and concurrent values
     Fields(Version),
-    /// List a document's changes, newest first
+    /// List the changes of a document's current history, newest first; see `versions` for a latest-only document
     Changes {
         #[command(flatten)]
         target: Target,
         /// Maximum number of changes to list
         #[arg(short = 'n', long, default_value_t = 50)]
         lines: usize,
+    },
+    /// List the versions of a document that its collection's policy has kept, newest first
+    Versions {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        options: document_query::VersionOptions,
     },
     /// Show why a document is deleted, and whether an erasure or a resolution is in progress
     Status(Target),
@@ -133,6 +142,9 @@ struct Version {
     /// Show the document as of these comma-separated change hashes
     #[arg(long, value_name = "HASHES")]
     heads: Option<String>,
+    /// Show the document as of this time, such as '2026-03-01 14:30' (UTC), or this long ago, such as 24h
+    #[arg(long, value_name = "TIME", value_parser = amount::past, conflicts_with_all = ["heads", "stored"])]
+    at: Option<u64>,
     /// Show an attachment record, or the payload of a message of peat-node's NATS bridge, as JSON
     #[arg(long)]
     decode: bool,
@@ -202,6 +214,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let lines = lines.unwrap_or(usize::MAX);
             let pages = Pages::fetch(client, lines, field!(PageQuery: cursor), page).await?;
             context.rows(COLUMNS, &pages.into_rows())
+        }
+        Verb::Query(query) => return query.run(&context, org).await,
+        Verb::Versions { target, options } => {
+            let (app, document) = target.ids()?;
+            return options.run(&context, (org, &app, &document)).await;
         }
         Verb::Count(selection) => {
             let request =
@@ -312,10 +329,13 @@ impl Version {
         let mut decoding = DocumentDecodingQuery::default();
         (decoding.decode, decoding.decrypt) =
             (self.decode.then_some(true), self.decrypt.then_some(true));
-        Ok(requests::get_document(org, app, document).query(&decoding).query(&DocumentQuery {
-            form: self.stored.then_some(DocumentForm::Stored),
-            heads: self.heads,
-            fields: with_fields.then_some(true),
-        }))
+        Ok(requests::get_document(org, app, document)
+            .query(&decoding)
+            .query(&AsOfQuery::new(self.at))
+            .query(&DocumentQuery {
+                form: self.stored.then_some(DocumentForm::Stored),
+                heads: self.heads,
+                fields: with_fields.then_some(true),
+            }))
     }
 }

@@ -20,7 +20,9 @@ mod connection_text;
 mod contexts;
 mod declarative;
 mod decoding;
+mod device;
 mod document;
+mod document_query;
 mod enrollment;
 pub mod examples;
 mod fields;
@@ -40,6 +42,7 @@ mod links;
 mod login;
 mod names;
 mod newest;
+mod notifier;
 mod org;
 pub mod output;
 mod overview;
@@ -148,6 +151,32 @@ pub enum Command {
     Snapshot(snapshot::Arguments),
     /// Collect status, redacted configuration, metrics and recent problems from all nodes into one file
     SupportBundle(support_bundle::Arguments),
+}
+
+/// Further client commands. [`Command`] is exhaustive, so it can't get more variants.
+#[derive(Subcommand, Debug)]
+#[non_exhaustive]
+pub enum MonitoringCommand {
+    /// See which devices are in contact, and set how often they are expected
+    Device(device::Arguments),
+    /// List the current problems of organizations: silent devices, quotas, sinks and incomplete formations
+    Problems(notifier::ProblemsArguments),
+    /// Manage the webhooks that are told about problems and their resolution
+    Notifier(notifier::Arguments),
+}
+
+impl MonitoringCommand {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// The command failed.
+    pub fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::Device(arguments) => on_this_thread(device::run(arguments))?,
+            Self::Problems(arguments) => on_this_thread(notifier::problems(arguments))?,
+            Self::Notifier(arguments) => on_this_thread(notifier::run(arguments))?,
+        }
+    }
 }
 
 impl Command {

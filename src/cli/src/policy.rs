@@ -62,6 +62,9 @@ pub(crate) struct Set {
     /// How long a disconnected device still counts as holding its documents [default: 24h]
     #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds)]
     absence: Option<u64>,
+    /// Keep each observed version for this long after it was superseded, for `document versions` and `--at`
+    #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds, conflicts_with = "ignore")]
+    keep_versions: Option<u64>,
     /// Don't ask for confirmation
     #[arg(short, long)]
     yes: bool,
@@ -99,13 +102,14 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
                 (set.expire_after, set.absence, set.version_fields);
             (rule.expire_unheld, rule.soft_delete, rule.ignore) =
                 (set.expire_unheld, set.soft_delete, set.ignore);
+            rule.keep_versions_ms = set.keep_versions;
             insert(&mut body.policies, rule);
             set.yes
         }
     };
     if deletes_more(&stored.policies, &body) {
         eprintln!(
-            "This applies to the stored documents of {app} too, and deletes those that it covers with their history."
+            "This applies to the stored documents of {app} too, and deletes the documents or the kept versions that it covers."
         );
         confirm::ask(is_confirmed)?;
     }
@@ -143,13 +147,14 @@ fn print(context: &Context, view: &PoliciesView) -> Result<(), Failure> {
             (false, true) => "never".to_owned(),
             (false, false) => expiry.join(", "),
         };
-        json!({"collection": rule.collection, "expires": expires, "soft": rule.soft_delete, "fields": rule.version_fields.join(", ")})
+        json!({"collection": rule.collection, "expires": expires, "soft": rule.soft_delete, "fields": rule.version_fields.join(", "), "kept": rule.keep_versions_ms.map(amount::format_duration)})
     };
     let columns = [
         ("COLLECTION", "/collection"),
         ("EXPIRES", "/expires"),
         ("SOFT DELETE", "/soft"),
         ("VERSION FIELDS", "/fields"),
+        ("KEEPS VERSIONS", "/kept"),
     ];
     context.print_rows(&columns, &view.policies.iter().map(row).collect::<Vec<Value>>())
 }

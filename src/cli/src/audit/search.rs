@@ -1,7 +1,5 @@
 //! `audit list`, `audit count` and `audit export`.
 
-use std::io::{self, Write as _};
-
 use clap::Args;
 use clap::builder::TypedValueParser;
 use peat_gateway_api_types::audit::entry::{AuditEntryView, summary};
@@ -168,14 +166,7 @@ impl Export {
         let request = (org.map_or_else(requests::export_cluster_audit, requests::export_audit))
             .query(&self.conditions.query(org)?)
             .query(&AuditFormatQuery { format: Some(self.format) });
-        let mut export = context.client.stream(request).await?;
-        while let Some(chunk) = export.chunk().await? {
-            match io::stdout().write_all(&chunk) {
-                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
-                written => written?,
-            }
-        }
-        Ok(io::stdout().flush()?)
+        crate::document_query::copy_to_stdout(context.client.stream(request).await?).await
     }
 }
 

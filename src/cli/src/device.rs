@@ -1,0 +1,244 @@
+//! `device`: which devices are in contact, and what is expected of them.
+
+use std::collections::BTreeMap;
+
+use clap::{Args, Subcommand};
+use peat_gateway_api_types::{DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate};
+use peat_gateway_client::requests;
+use peat_gateway_config::Process;
+use serde_json::{Value, json};
+
+use super::amount::{self, format_duration, format_size, format_timestamp};
+use super::names::FormationArgument;
+use super::output::{self, Column, Format};
+use super::{Connection, Context, Failure};
+
+/// Arguments of `device`.
+#[derive(Args, Debug)]
+pub struct Arguments {
+    #[command(flatten)]
+    connection: Connection,
+    /// Organization ID or display name [default: the context's]
+    #[arg(long, global = true)]
+    org: Option<String>,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand, Debug)]
+enum Verb {
+    /// List a formation's devices with their states
+    List {
+        #[command(flatten)]
+        app: FormationArgument,
+        /// Only devices in this state
+        #[arg(long, value_parser = ["connected", "disconnected", "silent", "retired", "never_seen"], ignore_case = true)]
+        state: Option<String>,
+    },
+    /// Show a device's state, its link, and a week of contacts
+    Get(Target),
+    /// Show or set how often a formation's devices, or one of them, are expected to make contact
+    Expect {
+        #[command(flatten)]
+        selection: Selection,
+        /// A device is silent after this long without contact, such as `15m`
+        #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds)]
+        every: Option<u64>,
+        /// Remove the interval. A device then has the formation's
+        #[arg(long, conflicts_with = "every")]
+        remove: bool,
+        /// Count an update of the document `COLLECTION:<node ID>` as contact, whoever relays it; '' turns that off
+        #[arg(long, value_name = "COLLECTION", conflicts_with = "device")]
+        heartbeat_collection: Option<String>,
+    },
+    /// Keep planned silence from being a problem
+    Mute {
+        #[command(flatten)]
+        selection: Selection,
+        /// How long the silence is planned for, such as `8h`
+        #[arg(long = "for", value_name = "DURATION", value_parser = amount::milliseconds)]
+        duration: u64,
+    },
+    /// End the muting early
+    Unmute(Selection),
+    /// Expect no more contact from a device, until it returns. Its certificate stays valid
+    Retire(Target),
+    /// Expect contact from a retired device again
+    Reinstate(Target),
+}
+
+#[derive(Args, Debug)]
+struct Target {
+    /// Formation ID
+    formation: String,
+    /// Node ID or endpoint ID
+    device: String,
+}
+
+#[derive(Args, Debug)]
+struct Selection {
+    #[command(flatten)]
+    app: FormationArgument,
+    /// Only this device, by node ID or endpoint ID
+    #[arg(long)]
+    device: Option<String>,
+}
+
+const COLUMNS: &[Column] = &[
+    ("DEVICE", "/device"),
+    ("STATE", "/state"),
+    ("LAST CONTACT", "/contact"),
+    ("EXPECTED EVERY", "/interval"),
+    ("MUTED UNTIL", "/muted"),
+    ("VIA", "/via"),
+];
+const CONTACT_COLUMNS: &[Column] = &[
+    ("HOUR", "/hour"),
+    ("MINUTES CONNECTED", "/minutes"),
+    ("CONNECTIONS", "/connections"),
+    ("RECEIVED", "/received"),
+    ("ROUND TRIP", "/round_trip"),
+    ("LOSS", "/loss"),
+];
+
+/// Runs the subcommand.
+///
+/// # Errors
+/// The gateway rejects a request or is unreachable.
+pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let context = arguments.connection.connect(&Process)?;
+    let (org, mut update) = (&*context.org(arguments.org).await?, PresenceUpdate::default());
+    let of_selection = |selection: Selection| (selection.app.id(), selection.device);
+    let of_target = |target: Target| (target.formation, Some(target.device));
+    let (app, device) = match arguments.verb {
+        Verb::List { app, state } => return list(&context, (org, &app.id()), state).await,
+        Verb::Get(target) => of_target(target),
+        Verb::Expect { selection, every, remove, heartbeat_collection } => {
+            (update.interval_ms, update.heartbeat_collection) =
+                (if remove { Some(0) } else { every }, heartbeat_collection);
+            of_selection(selection)
+        }
+        Verb::Mute { selection, duration } => {
+            update.mute_ms = Some(duration);
+            of_selection(selection)
+        }
+        Verb::Unmute(selection) => {
+            update.mute_ms = Some(0);
+            of_selection(selection)
+        }
+        Verb::Retire(target) => {
+            update.retired = Some(true);
+            of_target(target)
+        }
+        Verb::Reinstate(target) => {
+            update.retired = Some(false);
+            of_target(target)
+        }
+    };
+    let (client, is_read) = (&context.client, update == PresenceUpdate::default());
+    match (device, is_read) {
+        (None, true) => {
+            print_formation(&context, &client.call(requests::get_presence(org, app)).await?)
+        }
+        (None, false) => print_formation(
+            &context,
+            &client.call(requests::update_presence(org, app, &update)).await?,
+        ),
+        (Some(device), true) => print_device(
+            &context,
+            &client.call(requests::get_device(org, app, device)).await?,
+            true,
+        ),
+        (Some(device), false) => print_device(
+            &context,
+            &client.call(requests::update_device(org, app, device, &update)).await?,
+            false,
+        ),
+    }
+}
+
+async fn list(
+    context: &Context,
+    (org, app): (&str, &str),
+    state: Option<String>,
+) -> Result<(), Failure> {
+    let response = context.client.list(requests::list_devices(org, app)).await?;
+    let all: Vec<DevicePresenceView> = response.decode()?;
+    let listed = all.iter().filter(|device| {
+        state.as_ref().is_none_or(|state| state.eq_ignore_ascii_case(&device.state))
+    });
+    if context.format == Format::Json {
+        return Ok(output::write(&output::json(&json!(listed.collect::<Vec<_>>())))?);
+    }
+    let names: BTreeMap<&str, &str> =
+        all.iter().map(|device| (&*device.endpoint_id, name(device))).collect();
+    let relays = context.client.call(requests::list_relays(org, app)).await?;
+    let via: BTreeMap<&str, &str> = relays
+        .iter()
+        .map(|relay| (&*relay.endpoint_id, names.get(&*relay.via).copied().unwrap_or(&relay.via)))
+        .collect();
+    let rows: Vec<Value> =
+        listed.map(|device| row(device, via.get(&*device.endpoint_id).copied())).collect();
+    context.print_rows_in_full(COLUMNS, &rows)
+}
+
+fn name(device: &DevicePresenceView) -> &str {
+    device.node_id.as_deref().unwrap_or(&device.endpoint_id)
+}
+
+fn row(device: &DevicePresenceView, via: Option<&str>) -> Value {
+    json!({
+        "device": name(device),
+        "state": device.state.replace('_', " "),
+        "contact": device.last_contact.map(format_timestamp),
+        "interval": device.interval_ms.map(format_duration),
+        "muted": device.muted_until.map(format_timestamp),
+        "via": via,
+    })
+}
+
+fn print_device(
+    context: &Context,
+    detail: &DeviceDetail,
+    with_contacts: bool,
+) -> Result<(), Failure> {
+    if context.format == Format::Json {
+        return Ok(output::write(&output::json(&json!(detail)))?);
+    }
+    let mut record = row(&detail.presence, None);
+    record["outstanding"] = json!(detail.link.as_ref().map(|link| link.outstanding));
+    record["documents"] = detail.outstanding_documents.join(", ").into();
+    let further = [("OUTSTANDING", "/outstanding"), ("OUTSTANDING DOCUMENTS", "/documents")];
+    context.print_record(&[&COLUMNS[..COLUMNS.len() - 1], &further].concat(), &record)?;
+    let contacts = detail.contacts.iter().rev().filter(|_| with_contacts).map(|hour| {
+        json!({
+            "hour": format_timestamp(hour.began_at),
+            "minutes": hour.minutes.len(),
+            "connections": hour.connections,
+            "received": format_size(hour.received_bytes),
+            "round_trip": hour.round_trip_ms.map(|ms| format!("{ms} ms")),
+            "loss": hour.loss.map(|loss| format!("{:.1} %", loss * 100.0)),
+        })
+    });
+    context.print_details(CONTACT_COLUMNS, &contacts.collect::<Vec<_>>())
+}
+
+fn print_formation(context: &Context, presence: &FormationPresence) -> Result<(), Failure> {
+    let mut record = json!(presence);
+    if context.format == Format::Table {
+        record["interval"] = json!(presence.interval_ms.map(format_duration));
+        record["until"] = json!(presence.muted_until.map(format_timestamp));
+    }
+    let columns = [
+        ("EXPECTED EVERY", "/interval"),
+        ("HEARTBEAT COLLECTION", "/heartbeat_collection"),
+        ("MUTED UNTIL", "/until"),
+        ("CONNECTED", "/connected"),
+        ("DISCONNECTED", "/disconnected"),
+        ("SILENT", "/silent"),
+        ("SILENT AND MUTED", "/muted"),
+        ("RETIRED", "/retired"),
+        ("NEVER SEEN", "/never_seen"),
+    ];
+    context.print_record(&columns, &record)
+}

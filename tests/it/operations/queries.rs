@@ -1,0 +1,171 @@
+//! "Which units have a battery below 20? Where was this one yesterday?"
+
+use serde_json::{Value, json};
+
+use crate::support::site::{Device, Site, run};
+
+fn column(rows: &Value, pointer: &str) -> Value {
+    rows.as_array()
+        .into_iter()
+        .flatten()
+        .map(|row| row.pointer(pointer).cloned().unwrap_or_default())
+        .collect()
+}
+
+/// Has a device write a position, and returns when the gateway observed it.
+async fn drive(site: &Site, device: &mut Device, (key, form): (&str, &str), step: u64) -> u64 {
+    device.send(&json!({"key": key, form: {"lat": 48, "lon": step, "step": step}}));
+    let document = site
+        .until(&format!("document get field {key}"), |one| one["content"]["step"] == step)
+        .await;
+    document["last_modified"].as_u64().expect("a time")
+}
+
+#[test]
+fn any_node_answers_a_query_and_exports_it_with_one_audit_entry() {
+    run(async || {
+        let site = Site::start(3, Vec::new()).await;
+        let mut device = site.join("truck", "");
+        for number in 0..120 {
+            let unit = json!({"battery": number, "name": format!("=Unit {number}"), "at": {"lat": 48, "lon": -number}});
+            let form = if number % 2 == 0 { "fields" } else { "json" };
+            device.send(&json!({"key": format!("units:{number:03}"), form: unit}));
+        }
+        site.until("document count field --collection units", |counts| counts["documents"] == 120)
+            .await;
+        device.send(&json!({"key": "units:001", "delete": "tombstone"}));
+        site.until("document status field units:001", |status| status["deleted"] == true).await;
+
+        for node in &site.cluster.nodes {
+            let query = "document query field --filter 'battery lt 4 and @sender eq \"truck\"' --sort -battery --fields battery";
+            let low = site.json(&format!("{query} --url {}", node.url()));
+            assert_eq!(
+                column(&low, "/content"),
+                json!([{"battery": 3}, {"battery": 2}, {"battery": 0}])
+            );
+        }
+        assert_eq!(
+            column(&site.json("document query field --text 'UNIT 117'"), "/doc_id"),
+            json!(["units:117"])
+        );
+        assert!(
+            site.cli("document query field --org acme --filter 'battery < 4'")
+                .failed(4)
+                .contains("eq, ne, lt")
+        );
+        let export = |format: &str| {
+            let command = format!(
+                "peat-gateway document query field --org acme --bbox -3.5,47,-1.5,49 --format {format}"
+            );
+            site.operator.run(&command).stdout
+        };
+        let csv = export("csv");
+        assert!(
+            csv.starts_with(
+                "\u{feff}doc_id,last_modified,at.lat,at.lon,battery,name\r\nunits:002,"
+            ),
+            "{csv}"
+        );
+        assert!(csv.ends_with("Z,48,-3,3,'=Unit 3\r\n"), "{csv}");
+        let features = &serde_json::from_str::<Value>(&export("geojson")).unwrap()["features"];
+        assert_eq!(column(features, "/geometry/coordinates"), json!([[-2.0, 48.0], [-3.0, 48.0]]));
+        assert_eq!(export("ndjson").lines().count(), 2);
+
+        let api = site.cluster.api(0);
+        let (mut path, mut pages) =
+            (Some("/orgs/acme/formations/field/query?collection=units&limit=10".to_owned()), 0);
+        while let Some(next) = path {
+            let cursor = api.read(&next).await["next_cursor"].as_str().map(str::to_owned);
+            path = cursor.map(|cursor| {
+                format!(
+                    "/orgs/acme/formations/field/query?collection=units&limit=10&cursor={cursor}"
+                )
+            });
+            pages += 1;
+        }
+        assert_eq!(pages, 12);
+        let entries = site
+            .until("audit list --formation field --target query/acme/field/units", |all| {
+                all[0].is_object()
+            })
+            .await;
+        assert!(entries.as_array().unwrap().len() <= 2, "{entries:#}");
+        let of_documents =
+            site.json("audit list --action read_document --target document/acme/field/units:002");
+        assert_eq!(of_documents, json!([]));
+    });
+}
+
+#[test]
+fn a_policy_keeps_versions_across_a_failover_until_they_expire_or_are_erased() {
+    run(async || {
+        let mut site = Site::start(3, Vec::new()).await;
+        let mut device = site.join("truck", "--history fresh");
+        site.until("document count field", |counts| counts["documents"] == 1).await;
+        let kinds = [("platforms:a", "json"), ("platforms:b", "fields"), ("orders:c", "fields")];
+        let unkept = drive(&site, &mut device, kinds[0], 1).await;
+        drive(&site, &mut device, kinds[0], 2).await;
+        site.json("formation policy set field '*' --keep-versions 1h");
+        let mut times = Vec::new();
+        for step in 3..7 {
+            if step == 5 {
+                site.fail_over().await;
+            }
+            for kind in kinds {
+                times.push(drive(&site, &mut device, kind, step).await);
+            }
+        }
+        let steps = |site: &Site, key: &str| {
+            column(&site.json(&format!("document versions field {key}")), "/content/step")
+        };
+        assert_eq!(steps(&site, "platforms:a"), json!([6, 5, 4, 3, 2]));
+        assert_eq!(
+            [steps(&site, "platforms:b"), steps(&site, "orders:c")],
+            [json!([6, 5, 4, 3]), json!([6, 5, 4, 3])]
+        );
+
+        let (api, formation) = (site.cluster.any(), "/orgs/acme/formations/field");
+        let at = async |time: u64| {
+            api.read(&format!(
+                "{formation}/query?at={time}&filter=@collection+ne+%22certificates%22"
+            ))
+            .await
+        };
+        for (time, steps) in [
+            (times[0] - 1, json!([2])),
+            (times[4], json!([3, 4, 4])),
+            (times[11], json!([6, 6, 6])),
+        ] {
+            let result = at(time).await;
+            assert_eq!(
+                (column(&result["documents"], "/content/step"), &result["complete"]),
+                (steps, &json!(true))
+            );
+        }
+        let unknown = at(unkept).await;
+        assert_eq!(
+            json!([unknown["documents"], unknown["unknown"], unknown["complete"]]),
+            json!([[], 1, false])
+        );
+        let document = |time: u64| format!("{formation}/documents/platforms:a?at={time}");
+        assert_eq!(api.read(&document(times[3])).await["content"]["step"], 4);
+        assert_eq!(api.get(&document(unkept)).await.unwrap().json()["code"], "version_not_kept");
+        let trail = api
+            .read(&format!(
+                "{formation}/documents/platforms:a/versions?from={}&until={}",
+                times[1], times[4]
+            ))
+            .await;
+        assert_eq!(column(&trail, "/position/longitude"), json!([4.0, 3.0]));
+
+        site.json("document erase field platforms:a --yes");
+        assert_eq!(steps(&site, "platforms:a"), json!([null]));
+        assert_eq!(api.get(&document(times[3])).await.unwrap().status, 404);
+        site.json("formation policy set field orders --keep-versions 1s --yes");
+        site.until("document versions field orders:c", |all| {
+            column(all, "/content/step") == json!([6])
+        })
+        .await;
+        assert_eq!(steps(&site, "platforms:b"), json!([6, 5, 4, 3]));
+    });
+}
