@@ -27,6 +27,8 @@ SINK = 'org="acme",sink="01J"'
 INFO = f'peat_sink_info{{{SINK},name="billing",type="Webhook"}}'
 STATE = f'peat_sink_state{{{SINK},state="%s"}}'
 FORMATION = 'peat_formation_completeness{org="acme",formation="field",status="%s"}'
+SILENT = 'peat_formation_devices{org="acme",formation="field",state="silent"}'
+LOST = 'peat_formation_lost{org="acme",formation="field"}'
 TOKEN = 'peat_token_expiry_timestamp_seconds{org="acme",kind="api",name="ci"}'
 LAG = f"peat_cdc_lag_seconds{{{SINK}}}"
 LETTERS = f"peat_sink_dead_letters{{{SINK}}}"
@@ -47,7 +49,9 @@ HEALTHY = {
     'peat_sinks{state="off"}': 0, LETTERS: 0, "peat_sink_dead_letters_all": 0, f"0:{LAG}": 299,
     "peat_cdc_lag_max_seconds": 0, "peat_ingress_up": 1, 'peat_ingress_dead_letters{org="acme"}': 0,
     "peat_ingress_dead_letters_all": 0, "peat_rollout_waiting": 0, "peat_idps_failing": 0,
-    "peat_formations_near_document_quota": 0,
+    "peat_formations_near_document_quota": 0, 'peat_quotas_near_limit{quota="max_cdc_sinks"}': 0,
+    "peat_disk_full_in_seconds": -1, "peat_notifiers_failing": 0, SILENT: 0, 'peat_devices{state="silent"}': 0,
+    LOST: 0, "peat_formations_lost": 0,
 }
 
 
@@ -86,6 +90,7 @@ READY_NODES = [(f"Only {count} of 3 nodes report that they are ready.", {}) for 
 NO_SCRAPE = [(f"Prometheus can't scrape gw-{pod}.", on(pod)) for pod in PODS]
 PROBLEMS = {
     TOKEN: 13 * DAY, "peat_tokens_expiring": 1,
+    SILENT: 2, 'peat_devices{state="silent"}': 2, LOST: 1, "peat_formations_lost": 1,
     FORMATION % "complete": None, FORMATION % "incomplete": 1, 'peat_mesh_completeness{status="incomplete"}': 1,
     STATE % "running": None, STATE % "waiting": 1, 'peat_sinks{state="waiting"}': 1,
     LETTERS: 2, "peat_sink_dead_letters_all": 2, f"0:{LAG}": 301, "0:peat_cdc_lag_max_seconds": 301,
@@ -142,10 +147,17 @@ CASES = {
     "a formation fills up": case(
         {"peat_formations_near_document_quota": 2},
         DocumentQuota=("Formations that use at least 80 % of their document quota: 2.", {})),
+    "limits are near, and a notifier fails": case(
+        {'peat_quotas_near_limit{quota="max_cdc_sinks"}': 3, "1:peat_disk_full_in_seconds": 3 * DAY, "peat_notifiers_failing": 1},
+        QuotaNearLimit=("Organizations or formations that are close to max_cdc_sinks: 3.", {"quota": "max_cdc_sinks"}),
+        DiskFillingUp=("The disk of gw-1 will be full in about 3d 0h 0m 0s.", on(1)),
+        NotifierFailing=("Notifiers that can't deliver their messages: 1.", {})),
     "problems of a tenant": case(
         PROBLEMS, minutes=HOUR,
         TokenExpiring=("The API token ci of acme expires within 14 days.", {"org": "acme", "kind": "api", "name": "ci"}),
         FormationIncomplete=("Formation acme/field may be missing data from its devices.", {"org": "acme", "formation": "field"}),
+        DevicesSilent=("Silent devices in acme/field: 2.", {"org": "acme", "formation": "field"}),
+        FormationLost=("Formation acme/field has no connected device.", {"org": "acme", "formation": "field"}),
         SinkBehind=("Sink acme/billing is lagging by more than 5 minutes.", NAMED),
         SinkFailing=("Sink acme/billing is not delivering events.", NAMED),
         SinkDeadLetters=("Dead letters of sink acme/billing: 2.", NAMED),
@@ -154,6 +166,8 @@ CASES = {
         PROBLEMS, token=False, minutes=HOUR,
         TokenExpiring=("A token expires within 14 days.", {}),
         FormationIncomplete=("A formation may be missing data from its devices.", {}),
+        DevicesSilent=("Silent devices: 2.", {}),
+        FormationLost=("A formation has no connected device.", {}),
         SinkBehind=("A sink is lagging by more than 5 minutes.", {}),
         SinkFailing=("A sink is not delivering events.", {}),
         SinkDeadLetters=("Dead letters of all sinks: 2.", {}),

@@ -205,6 +205,66 @@ groups:
           summary: "Formations that use at least 80 % of their document quota: {{ $value }}."
           description: "`GET /document-totals` names them. Let documents expire with `peat-gateway formation policy`, or raise the quota."
           runbook_url: "RUNBOOK#a-formation-nears-its-document-quota"
+      - alert: PeatGatewayQuotaNearLimit
+        expr: |-
+          max by (namespace, service, quota) (
+            peat_quotas_near_limit{SCOPE,quota!="max_documents_per_formation"} and on (pod) peat_cluster_is_ready{SCOPE} == 1
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Organizations or formations that are close to {{ $labels.quota }}: {{ $value }}."
+          description: "`peat-gateway problems` names them, and says what happens at the quota."
+          runbook_url: "RUNBOOK#an-organization-nears-a-quota"
+      - alert: PeatGatewayDiskFillingUp
+        expr: |-
+          min by (namespace, service, pod) (peat_disk_full_in_seconds{SCOPE}) >= 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.pod }} will be full in about {{ $value | humanizeDuration }}."
+          description: "Enlarge the volume, or limit the history with `peat-gateway org set-retention`."
+          runbook_url: "RUNBOOK#a-disk-is-filling-up"
+      - alert: PeatGatewayNotifierFailing
+        expr: |-
+          max by (namespace, service) (peat_notifiers_failing{SCOPE} and on (pod) peat_cluster_is_ready{SCOPE} == 1) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Notifiers that can't deliver their messages: {{ $value }}."
+          description: "`peat-gateway notifier list` shows the cause."
+          runbook_url: "RUNBOOK#a-notifier-fails"
+      - alert: PeatGatewayDevicesSilent
+        expr: |-
+          max by (namespace, service, org, formation) (
+            peat_formation_devices{SCOPE,state="silent"} and on (pod) peat_cluster_is_ready{SCOPE} == 1
+          ) > 0
+          or on (namespace, service) max by (namespace, service) (
+            peat_devices{SCOPE,state="silent"} and on (pod) peat_cluster_is_ready{SCOPE} == 1
+          ) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Silent devices{{ with $labels.org }} in {{ . }}/{{ $labels.formation }}{{ end }}: {{ $value }}.
+          description: "`peat-gateway problems` names them. Mute planned silence, or retire a device."
+          runbook_url: "RUNBOOK#devices-are-silent"
+      - alert: PeatGatewayFormationLost
+        expr: |-
+          max by (namespace, service, org, formation) (
+            peat_formation_lost{SCOPE} and on (pod) peat_cluster_is_ready{SCOPE} == 1
+          ) > 0
+          or on (namespace, service) max by (namespace, service) (
+            peat_formations_lost{SCOPE} and on (pod) peat_cluster_is_ready{SCOPE} == 1
+          ) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ with $labels.org }}Formation {{ . }}/{{ $labels.formation }}{{ else }}A formation{{ end }}
+            has no connected device.
+          description: "If that is normal, set a contact interval with `peat-gateway device expect`."
+          runbook_url: "RUNBOOK#devices-are-silent"
       - alert: PeatGatewayFormationIncomplete
         expr: |-
           max by (namespace, service, org, formation) (
