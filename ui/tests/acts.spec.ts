@@ -32,6 +32,7 @@ test('an organization and its formation are created, edited and deleted', async 
   await user.act('Credentials…');
   await user.click('I have saved it');
   await user.click(user.link('Devices'));
+  await user.click(user.link('Certificates'));
   const name = '<b>50% a/b?</b>';
   await user.act('Issue…', { 'Device name': name, 'Public key': newKey().public_key });
   await user.act('Eject…', { Reason: 'test', [`Type ${name} to confirm`]: name });

@@ -11,6 +11,7 @@ test('a rotation shows who has moved, and asks before it locks a device out', as
   await site.api('POST', `${formation}/certificates`, { node_id: 'truck', derive_key: true, tier: 'Edge' });
   await user.enter(site);
   await user.jump(app_id);
+  await user.click(user.link('Devices'));
   await user.click(user.link('Rotation'));
   await user.click('Rotate…');
   await user.click('Rotate');

@@ -71,6 +71,8 @@ test.each([
   [' /_/cluster/keys ', '/_/cluster/keys'],
   ['/orgs/a/formations/b/enrollments/ff', '/_/inbox?open=a/b/ff'],
   ['/orgs/a/formations/b/certificates/status', '/_/orgs/a/formations/b/certificates/status'],
+  ['/orgs/a/formations/b/presence', '/_/orgs/a/formations/b/devices'],
+  ['/cluster/notifiers/pager', '/_/cluster/notifiers'],
   ['orders:7781', undefined],
 ])('pasting %s leads to %s', (text, page) => {
   expect(pageOfPasted(text)).toBe(page);

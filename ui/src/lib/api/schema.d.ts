@@ -774,6 +774,58 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/cluster/notifiers": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the webhooks that are told about problems. */
+        get: operations["list_cluster_notifiers"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/cluster/notifiers/{notifier}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Creates a notifier, or replaces its settings. A new URL is told about all current problems. */
+        put: operations["set_cluster_notifier"];
+        post?: never;
+        /** Deletes a notifier. */
+        delete: operations["delete_cluster_notifier"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/cluster/notifiers/{notifier}/test": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Sends a test message from the node that receives the request. */
+        post: operations["test_cluster_notifier"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/cluster/release": {
         parameters: {
             query?: never;
@@ -1676,6 +1728,41 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/orgs/{org_id}/formations/{app_id}/devices": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the devices that have been connected or have a valid certificate, with their states. Revoked ones are omitted. */
+        get: operations["list_devices"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/devices/{device}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns a device, by node ID or endpoint ID, with its link and a week of contacts. */
+        get: operations["get_device"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        /** Sets a device's own contact interval, mutes it, or retires it. */
+        patch: operations["update_device"];
+        trace?: never;
+    };
     "/orgs/{org_id}/formations/{app_id}/documents": {
         parameters: {
             query?: never;
@@ -1774,6 +1861,23 @@ export interface paths {
         };
         /** Returns why a document is deleted, and whether an erasure or a resolution is still in progress. */
         get: operations["get_document_status"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists a document's current version and those that its collection's policy has kept, newest first. */
+        get: operations["list_document_versions"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1998,6 +2102,81 @@ export interface paths {
          *     those also require `organization:change-retention`, and fall under the two-person rule.
          */
         put: operations["set_policies"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/presence": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns what is expected of the formation's devices, and how many are in each state. */
+        get: operations["get_presence"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        /** Sets the formation's contact interval or heartbeat collection, or mutes all of its devices. */
+        patch: operations["update_presence"];
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/query": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Finds the documents that aren't deleted by their content, at the present or at a time in the past. All pages of a
+         *     query share one audit entry.
+         */
+        get: operations["query_documents"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/query/export": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Streams all matches of a query as a file, from one consistent view. The header `x-peat-total` has their number, and
+         *     `x-peat-complete` is `false` if one may be missing. A failure during streaming aborts the connection.
+         */
+        get: operations["export_documents"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/relays": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the devices that reach the gateway through others, as far as the keys of their documents show. */
+        get: operations["list_relays"];
+        put?: never;
         post?: never;
         delete?: never;
         options?: never;
@@ -2420,6 +2599,58 @@ export interface paths {
         get: operations["follow_journal"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/notifiers": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the webhooks that are told about problems. */
+        get: operations["list_notifiers"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/notifiers/{notifier}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Creates a notifier, or replaces its settings. A new URL is told about all current problems. */
+        put: operations["set_notifier"];
+        post?: never;
+        /** Deletes a notifier. */
+        delete: operations["delete_notifier"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/notifiers/{notifier}/test": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Sends a test message from the node that receives the request. */
+        post: operations["test_notifier"];
         delete?: never;
         options?: never;
         head?: never;
@@ -3010,6 +3241,26 @@ export interface paths {
          *     filter need not exist yet.
          */
         post: operations["validate_sink"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/problems": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Lists the current problems of the organizations that the caller can read. Those of the cluster and its nodes are in
+         *     `/cluster/health`.
+         */
+        get: operations["list_problems"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -3663,22 +3914,24 @@ export interface components {
         };
         /** @description The outcome of an enrollment, in the single-node gateway's form. */
         AuditDecision: {
-            /** @description The device got a certificate. */
-            Approved: {
-                /**
-                 * Format: int32
-                 * @description The permissions, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8 (administer).
-                 */
-                permissions: number;
-                /** @description The tier that the certificate grants. */
-                tier: components["schemas"]["TierName"];
-            };
+            Approved: components["schemas"]["AuditDecisionApproved"];
         } | {
-            /** @description The device got no certificate. */
-            Denied: {
-                /** @description The error code, or the reason that the single-node gateway recorded. */
-                reason: string;
-            };
+            Denied: components["schemas"]["AuditDecisionDenied"];
+        };
+        /** @description The device got a certificate. */
+        AuditDecisionApproved: {
+            /**
+             * Format: int32
+             * @description The permissions, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8 (administer).
+             */
+            permissions: number;
+            /** @description The tier that the certificate grants. */
+            tier: components["schemas"]["TierName"];
+        };
+        /** @description The device got no certificate. */
+        AuditDecisionDenied: {
+            /** @description The error code, or the reason that the single-node gateway recorded. */
+            reason: string;
         };
         /** @description One detail of an entry, such as a reason or a changed field. */
         AuditDetailView: {
@@ -4194,6 +4447,41 @@ export interface components {
          * @enum {string}
          */
         CompletenessStatus: "complete" | "catching_up" | "unknown" | "incomplete";
+        /** @description A device's connections during one hour. */
+        ContactHourView: {
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the hour began.
+             */
+            began_at: number;
+            /**
+             * Format: int64
+             * @description The number of connections that began.
+             */
+            connections: number;
+            /**
+             * Format: double
+             * @description The share of the packets to the device that were lost, from 0 to 1.
+             */
+            loss?: number | null;
+            /** @description The minutes of the hour, from 0 to 59, during which the device was connected. */
+            minutes: number[];
+            /**
+             * Format: int64
+             * @description Bytes received from the device.
+             */
+            received_bytes: number;
+            /**
+             * Format: int64
+             * @description The highest smoothed round-trip time.
+             */
+            round_trip_ms?: number | null;
+            /**
+             * Format: int64
+             * @description Bytes sent to the device.
+             */
+            sent_bytes: number;
+        };
         /** @description The number of dead letters selected by a redrive or a discard. */
         CountView: {
             /**
@@ -4500,6 +4788,17 @@ export interface components {
             /** @description The device's public key in hexadecimal, which identifies its enrollment request. */
             public_key: string;
         };
+        /** @description A device with its link and its contacts. */
+        DeviceDetail: components["schemas"]["DevicePresenceView"] & {
+            /** @description The hours of the last week in which it was connected, oldest first. */
+            contacts: components["schemas"]["ContactHourView"][];
+            link?: components["schemas"]["LinkView"] | null;
+            /**
+             * @description The keys of up to 20 of its outstanding documents, as far as the gateway knows them. Empty if the caller lacks
+             *     permission to read documents.
+             */
+            outstanding_documents: string[];
+        };
         /** @description A request for a device code. */
         DeviceEnrollmentForm: {
             /**
@@ -4507,6 +4806,42 @@ export interface components {
              *     provider.
              */
             idp_id?: string;
+        };
+        /** @description Whether a device is in contact. */
+        DevicePresenceView: {
+            /** @description The device's endpoint ID: 64 hexadecimal digits. */
+            endpoint_id: string;
+            /** @description Whether the device's interval overrides the formation's. */
+            has_own_interval: boolean;
+            /**
+             * Format: int64
+             * @description The device's own contact interval, or else the formation's.
+             */
+            interval_ms?: number | null;
+            /**
+             * Format: int64
+             * @description Unix time in ms of its last connection or relayed heartbeat, to within a minute.
+             */
+            last_contact?: number | null;
+            /**
+             * Format: int64
+             * @description Unix time in ms until which its silence isn't a problem; null unless the device or its formation is muted.
+             */
+            muted_until?: number | null;
+            /**
+             * @description The node ID in the device's certificate; null if it has no certificate, or if the caller lacks permission to
+             *     read certificates.
+             */
+            node_id?: string | null;
+            /** @description Whether an operator has retired the device. A connected one gets that state when it disconnects. */
+            retired: boolean;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the device entered the state; null if it was never seen.
+             */
+            since?: number | null;
+            /** @description `connected`; `disconnected`; `silent` once it has exceeded its contact interval; `retired`; or `never_seen`. */
+            state: string;
         };
         /** @description A device with a certificate. */
         DeviceView: components["schemas"]["CertificateView"] & {
@@ -5215,6 +5550,56 @@ export interface components {
             /** @description Replaces the list of mesh nodes that the gateway dials: `host:port` or `name@host:port`. */
             static_peers?: string[] | null;
         };
+        /** @description What is expected of a formation's devices, and how many are in each state. */
+        FormationPresence: {
+            /**
+             * Format: int64
+             * @description Devices with a connection to the gateway.
+             */
+            connected: number;
+            /**
+             * Format: int64
+             * @description Devices without a connection that aren't overdue.
+             */
+            disconnected: number;
+            /** @description An update of the document `<collection>:<node ID>` counts as contact with that device, whoever relays it. */
+            heartbeat_collection?: string | null;
+            /**
+             * Format: int64
+             * @description A device without an interval of its own is silent after this long without contact.
+             */
+            interval_ms?: number | null;
+            /**
+             * Format: int64
+             * @description Unix time in ms of the last contact, if no device is connected although one has no interval to explain that.
+             */
+            lost_since?: number | null;
+            /**
+             * Format: int64
+             * @description Devices that have exceeded their interval, and are muted.
+             */
+            muted: number;
+            /**
+             * Format: int64
+             * @description Unix time in ms until which no device's silence is a problem; null unless the formation is muted.
+             */
+            muted_until?: number | null;
+            /**
+             * Format: int64
+             * @description Devices that have a certificate and have never been in contact.
+             */
+            never_seen: number;
+            /**
+             * Format: int64
+             * @description Devices from which no contact is expected.
+             */
+            retired: number;
+            /**
+             * Format: int64
+             * @description Devices that have exceeded their interval, and aren't muted.
+             */
+            silent: number;
+        };
         /** @description A formation's status and size. */
         FormationSummary: {
             /** @description The formation's ID. */
@@ -5381,6 +5766,19 @@ export interface components {
         GatewayIdentity: {
             /** @description The gateway's endpoint ID, for devices that enroll over the mesh: 64 hexadecimal digits. */
             gateway_id: string;
+        };
+        /** @description A position in WGS 84. */
+        GeoPosition: {
+            /**
+             * Format: double
+             * @description Degrees north.
+             */
+            latitude: number;
+            /**
+             * Format: double
+             * @description Degrees east.
+             */
+            longitude: number;
         };
         /** @description A role, and the scope in which the role applies. */
         GrantView: {
@@ -5559,22 +5957,24 @@ export interface components {
         };
         /** @description What the old gateway decided about an enrollment. */
         ImportedDecision: {
-            /** @description The device was admitted. */
-            Approved: {
-                /**
-                 * Format: int32
-                 * @description The device's permissions, as recorded.
-                 */
-                permissions: number;
-                /** @description The device's tier. */
-                tier: components["schemas"]["TierName"];
-            };
+            Approved: components["schemas"]["ImportedDecisionApproved"];
         } | {
-            /** @description The device was denied. */
-            Denied: {
-                /** @description Why the device was denied. */
-                reason: string;
-            };
+            Denied: components["schemas"]["ImportedDecisionDenied"];
+        };
+        /** @description The device was admitted. */
+        ImportedDecisionApproved: {
+            /**
+             * Format: int32
+             * @description The device's permissions, as recorded.
+             */
+            permissions: number;
+            /** @description The device's tier. */
+            tier: components["schemas"]["TierName"];
+        };
+        /** @description The device was denied. */
+        ImportedDecisionDenied: {
+            /** @description Why the device was denied. */
+            reason: string;
         };
         /** @description A formation to import. Its certificates are valid for 24 hours, as they were. */
         ImportedFormation: {
@@ -6199,6 +6599,71 @@ export interface components {
             /** @description True for a voter, false for a learner. */
             voter: boolean;
         };
+        /** @description The settings of a webhook that is told about problems. */
+        NotifierBody: {
+            credentials?: components["schemas"]["Credentials"] | null;
+            /**
+             * Format: int64
+             * @description How many ms a problem must last before it is sent, and be gone before its resolution is. It is also the minimum
+             *     time between two messages about problems. Default: 30,000.
+             */
+            delay_ms?: number | null;
+            /** @description `json` (the default), or `slack` for the incoming webhooks of Slack and Mattermost. */
+            format?: string | null;
+            /**
+             * Format: int64
+             * @description Sends a heartbeat after this many ms without a message; at least 1000.
+             */
+            heartbeat_interval_ms?: number | null;
+            /**
+             * @description The `http` or `https` URL, which is stored as a secret. If it is omitted, an existing notifier keeps its URL and
+             *     its credentials.
+             */
+            url?: string | null;
+        };
+        /** @description The result of sending a test message. */
+        NotifierTest: {
+            /** @description Why the webhook didn't acknowledge the message; null if it did. */
+            failure?: string | null;
+        };
+        /** @description A webhook that is told about problems. */
+        NotifierView: {
+            /**
+             * Format: int64
+             * @description How many ms a problem must last before it is sent, and be gone before its resolution is.
+             */
+            delay_ms: number;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the webhook last acknowledged a message.
+             */
+            delivered_at?: number | null;
+            /** @description Why the last attempt failed; null after a success. */
+            failure?: string | null;
+            /** @description `json` or `slack`. */
+            format: string;
+            /**
+             * Format: int64
+             * @description A heartbeat is sent after this many ms without a message.
+             */
+            heartbeat_interval_ms?: number | null;
+            /** @description The notifier's name. */
+            name: string;
+            /**
+             * Format: int64
+             * @description The number of problems that are announced and not yet resolved.
+             */
+            open_problems: number;
+            /** @description The scheme, host and port of its URL. The rest is secret. */
+            origin: string;
+            /**
+             * Format: int64
+             * @description The notifier's revision, for `If-Match`.
+             */
+            revision: number;
+            /** @description The signing secret that the gateway generated. Returned only once. */
+            signing_secret?: string | null;
+        };
         /** @description An OAuth error response (RFC 6749 §5.2). */
         OauthError: {
             /** @description The gateway's own error code, as in problem documents. */
@@ -6207,6 +6672,21 @@ export interface components {
             error: string;
             /** @description What is wrong, and what to do. */
             error_description: string;
+        };
+        /** @description A document as the gateway observed it. */
+        ObservedVersion: {
+            /** @description The document's JSON, or an object of the requested fields by their paths. Null for a deletion. */
+            content: unknown;
+            /** @description The document's key. */
+            doc_id: string;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the gateway observed this version.
+             */
+            last_modified: number;
+            position?: components["schemas"]["GeoPosition"] | null;
+            /** @description The device that sent it, which is its writer or a relay: a node ID, or else an endpoint ID. */
+            received_from?: string | null;
         };
         /** @description A request to offboard a person. */
         OffboardingBody: {
@@ -6286,6 +6766,19 @@ export interface components {
             scopes?: string[];
             /** @description The claim that permanently identifies a user, in both ID tokens and access tokens. Default: `sub`. */
             subject_claim?: string | null;
+        };
+        /** @description A current problem of an organization. */
+        OpenProblem: {
+            /** @description The formation's ID, if the problem is a formation's. */
+            app_id?: string | null;
+            /** @description `silent_devices`, `formation_lost`, `quota`, `completeness`, `sinks`, `history` or `notifiers`. More may be added. */
+            kind: string;
+            /** @description What is wrong and what to do. */
+            message: string;
+            /** @description The organization's ID. */
+            org_id: string;
+            /** @description Distinguishes an organization's problems of one kind. */
+            subject: string;
         };
         /** @description An active session. */
         OpenSessionView: components["schemas"]["HolderView"] & {
@@ -6439,6 +6932,11 @@ export interface components {
             expire_unheld?: boolean;
             /** @description Neither stores nor delivers the documents, and deletes those that are stored. */
             ignore?: boolean;
+            /**
+             * Format: int64
+             * @description Keeps each observed version for this many ms after it was superseded, for reads as of a time; at least 1000.
+             */
+            keep_versions_ms?: number | null;
             /** @description Treats `_deleted: true` as a deletion. */
             soft_delete?: boolean;
             /** @description Dotted paths of timestamps or counters. The first that both of two versions have decides which is newer. */
@@ -6453,6 +6951,23 @@ export interface components {
              *     `key=value` pairs. A password in it is moved to the credentials.
              */
             url: string;
+        };
+        /** @description Changes what is expected of a device or a formation. Omitted fields stay as they are. */
+        PresenceUpdate: {
+            /** @description For a formation: the collection whose documents are heartbeats. An empty name removes it. */
+            heartbeat_collection?: string | null;
+            /**
+             * Format: int64
+             * @description The longest expected time without contact, in ms: at least 10,000. 0 removes it.
+             */
+            interval_ms?: number | null;
+            /**
+             * Format: int64
+             * @description Silence isn't a problem for this many ms from now. 0 ends the muting.
+             */
+            mute_ms?: number | null;
+            /** @description For a device: whether no more contact is expected. The retirement ends if the device returns. */
+            retired?: boolean | null;
         };
         /** @description A problem document (RFC 9457), which describes why a request failed. */
         Problem: {
@@ -6583,6 +7098,26 @@ export interface components {
             used_for: components["schemas"]["UsedFor"][];
         } & {
             [key: string]: unknown;
+        };
+        /** @description A page of the documents that match a query. */
+        QueryResult: {
+            /** @description False if a match may be missing: `unknown` isn't 0, or a deletion since that time has been forgotten. */
+            complete: boolean;
+            /** @description The matches. A page may have fewer than `limit`, or none, although another follows. */
+            documents: components["schemas"]["ObservedVersion"][];
+            /** @description The `cursor` of the next page, which is also in the `Link` header; null on the last page. */
+            next_cursor?: string | null;
+            /**
+             * Format: int64
+             * @description The number of matches on all pages. Null unless the query sorts or sets `total`.
+             */
+            total?: number | null;
+            /**
+             * Format: int64
+             * @description The number of examined documents that were left out because their content at that time wasn't kept, or can't be
+             *     decoded.
+             */
+            unknown: number;
         };
         /** @description A quota and how much of it is used. */
         QuotaUse: {
@@ -6755,6 +7290,21 @@ export interface components {
         RegistrationBody: {
             /** @description The certificate in the mesh's wire format, in hexadecimal. */
             certificate: string;
+        };
+        /**
+         * @description Evidence that a device reaches the gateway through another: a document whose key names the device has arrived from
+         *     the other one since the device was last connected.
+         */
+        RelayView: {
+            /** @description The device's endpoint ID. */
+            endpoint_id: string;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the document arrived.
+             */
+            observed_at: number;
+            /** @description The endpoint ID of the device that delivered the document. There may be further relays between the two. */
+            via: string;
         };
         /** @description What releasing a restored cluster does to one sink's destination. */
         ReleaseEffect: {
@@ -7611,6 +8161,11 @@ export interface components {
             nats?: components["schemas"]["NatsOptions"] | null;
             /** @description Whether `before` is always null. Requires the payload `state`. */
             omit_before?: boolean;
+            /**
+             * @description Whether the sink also receives an event of the kind `presence` when a device changes its state. Of the filter,
+             *     only the formations apply to these.
+             */
+            presence?: boolean;
             s3?: components["schemas"]["S3Options"] | null;
         };
         /** @description Changes to a sink. Omitted fields keep their values. */
@@ -11577,6 +12132,223 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["MembershipChangedView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_cluster_notifiers: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["NotifierView"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    set_cluster_notifier: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NotifierBody"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["NotifierView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    delete_cluster_notifier: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success; no content */
+            204: {
+                headers: {
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    test_cluster_notifier: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["NotifierTest"];
                 };
             };
             /** @description Error */
@@ -15720,6 +16492,214 @@ export interface operations {
             };
         };
     };
+    list_devices: {
+        parameters: {
+            query?: {
+                /** @description The maximum number of peers on a page: 1 to 1000. If omitted, up to 1024 are listed. */
+                limit?: number;
+                /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
+                cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The next page, if there is one */
+                    Link?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DevicePresenceView"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_device: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DeviceDetail"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    update_device: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["PresenceUpdate"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DeviceDetail"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_documents: {
         parameters: {
             query?: {
@@ -15829,6 +16809,8 @@ export interface operations {
                 decode?: boolean;
                 /** @description Decrypts an `ENC:v1:` value with the formation's application key. Requires `formation:export-credentials`. */
                 decrypt?: boolean;
+                /** @description Reads what the gateway had at this Unix time in ms. The collection's policy must keep versions. */
+                at?: number;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -16130,6 +17112,85 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["DocumentStatus"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_document_versions: {
+        parameters: {
+            query?: {
+                /** @description Only versions that were current at this Unix time in ms, or later. */
+                from?: number;
+                /** @description Only versions that were observed by this Unix time in ms. */
+                until?: number;
+                /** @description The comma-separated dotted paths to return instead of the whole content. */
+                fields?: string;
+                /** @description The maximum number of items on a page: 1 to 1000. */
+                limit?: number;
+                /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
+                cursor?: string;
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+                /** @description The document's key, percent-encoded */
+                document_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The next page, if there is one */
+                    Link?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ObservedVersion"][];
                 };
             };
             /** @description Not modified: If-None-Match matches the current entity tag */
@@ -17057,6 +18118,373 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["PoliciesView"];
                 };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_presence: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FormationPresence"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    update_presence: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["PresenceUpdate"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FormationPresence"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    query_documents: {
+        parameters: {
+            query?: {
+                /** @description Only this collection: the part of the key before the first `:`. */
+                collection?: string;
+                /** @description Only keys that start with this text. With `collection`, it applies to the ID after the `:`. */
+                prefix?: string;
+                /**
+                 * @description A condition in the syntax of SCIM filters, such as `battery lt 20 and status eq "active"`. Besides the dotted
+                 *     paths of the content, it can use `@key`, `@collection`, `@id`, `@modified` and `@sender`.
+                 */
+                filter?: string;
+                /** @description Only documents whose key or values contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only documents with a position in this box: `west,south,east,north` in degrees. */
+                bbox?: string;
+                /** @description The comma-separated dotted paths to return instead of the whole content. */
+                fields?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. Documents that lack it come last. Default: the key. */
+                sort?: string;
+                /** @description Reads what the gateway had at this Unix time in ms. The collection's policy must keep versions. */
+                at?: number;
+                /** @description Counts the matches on all pages, which examines every document. `sort` implies it. */
+                total?: boolean;
+                /** @description The maximum number of items on a page: 1 to 1000. */
+                limit?: number;
+                /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
+                cursor?: string;
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The next page, if there is one */
+                    Link?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["QueryResult"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    export_documents: {
+        parameters: {
+            query?: {
+                /** @description Only this collection: the part of the key before the first `:`. */
+                collection?: string;
+                /** @description Only keys that start with this text. With `collection`, it applies to the ID after the `:`. */
+                prefix?: string;
+                /**
+                 * @description A condition in the syntax of SCIM filters, such as `battery lt 20 and status eq "active"`. Besides the dotted
+                 *     paths of the content, it can use `@key`, `@collection`, `@id`, `@modified` and `@sender`.
+                 */
+                filter?: string;
+                /** @description Only documents whose key or values contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only documents with a position in this box: `west,south,east,north` in degrees. */
+                bbox?: string;
+                /** @description The comma-separated dotted paths to return instead of the whole content. */
+                fields?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. Documents that lack it come last. Default: the key. */
+                sort?: string;
+                /** @description Reads what the gateway had at this Unix time in ms. The collection's policy must keep versions. */
+                at?: number;
+                /** @description `ndjson` (the default), `csv` or `geojson`. */
+                format?: string;
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/geo+json": string;
+                    "application/x-ndjson": string;
+                    "text/csv": string;
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_relays: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RelayView"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description Error */
             default: {
@@ -18924,6 +20352,237 @@ export interface operations {
                 };
                 content: {
                     "text/event-stream": string;
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_notifiers: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["NotifierView"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    set_notifier: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NotifierBody"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["NotifierView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    delete_notifier: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success; no content */
+            204: {
+                headers: {
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    test_notifier: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["NotifierTest"];
                 };
             };
             /** @description Error */
@@ -21554,6 +23213,70 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["SinkValidationView"];
                 };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_problems: {
+        parameters: {
+            query?: {
+                /** @description Only formations of this organization. */
+                org_id?: string;
+                /** @description Only formations with this ID. */
+                app_id?: string;
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["OpenProblem"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description Error */
             default: {

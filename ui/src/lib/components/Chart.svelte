@@ -1,13 +1,14 @@
 <!-- @component A value over time, with its current value as the headline. Times without data stay empty. -->
 <script lang="ts">
   import Table from '$lib/components/Table.svelte';
-  import { type Sample, axisTop, runsOf, timeTicks } from '$lib/components/axes';
-  import { clockTime, offsetMinutes, toTimeInput } from '$lib/text/time';
+  import { type Sample, axisTop, runsOf, spansDays, timeTicks } from '$lib/components/axes';
+  import { clockTime, dayName, offsetMinutes, toTimeInput } from '$lib/text/time';
   import { amount } from '$lib/text/units';
 
   interface Props {
     label: string;
     current?: number;
+    currentLabel?: string;
     samples: Sample[];
     stepMs: number;
     from: number;
@@ -15,7 +16,7 @@
     /** What a flagged interval means. */
     flag?: string;
   }
-  let { label, current, samples, stepMs, from, until, flag }: Props = $props();
+  let { label, current, currentLabel = 'now', samples, stepMs, from, until, flag }: Props = $props();
   let asTable = $state(false);
   let pointedAt = $state<number>();
 
@@ -41,7 +42,7 @@
     <p class="grow">
       {label}
       <strong>{shown === undefined ? '–' : amount(shown)}</strong>
-      <span class="quiet">{pointedAt ? `at ${clockTime(pointed?.at ?? pointedAt)}` : 'now'}</span>
+      <span class="quiet">{pointedAt ? `at ${clockTime(pointed?.at ?? pointedAt)}` : currentLabel}</span>
     </p>
     <button class="plain" onclick={() => (asTable = !asTable)}>
       {asTable ? 'Show chart' : 'Show table'}
@@ -86,7 +87,9 @@
         {#if pointedAt}<path d="M{x(pointedAt)} 0v100" />{/if}
       </svg>
       {#each timeTicks(from, until, offsetMinutes(until) * 60_000) as at (at)}
-        <small class="time" style:left="{x(at)}%">{toTimeInput(at).slice(11, 16)}</small>
+        <small class="time" style:left="{x(at)}%">
+          {spansDays(from, until) ? dayName(at) : toTimeInput(at).slice(11, 16)}
+        </small>
       {/each}
       {#if !samples.length}
         <small class="note">No data yet</small>

@@ -2,7 +2,7 @@
 <script lang="ts" generics="Row">
   import type { Snippet } from 'svelte';
   import { param, setParams } from '$lib/address';
-  import { Resource } from '$lib/api/cache';
+  import type { Resource } from '$lib/api/cache';
   import { connection } from '$lib/api/connection.svelte';
   import type { Listing } from '$lib/api/listing';
   import Code from '$lib/components/Code.svelte';
@@ -19,7 +19,10 @@
 
   interface Props {
     label: string;
-    source?: Resource<Row[]>;
+    source?: Pick<
+      Resource<Row[]>,
+      'url' | 'data' | 'problem' | 'total' | 'hasMore' | 'full' | 'more' | 'refresh'
+    >;
     rows?: Row[];
     key: (row: Row) => string | number;
     /** An empty title marks the column of row actions. */
@@ -28,6 +31,10 @@
     /** The query parameters that filter this list. */
     filters?: string[];
     listing?: Listing;
+    /** The sortable columns of a table without a `listing`. */
+    sorts?: Listing['sorts'];
+    /** The user chooses the columns, so they may not fit. */
+    scrolls?: boolean;
     /** The page's own filters, shown among those of `listing`. */
     controls?: Snippet;
     /** The list is a sliding window on a stream. Rows are kept while it is frozen or a row is expanded. */
@@ -47,6 +54,8 @@
     numeric = [],
     filters: ownFilters = [],
     listing,
+    sorts,
+    scrolls = false,
     controls,
     sliding = false,
     empty,
@@ -130,7 +139,7 @@
     <Skeleton />
   {/if}
 {:else if view.groups.length}
-  <div class="frame">
+  <div class={['frame', { scrolls }]}>
     {#if view.withheld}
       <button class="primary withheld" onclick={() => releases++}>
         {view.withheld} new
@@ -149,8 +158,8 @@
       <thead>
         <tr>
           {#if details}<th><span class="unseen">Details</span></th>{/if}
-          {#each columns as title (title)}
-            {const field = $derived(listing?.sorts[title])}
+          {#each columns as title, index (index)}
+            {const field = $derived((sorts ?? listing?.sorts)?.[title])}
             {const order = $derived(field ? orderOf(field) : undefined)}
             <th class={{ numeric: numeric.includes(title) }} aria-sort={order}>
               {#if field}
@@ -230,6 +239,12 @@
     container-type: inline-size;
     border: var(--border);
     border-radius: var(--radius);
+  }
+  .scrolls {
+    overflow-x: auto;
+    .withheld {
+      top: 4px;
+    }
   }
   .withheld {
     position: absolute;

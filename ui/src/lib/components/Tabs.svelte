@@ -7,8 +7,14 @@
     label,
     tabs,
     current,
-  }: { label: string; tabs: [text: string, href: string, permission?: string][]; current?: string } =
-    $props();
+    minor = false,
+  }: {
+    label: string;
+    tabs: [text: string, href: string, permission?: string][];
+    current?: string;
+    /** The tabs divide one tab of the row above. */
+    minor?: boolean;
+  } = $props();
   const shown = $derived(
     tabs.filter(
       ([, , permission]) =>
@@ -21,7 +27,7 @@
   );
 </script>
 
-<nav aria-label={label} data-sveltekit-noscroll data-sveltekit-keepfocus>
+<nav class={{ minor }} aria-label={label} data-sveltekit-noscroll data-sveltekit-keepfocus>
   {#each shown as [text, href] (href)}
     <a {href} aria-current={href === active ? 'page' : undefined}>
       {text}
@@ -36,6 +42,9 @@
     column-gap: 20px;
     margin-top: -8px;
     border-bottom: var(--border);
+    @media (width < 1100px) {
+      column-gap: 14px;
+    }
   }
   a {
     align-content: center;
@@ -53,5 +62,24 @@
     padding-bottom: 0;
     border-bottom: 2px solid var(--accent);
     color: var(--text);
+  }
+  .minor {
+    gap: 4px;
+    border: 0;
+    a {
+      min-height: calc(var(--target) - 4px);
+      margin: 0;
+      padding: 0 10px;
+      border: 0;
+      border-radius: var(--radius);
+      font-size: 0.8125rem;
+    }
+    a[aria-current] {
+      outline: 1px solid transparent;
+      background: var(--accent-ground);
+    }
+    a[aria-current]:focus-visible {
+      outline: 2px solid var(--accent);
+    }
   }
 </style>

@@ -5,7 +5,13 @@ export type Sample = { at: number; value: number; flagged?: boolean };
 
 const MINUTE_MS = 60_000;
 const TIME_STEPS_MINUTES = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360];
+const DAY_STEPS_MINUTES = [1440, 2880];
 const TIME_TICKS_MAX = 4;
+
+/** Returns whether an axis is marked with days instead of times of day. */
+export function spansDays(from: number, until: number): boolean {
+  return until - from > 2880 * MINUTE_MS;
+}
 
 /** Returns the top of the value axis: the least round number that covers the peak and whose half is whole. */
 export function axisTop(peak: number): number {
@@ -15,8 +21,9 @@ export function axisTop(peak: number): number {
 
 /** Returns round times between two times, in a time zone that is `offsetMs` ahead of UTC. */
 export function timeTicks(from: number, until: number, offsetMs: number): number[] {
-  const minutes = TIME_STEPS_MINUTES.find((step) => (until - from) / (step * MINUTE_MS) <= TIME_TICKS_MAX);
-  const step = (minutes ?? 360) * MINUTE_MS;
+  const steps = spansDays(from, until) ? DAY_STEPS_MINUTES : TIME_STEPS_MINUTES;
+  const minutes = steps.find((step) => (until - from) / (step * MINUTE_MS) <= TIME_TICKS_MAX);
+  const step = (minutes ?? steps[steps.length - 1]) * MINUTE_MS;
   const first = Math.ceil((from + offsetMs) / step) * step - offsetMs;
   return Array.from({ length: Math.floor((until - first) / step) + 1 }, (_, index) => first + index * step);
 }

@@ -12,7 +12,7 @@
   import Name from '$lib/components/Name.svelte';
   import Notice from '$lib/components/Notice.svelte';
   import State from '$lib/components/State.svelte';
-  import { devicePage } from '$lib/devices/certificates';
+  import { certificatePage } from '$lib/devices/certificates';
   import { type Setup, certify } from '$lib/devices/connect';
   import { JournalTail } from '$lib/documents/journal.svelte';
   import { formationPage } from '$lib/formations/acts';
@@ -125,7 +125,7 @@
 
 {#snippet enrolled()}
   {#if certificate}
-    <a href={devicePage(scope, name)}><Name text={name} /></a>
+    <a href={certificatePage(scope, name)}><Name text={name} /></a>
     {certificate.revoked ? 'was revoked.' : 'has a certificate.'}
   {:else if peer}
     This formation admitted the device without a certificate.

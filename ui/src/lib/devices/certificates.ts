@@ -13,7 +13,7 @@ import { counted } from '$lib/text/units';
 
 type Certificate = Schemas['CertificateView'];
 
-export function devicePage(formation: InFormation, nodeId: string): string {
+export function certificatePage(formation: InFormation, nodeId: string): string {
   return `${formationPage(formation)}/certificates/${encodeURIComponent(nodeId)}`;
 }
 
@@ -62,7 +62,7 @@ export function issueCertificate(formation: InFormation): Act {
           ...(public_key ? { public_key } : { derive_key: true }),
         },
       });
-      return { address: devicePage(formation, node_id) };
+      return { address: certificatePage(formation, node_id) };
     },
   };
 }
@@ -85,7 +85,7 @@ export function registerCertificate(formation: InFormation): Act {
         formation,
         { body: { certificate: form.text('certificate').replace(/\s/g, '') } },
       );
-      return { address: devicePage(formation, node_id) };
+      return { address: certificatePage(formation, node_id) };
     },
   };
 }

@@ -10,6 +10,18 @@ type JournalEvent = Schemas['EventView'];
 const EVENTS_MAX = 1000;
 const DRAW_INTERVAL_MS = 500;
 
+/** Returns the device that a presence event describes. Such an event belongs to no document. */
+export function presenceOf({ document_id, actor_id, patches }: JournalEvent) {
+  // A device can write a document with such a key, but can't choose this actor.
+  if (!document_id.startsWith('_presence:') || actor_id !== 'peat-gateway:presence') return undefined;
+  return patches as {
+    endpoint_id: string;
+    node_id?: string | null;
+    state: string;
+    previous_state?: string | null;
+  };
+}
+
 /** The tail of an organization's journal, newest first. */
 export class JournalTail {
   events = $state.raw<JournalEvent[]>();

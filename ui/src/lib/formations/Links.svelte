@@ -10,7 +10,7 @@
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import { orUnknown } from '$lib/components/tone';
-  import { devicePage } from '$lib/devices/certificates';
+  import { deviceName, devicePage } from '$lib/devices/presence';
   import { checkLinks, dismissOutstanding, linkState, qualityOf, setBudget } from '$lib/formations/links';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { commandLine } from '$lib/text/shell';
@@ -57,13 +57,7 @@
   >
     {#snippet cells(link)}
       <td>
-        {#if link.node_id}
-          <a href={devicePage(formation, link.node_id)}>
-            <Name text={link.node_id} />
-          </a>
-        {:else}
-          <Id value={link.endpoint_id} />
-        {/if}
+        <a href={devicePage(formation, link.endpoint_id)}><Name text={deviceName(link)} /></a>
       </td>
       <td><State {...orUnknown(linkState(link))} /></td>
       <td>{amount(link.outstanding)}</td>
@@ -75,6 +69,8 @@
       <dl>
         <dt>{link.connected ? 'Connected since' : 'Last seen'}</dt>
         <dd><Time at={link.connected_since ?? link.last_seen} /></dd>
+        <dt>Endpoint ID</dt>
+        <dd><Id value={link.endpoint_id} /></dd>
         <dt>Address</dt>
         <dd>{link.addresses.join(', ') || 'unknown'}</dd>
         <dt>Traffic</dt>

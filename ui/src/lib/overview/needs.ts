@@ -12,7 +12,9 @@ import { renewalIsOverdue } from '$lib/devices/certificates';
 import { formationName, formationPage } from '$lib/formations/acts';
 import { FORMATIONS_MAX, allCompleteness } from '$lib/formations/completeness';
 import type { Act } from '$lib/forms/acts.svelte';
+import { readNotifiers } from '$lib/notifiers/acts';
 import { backupProblems } from '$lib/overview/backups';
+import { problemNeeds } from '$lib/overview/problems';
 import { readableResponse } from '$lib/sinks/letters';
 import { isTroubled, sinkName, sinkState } from '$lib/sinks/states';
 import { asSentence, inWords, withMarks } from '$lib/text/names';
@@ -43,6 +45,8 @@ function sources() {
     documents: session.maySomewhere('formation:read')
       ? read('/document-totals', {}, { limit: FORMATIONS_MAX })
       : undefined,
+    problems: session.maySomewhere('formation:read') ? read('/problems', {}) : undefined,
+    notifiers: session.may('settings:read') ? readNotifiers() : undefined,
     enrollments: session.maySomewhere('enrollment:read') ? read('/enrollments/counts', {}) : undefined,
     certificates: session.maySomewhere('certificate:read')
       ? read('/certificates', {}, { expiring_within_ms: 7 * DAY_MS, sort: 'valid_until' })
@@ -89,8 +93,25 @@ function healthNeeds(listed: string[]): Need[] {
     const [subject, ...rest] = text.split(': ');
     const names = reports.filter((report) => report.text === text).map(({ name }) => name);
     const where = names.length && names.length < nodes.length ? ` on ${names.join(', ')}` : '';
-    const need = { text: `Health check${where}: ${inWords(subject)}`, detail: asSentence(rest.join(': ')) };
-    return listed.includes(subject) ? [] : [{ ...need, tone: 'warn', href: to`/cluster` }];
+    const need: Need = {
+      tone: 'warn',
+      text: `Health check${where}: ${inWords(subject)}`,
+      detail: asSentence(rest.join(': ')),
+      href: to`/cluster`,
+    };
+    if (subject !== 'disk_forecast') return listed.includes(subject) ? [] : [need];
+    const member = nodes.find(({ name }) => name === names[0]);
+    return [
+      {
+        ...need,
+        text:
+          names.length > 1
+            ? `The disks of ${names.join(', ')} are filling up`
+            : `The disk of ${names[0] ?? 'a node'} is filling up`,
+        detail: need.detail?.replaceAll('`', ''),
+        href: member ? to`/cluster/members/${member.node_id}` : need.href,
+      },
+    ];
   });
   const unready = nodes.flatMap(({ node_id, name, health, problem }): Need[] => {
     const member = cluster?.data?.nodes.find((node) => node.node_id === node_id);
@@ -197,6 +218,28 @@ function quotaNeeds(): Need[] {
     }));
 }
 
+function openProblemNeeds(): Need[] {
+  const { problems, documents, notifiers } = sources();
+  const nearQuota = documents?.data?.filter(({ near_quota }) => near_quota).map(formationName);
+  const failing = (notifiers?.data ?? []).flatMap(({ name, failure }): Need[] => {
+    const text = `Notifier ${name} (platform) is failing`;
+    return failure
+      ? [{ tone: 'warn', text, detail: readableResponse(failure), href: to`/cluster/notifiers` }]
+      : [];
+  });
+  return [...problemNeeds(problems?.data ?? [], nearQuota ?? []), ...failing];
+}
+
+/** Returns the subjects of `/health` that only count problems, if the user sees each of those problems. */
+function itemizedSubjects(): string[] {
+  const { problems, notifiers } = sources();
+  if (!problems || problems.problem) return [];
+  return [
+    ...(session.may('certificate:read') ? ['silent_devices'] : []),
+    ...(session.may('organization:read') && notifiers ? ['notifiers'] : []),
+  ];
+}
+
 function divergenceNeeds(): Need[] {
   return (sources().documents?.data ?? [])
     .filter(({ diverged }) => diverged)
@@ -253,12 +296,13 @@ export function currentNeeds(): Need[] {
     clusterNeeds(),
     details.completeness,
     details.sinks,
+    openProblemNeeds(),
     details.document_quota,
     divergenceNeeds(),
     inboxNeeds(),
     certificateNeeds(),
     backupNeeds(),
-    healthNeeds(listed),
+    healthNeeds([...listed, ...itemizedSubjects()]),
   ]
     .flat()
     .sort((one, other) => Number(other.tone === 'bad') - Number(one.tone === 'bad'));

@@ -102,7 +102,7 @@
 <main id="content" class="stack" tabindex="-1" aria-busy={acts.settling > 0}>
   <Strips />
   <!-- Recreate the components for each object, so that the previous one's data never shows during loading. -->
-  {#key [page.params.org_id, page.params.app_id, page.params.sink_id, page.params.node_id].join('/')}
+  {#key [page.params.org_id, page.params.app_id, page.params.sink_id, page.params.node_id, page.params.device].join('/')}
     <svelte:boundary onerror={(error) => console.error(error)}>
       {@render children()}
       {#snippet failed(error)}

@@ -4,8 +4,10 @@ import { to } from '$lib/address';
 import { read } from '$lib/api/cache';
 import { flow } from '$lib/api/flow.svelte';
 import { session } from '$lib/api/session.svelte';
+import { deviceName } from '$lib/devices/presence';
 import { preferences } from '$lib/preferences.svelte';
 import { sinkName } from '$lib/sinks/states';
+import { shortId } from '$lib/text/names';
 
 /** Returns the most recently visited organization, or else the first one. */
 export function chosenOrganization(): string | undefined {
@@ -59,7 +61,6 @@ export function destinations() {
 
 const TITLES: Record<string, string> = {
   orgs: 'Organizations',
-  certificates: 'Devices',
   connect: 'Connect a device',
   idps: 'Identity providers',
   'policy-rules': 'Admission rules',
@@ -72,6 +73,15 @@ function titleOf(segment: string): string {
   const parameter = segment.match(/^\[(\w+)\]$/)?.[1];
   if (!parameter) return TITLES[segment] ?? segment[0].toUpperCase() + segment.slice(1);
   const value: string = Reflect.get(page.params, parameter);
+  if (parameter === 'device') {
+    const { org_id = '', app_id = '' } = page.params;
+    const device = read('/orgs/{org_id}/formations/{app_id}/devices/{device}', {
+      org_id,
+      app_id,
+      device: value,
+    }).data;
+    return device ? deviceName(device) : shortId(value);
+  }
   if (parameter === 'sink_id')
     return sinkName(flow.sinks.find(({ sink_id }) => sink_id === value) ?? { sink_id: value });
   const members = page.route.id?.startsWith('/cluster') ? read('/cluster', {}).data?.nodes : [];

@@ -77,8 +77,14 @@ export const COMMON_OPTIONS: Option[] = [
   check('confirm_repairs', 'Wait for confirmation before a repair'),
 ];
 
+const PRESENCE = check(
+  'presence',
+  'Also deliver presence events',
+  'Sent when a device connects, disconnects or goes silent. Not available with the Debezium envelope.',
+);
+
 export function optionFields(kind: string): Option[] {
-  return OF_KIND[kind] ?? [];
+  return [...(OF_KIND[kind] ?? []), ...(kind === 'Postgres' ? [] : [PRESENCE])];
 }
 
 export function optionValues(kind: string, options?: Options | null): Values {

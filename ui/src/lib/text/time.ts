@@ -41,6 +41,10 @@ export function clockTime(at: number, now = Date.now()): string {
   return `${format.format(new Date(day))}, ${time.slice(0, 5)}`;
 }
 
+export function dayName(at: number): string {
+  return DAY.format(at + offsetMinutes(at) * 60_000);
+}
+
 export function relativeTime(at: number, now: number): string {
   if (Math.abs(now - at) < 2000) return 'just now';
   return at < now ? `${duration(now - at)} ago` : `in ${duration(at - now)}`;

@@ -24,6 +24,7 @@
       ['Nodes', to`/cluster`, 'cluster:read'],
       ['Backups', to`/cluster/backups`, 'cluster:read'],
       ['Keys', to`/cluster/keys`, 'keys:read'],
+      ['Notifiers', to`/cluster/notifiers`, 'settings:read'],
       ['Audit log', to`/cluster/audit`, 'cluster-audit:read'],
     ]}
   />

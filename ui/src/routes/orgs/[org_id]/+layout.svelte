@@ -30,6 +30,7 @@
         tabs={[
           ['Formations', base],
           ['Sinks', `${base}/sinks`, 'sink:read'],
+          ['Notifiers', `${base}/notifiers`],
           ['Journal', `${base}/journal`, 'journal:read'],
           ['Identity providers', `${base}/idps`, 'idp:read'],
           ['Admission rules', `${base}/policy-rules`, 'policy-rule:read'],

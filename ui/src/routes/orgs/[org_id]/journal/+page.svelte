@@ -11,11 +11,13 @@
   import Notice from '$lib/components/Notice.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
+  import { deviceName, devicePage } from '$lib/devices/presence';
   import { documentPage } from '$lib/documents/address';
-  import { JournalTail } from '$lib/documents/journal.svelte';
+  import { JournalTail, presenceOf } from '$lib/documents/journal.svelte';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { createSink } from '$lib/sinks/acts';
   import { patchSummary, prettyJson } from '$lib/text/json';
+  import { inWords } from '$lib/text/names';
   import { amount } from '$lib/text/units';
 
   /** Number of past events to load. With a filter, more are loaded because most won't match. */
@@ -72,11 +74,22 @@
     empty="No events yet. Document changes appear here as they happen."
   >
     {#snippet cells(event)}
+      {const device = $derived(presenceOf(event))}
       <td class="document">
-        <a href={documentPage(event, event.document_id)}><Name text={event.document_id} /></a>
+        {#if !device}
+          <a href={documentPage(event, event.document_id)}><Name text={event.document_id} /></a>
+        {:else}
+          <span class="quiet">Presence of</span>
+          {#if device.state === 'removed'}<Name text={deviceName(device)} />{:else}
+            <a href={devicePage(event, device.endpoint_id)}><Name text={deviceName(device)} /></a>{/if}
+        {/if}
       </td>
       <td>{event.app_id}</td>
-      <td><code>{patchSummary(event.patches) || event.kind}</code></td>
+      <td>
+        {#if device}{inWords([device.previous_state, device.state].filter(Boolean).join(' → '))}{:else}<code>
+            {patchSummary(event.patches) || event.kind}
+          </code>{/if}
+      </td>
       <td><Time at={event.timestamp_ms} only="clock" /></td>
       <td>{amount(event.sequence)}</td>
     {/snippet}

@@ -12,9 +12,17 @@
 
   let { params, children: content } = $props();
   const base = $derived(formationPage(params));
+  const deviceTabs = $derived<[string, string, string?][]>([
+    ['Presence', `${base}/devices`],
+    ['Certificates', `${base}/certificates`, 'certificate:read'],
+    ['Revocations', `${base}/revocations`, 'certificate:read'],
+    ['Tokens', `${base}/tokens`, 'token:read'],
+    ['Rotation', `${base}/rotation`],
+  ]);
+  const isAboutDevices = $derived(deviceTabs.some(([, href]) => href === page.url.pathname));
 </script>
 
-{#if page.params.node_id}
+{#if page.params.node_id || page.params.device}
   {@render content()}
 {:else}
   <Loaded source={read('/orgs/{org_id}/formations/{app_id}', params)}>
@@ -28,19 +36,19 @@
       </Heading>
       <Tabs
         label="Formation"
+        current={isAboutDevices ? `${base}/devices` : undefined}
         tabs={[
           ['Status', base],
           ['Connect a device', `${base}/connect`],
-          ['Devices', `${base}/certificates`, 'certificate:read'],
-          ['Revocations', `${base}/revocations`, 'certificate:read'],
-          ['Rotation', `${base}/rotation`],
-          ['Tokens', `${base}/tokens`, 'token:read'],
+          ['Devices', `${base}/devices`],
           ['Documents', `${base}/documents`, 'document:read'],
-          ['Policies', `${base}/policies`],
+          ['Query', `${base}/query`, 'document:read'],
           ['Map', `${base}/map`, 'document:read'],
+          ['Policies', `${base}/policies`],
           ['Audit log', `${base}/history`, 'audit:read'],
         ]}
       />
+      {#if isAboutDevices}<Tabs label="Devices" tabs={deviceTabs} minor />{/if}
       {#if formation.status === 'suspended'}
         <Notice tone="warn">
           Suspended: no changes are received from this formation. Last changed <Time

@@ -1,19 +1,21 @@
 <script lang="ts">
   import { read } from '$lib/api/cache';
   import Figure from '$lib/components/Figure.svelte';
+  import Notice from '$lib/components/Notice.svelte';
   import Part from '$lib/components/Part.svelte';
   import Time from '$lib/components/Time.svelte';
   import Completeness from '$lib/formations/Completeness.svelte';
   import Links from '$lib/formations/Links.svelte';
   import WaitingTransfers from '$lib/formations/WaitingTransfers.svelte';
-  import { MESH_ACCESS, POLICIES, changeFormation } from '$lib/formations/acts';
-  import { duration } from '$lib/text/units';
+  import { MESH_ACCESS, POLICIES, changeFormation, formationPage } from '$lib/formations/acts';
+  import { counted, duration } from '$lib/text/units';
 
   let { params } = $props();
   const formation = $derived(read('/orgs/{org_id}/formations/{app_id}', params).data);
   const use = $derived(
     read('/orgs/{org_id}/usage', params).data?.by_formation.find(({ app_id }) => app_id === params.app_id),
   );
+  const presence = $derived(read('/orgs/{org_id}/formations/{app_id}/presence', params).data);
 </script>
 
 <div class="figures">
@@ -22,6 +24,14 @@
     used={use?.waiting}
   /><Figure label="Devices" {...use?.certificates} /><Figure label="Documents" {...use?.documents} />
 </div>
+{#if formation?.status === 'active' && (presence?.silent || presence?.lost_since)}
+  <Notice tone="warn">
+    {presence.silent
+      ? `${counted(presence.silent, 'device is', 'devices are')} silent.`
+      : 'No device is connected.'}
+    <a href="{formationPage(params)}/devices{presence.silent ? '?filter=state:silent' : ''}">View devices</a>
+  </Notice>
+{/if}
 {#if formation?.status === 'active'}<Completeness org_id={params.org_id} app_id={params.app_id} />{/if}
 <WaitingTransfers org_id={params.org_id} app_id={params.app_id} />
 {#if formation}

@@ -9,6 +9,7 @@
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import { documentPage } from '$lib/documents/address';
+  import { presenceOf } from '$lib/documents/journal.svelte';
   import ActButton from '$lib/forms/ActButton.svelte';
   import {
     answerText,
@@ -79,7 +80,13 @@
     <Loaded source={read('/orgs/{org_id}/sinks/{sink_id}/dead-letters/{sequence}', { ...params, sequence })}>
       {#snippet children(letter)}
         <div class="row">
-          <p class="grow"><a href={documentPage({ ...params, app_id }, document_id)}>Open the document</a></p>
+          <p class="grow">
+            {#if presenceOf(letter.event)}A presence event, which belongs to no document.{:else}<a
+                href={documentPage({ ...params, app_id }, document_id)}
+              >
+                Open the document
+              </a>{/if}
+          </p>
           {#if sink}
             <!-- The event is shown as the journal has it: with patches, and unredacted. -->
             {#if 'Webhook' in sink.sink_type && sink.payload !== 'state' && !sink.redact}

@@ -13,7 +13,7 @@
   import { orUnknown } from '$lib/components/tone';
   import {
     certificateState,
-    devicePage,
+    certificatePage,
     issueCertificate,
     registerCertificate,
   } from '$lib/devices/certificates';
@@ -44,9 +44,9 @@
   const uncertified = $derived(peers?.filter(({ node_id }) => !node_id).length);
 </script>
 
-<Part title="Devices" offers={[registerCertificate(params), issueCertificate(params)]}>
+<Part title="Certificates" offers={[registerCertificate(params), issueCertificate(params)]}>
   <Table
-    label="Devices"
+    label="Certificates"
     listing={{
       noun: 'device',
       sorts: {
@@ -73,7 +73,7 @@
     empty="No devices have a certificate yet. Devices get one when they enroll."
   >
     {#snippet cells(device)}
-      <td><a href={devicePage(params, device.node_id)}><Name text={device.node_id} /></a></td>
+      <td><a href={certificatePage(params, device.node_id)}><Name text={device.node_id} /></a></td>
       <td><State {...certificateState(device, connection.now)} /></td>
       <td>
         {#if device.connected}
@@ -111,7 +111,7 @@
 {#if uncertified}
   <p class="quiet">
     Not listed: {counted(uncertified, 'device')} without a certificate. See
-    <a href={formationPage(params)}>device connections</a>
+    <a href="{formationPage(params)}/devices">all devices</a>
     .
   </p>
 {/if}

@@ -11,6 +11,7 @@
   import State from '$lib/components/State.svelte';
   import Time from '$lib/components/Time.svelte';
   import { certificateState, revokeCertificate } from '$lib/devices/certificates';
+  import { devicePage } from '$lib/devices/presence';
   import { rightsSummary } from '$lib/devices/rights';
   import { formationName } from '$lib/formations/acts';
   import ActButton from '$lib/forms/ActButton.svelte';
@@ -30,6 +31,9 @@
 <Heading title={node_id} about="Device in {formationName(params)}">
   {#if source.data}
     {#if !source.data.revoked}
+      {#if session.may('formation:read', params)}
+        <a class="button" href={devicePage(params, source.data.public_key)}>View contacts</a>
+      {/if}
       <ActButton act={revokeCertificate(params, source.data)} />
     {/if}
     <ActButton act={revokeCertificate(params, source.data, true)} />

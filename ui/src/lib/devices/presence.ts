@@ -1,0 +1,196 @@
+// Whether devices are in contact: how their states are described, and the actions that set what is expected of them.
+
+import { send } from '$lib/api/client';
+import { connection } from '$lib/api/connection.svelte';
+import type { InFormation, Schemas } from '$lib/api/routes';
+import { type Tone, orUnknown } from '$lib/components/tone';
+import { formationPage } from '$lib/formations/acts';
+import type { Act } from '$lib/forms/acts.svelte';
+import { inWords, shortId, withMarks } from '$lib/text/names';
+import { commandLine, periodOption } from '$lib/text/shell';
+import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+
+export type Device = Schemas['DevicePresenceView'];
+type Identity = Pick<Device, 'endpoint_id' | 'node_id'>;
+
+const PERMISSION = 'formation:update';
+
+/** Returns the page of a device, by node ID or endpoint ID. */
+export function devicePage(formation: InFormation, device: string): string {
+  return `${formationPage(formation)}/devices/${encodeURIComponent(device)}`;
+}
+
+export function deviceName({ node_id, endpoint_id }: Identity): string {
+  return node_id ?? shortId(endpoint_id);
+}
+
+export function isMuted({ muted_until }: { muted_until?: number | null }): boolean {
+  return (muted_until ?? 0) > connection.now;
+}
+
+export function presenceState(device: Device): { tone: Tone; text: string } {
+  if (device.state === 'silent')
+    return isMuted(device) ? { tone: 'off', text: 'silent, muted' } : { tone: 'warn', text: 'silent' };
+  return orUnknown({ tone: device.state === 'connected' ? 'well' : 'off', text: inWords(device.state) });
+}
+
+/** Without a device, changes the formation. */
+function update(formation: InFormation, device: Identity | undefined, body: Schemas['PresenceUpdate']) {
+  return device
+    ? send(
+        'patch',
+        '/orgs/{org_id}/formations/{app_id}/devices/{device}',
+        { ...formation, device: device.endpoint_id },
+        { body },
+      )
+    : send('patch', '/orgs/{org_id}/formations/{app_id}/presence', formation, { body });
+}
+
+function subject(formation: InFormation, device?: Identity): string {
+  return device ? withMarks(deviceName(device)) : `all devices of ${formation.app_id}`;
+}
+
+function selection({ org_id }: InFormation, device?: Identity) {
+  return { org: org_id, device: device && (device.node_id ?? device.endpoint_id) };
+}
+
+export function expectFormation(formation: InFormation, stored: Schemas['FormationPresence']): Act {
+  return {
+    label: 'Set interval…',
+    permission: PERMISSION,
+    scope: formation,
+    dialog: {
+      title: `Expected contact in ${formation.app_id}`,
+      submit: 'Save',
+      values: {
+        interval_ms: exactQuantity(stored.interval_ms, TIME_UNITS),
+        heartbeat_collection: stored.heartbeat_collection ?? '',
+      },
+      fields: [
+        {
+          name: 'interval_ms',
+          label: 'Contact interval',
+          hint: 'A device is silent after this long without contact, such as 15 min. At least 10 s. Leave empty for none.',
+        },
+        {
+          name: 'heartbeat_collection',
+          label: 'Heartbeat collection',
+          placeholder: 'none',
+          hint: 'An update of the document COLLECTION:NODE_ID counts as contact with that device, whoever relays it.',
+        },
+      ],
+      command(form) {
+        const collection = form.text('heartbeat_collection');
+        return commandLine('device expect', [formation.app_id], {
+          org: formation.org_id,
+          every: periodOption(form.text('interval_ms')),
+          remove: !form.text('interval_ms'),
+          'heartbeat-collection': collection,
+          'heartbeat-collection=': !collection && !!stored.heartbeat_collection,
+        });
+      },
+    },
+    async run(form, base) {
+      const isChanged = (name: string) => form.text(name) !== base.text(name);
+      await update(formation, undefined, {
+        interval_ms: isChanged('interval_ms') ? (form.milliseconds('interval_ms') ?? 0) : undefined,
+        heartbeat_collection: isChanged('heartbeat_collection')
+          ? form.text('heartbeat_collection')
+          : undefined,
+      });
+      return { message: 'Saved.' };
+    },
+  };
+}
+
+export function expectDevice(formation: InFormation, device: Device): Act {
+  return {
+    label: 'Set interval…',
+    permission: PERMISSION,
+    scope: formation,
+    dialog: {
+      title: `Expected contact of ${subject(formation, device)}`,
+      submit: 'Save',
+      values: { interval_ms: exactQuantity(device.has_own_interval ? device.interval_ms : null, TIME_UNITS) },
+      fields: [
+        {
+          name: 'interval_ms',
+          label: 'Contact interval',
+          hint: "The device is silent after this long without contact, such as 6 h. At least 10 s. Leave empty for the formation's interval.",
+        },
+      ],
+      command: (form) =>
+        commandLine('device expect', [formation.app_id], {
+          ...selection(formation, device),
+          every: periodOption(form.text('interval_ms')),
+          remove: !form.text('interval_ms'),
+        }),
+    },
+    async run(form) {
+      await update(formation, device, { interval_ms: form.milliseconds('interval_ms') ?? 0 });
+      return { message: 'Saved.' };
+    },
+  };
+}
+
+/** Without a device, mutes the whole formation. */
+export function mute(formation: InFormation, device?: Identity): Act {
+  return {
+    label: device ? 'Mute…' : 'Mute all…',
+    permission: PERMISSION,
+    scope: formation,
+    dialog: {
+      title: `Mute ${subject(formation, device)}`,
+      submit: 'Mute',
+      text: "A muted device keeps its state, but its silence isn't reported as a problem.",
+      values: { mute_ms: '8 h' },
+      fields: [
+        { name: 'mute_ms', label: 'Mute for', hint: 'A duration such as 8 h or 3 d.', required: true },
+      ],
+      command: (form) =>
+        commandLine('device mute', [formation.app_id], {
+          ...selection(formation, device),
+          for: periodOption(form.text('mute_ms')),
+        }),
+    },
+    async run(form) {
+      await update(formation, device, { mute_ms: form.milliseconds('mute_ms') });
+      return { message: `Muted ${subject(formation, device)}.` };
+    },
+  };
+}
+
+/** Without a device, ends the muting of the formation. */
+export function unmute(formation: InFormation, device?: Identity): Act {
+  return {
+    label: device ? 'Unmute' : 'Unmute all',
+    permission: PERMISSION,
+    scope: formation,
+    async run() {
+      const changed = await update(formation, device, { mute_ms: 0 });
+      if (!device) return { message: `Unmuted ${formation.app_id}.` };
+      const name = subject(formation, device);
+      return {
+        message: changed.muted_until ? `${name} stays muted, because its formation is.` : `Unmuted ${name}.`,
+      };
+    },
+  };
+}
+
+export function toggleRetired(formation: InFormation, device: Device): Act {
+  const [retired, name] = [!device.retired, subject(formation, device)];
+  return {
+    label: retired ? 'Retire' : 'Reinstate',
+    permission: PERMISSION,
+    scope: formation,
+    async run() {
+      await update(formation, device, { retired });
+      return {
+        message: retired
+          ? `Retired ${name}: no contact is expected until it returns. It isn't revoked.`
+          : `Reinstated ${name}.`,
+        undo: toggleRetired(formation, { ...device, retired }),
+      };
+    },
+  };
+}

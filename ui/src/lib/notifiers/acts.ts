@@ -1,0 +1,143 @@
+// Without an organization, a notifier is the platform's.
+
+import { read } from '$lib/api/cache';
+import { send } from '$lib/api/client';
+import { Problem } from '$lib/api/problem';
+import type { Schemas } from '$lib/api/routes';
+import type { Act } from '$lib/forms/acts.svelte';
+import { type Entered, type FieldSpec, REASON, reasonOption } from '$lib/forms/fields';
+import { credentialFields, credentialsOf, signingSecret } from '$lib/sinks/destination';
+import { commandLine, periodOption } from '$lib/text/shell';
+import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+
+type Notifier = Schemas['NotifierView'];
+
+export const FORMATS: Record<string, string> = { json: 'signed JSON', slack: 'Slack or Mattermost' };
+
+const NAME: FieldSpec = { name: 'name', label: 'Name', hint: 'Letters, digits, - and _.', required: true };
+const SETTINGS: FieldSpec[] = [
+  { name: 'format', label: 'Format', choices: Object.entries(FORMATS) },
+  {
+    name: 'delay_ms',
+    label: 'Delay',
+    placeholder: '30 s',
+    hint: 'How long a problem must last before it is sent.',
+    half: true,
+  },
+  {
+    name: 'heartbeat_interval_ms',
+    label: 'Heartbeat',
+    placeholder: 'none',
+    hint: 'Sent after this long without a message, such as 5 min.',
+    half: true,
+  },
+];
+
+export function readNotifiers(org_id?: string) {
+  return org_id ? read('/orgs/{org_id}/notifiers', { org_id }) : read('/cluster/notifiers', {});
+}
+
+export function ownerOption(org_id?: string) {
+  return { org: org_id, platform: !org_id };
+}
+
+function access(org_id?: string) {
+  return { permission: org_id ? 'organization:update' : 'settings:update', scope: { org_id } };
+}
+
+/** Without a stored notifier, creates one. */
+export function setNotifier(org_id: string | undefined, stored?: Notifier): Act {
+  const nameOf = (form: Entered) => stored?.name ?? form.text('name');
+  const url: FieldSpec = {
+    name: 'url',
+    label: 'Webhook URL',
+    secret: true,
+    required: !stored,
+    hint: stored
+      ? `Leave empty to keep the URL at ${stored.origin} and its credentials. To change a credential, enter the URL again.`
+      : 'Stored as a secret. Only its scheme, host and port are shown again.',
+  };
+  return {
+    label: stored ? 'Edit…' : 'New notifier',
+    ...access(org_id),
+    dialog: {
+      title: stored ? `Edit ${stored.name}` : `New notifier for ${org_id ?? 'the platform'}`,
+      submit: stored ? 'Save' : 'Create',
+      changedBy: stored && null,
+      values: {
+        // Selects the credential fields.
+        kind: 'Webhook',
+        format: stored?.format ?? 'json',
+        delay_ms: exactQuantity(stored?.delay_ms, TIME_UNITS),
+        heartbeat_interval_ms: exactQuantity(stored?.heartbeat_interval_ms, TIME_UNITS),
+      },
+      fields: [...(stored ? [] : [NAME]), url, ...SETTINGS, ...credentialFields('Webhook')],
+      command: (form) =>
+        commandLine('notifier set', [nameOf(form)], {
+          ...ownerOption(org_id),
+          'webhook-file': (!stored || form.flag('url')) && 'webhook.url',
+          'credentials-file':
+            credentialFields('Webhook').some(({ name }) => form.text(name)) && 'credentials.json',
+          format: form.text('format'),
+          delay: periodOption(form.text('delay_ms').replace(/^0$/, '0s')) || (stored && '30s'),
+          heartbeat:
+            periodOption(form.text('heartbeat_interval_ms')) || (!!stored?.heartbeat_interval_ms && '0s'),
+        }),
+    },
+    async run(form) {
+      const notifier = nameOf(form);
+      // The same request would replace an existing notifier.
+      if (!stored && readNotifiers(org_id).data?.some(({ name }) => name === notifier.toLowerCase()))
+        throw Problem.ofField('name', `A notifier named ${notifier} already exists.`);
+      const body = {
+        url: form.optional('url'),
+        credentials: credentialsOf(form),
+        format: form.text('format'),
+        delay_ms: form.milliseconds('delay_ms'),
+        heartbeat_interval_ms: form.milliseconds('heartbeat_interval_ms') || undefined,
+      };
+      const options = { body, revision: stored?.revision };
+      const saved = await (org_id
+        ? send('put', '/orgs/{org_id}/notifiers/{notifier}', { org_id, notifier }, options)
+        : send('put', '/cluster/notifiers/{notifier}', { notifier }, options));
+      return { message: 'Saved.', secret: signingSecret(saved.signing_secret) };
+    },
+  };
+}
+
+export function testNotifier(org_id: string | undefined, { name: notifier }: Notifier): Act {
+  return {
+    label: 'Send a test',
+    ...access(org_id),
+    async run() {
+      const { failure } = await (org_id
+        ? send('post', '/orgs/{org_id}/notifiers/{notifier}/test', { org_id, notifier })
+        : send('post', '/cluster/notifiers/{notifier}/test', { notifier }));
+      if (failure) throw new Error(`The test message failed: ${failure}`);
+      return { message: 'The webhook acknowledged the test message.' };
+    },
+  };
+}
+
+export function deleteNotifier(org_id: string | undefined, { name: notifier, revision }: Notifier): Act {
+  return {
+    label: 'Delete…',
+    ...access(org_id),
+    danger: true,
+    dialog: {
+      title: `Delete ${notifier}`,
+      submit: 'Delete',
+      text: 'The webhook receives no more messages, not even the resolution of open problems.',
+      fields: [REASON],
+      command: (form) =>
+        commandLine('notifier delete', [notifier], { ...ownerOption(org_id), ...reasonOption(form) }),
+    },
+    async run(form) {
+      const options = { revision, reason: form.text('reason') };
+      await (org_id
+        ? send('delete', '/orgs/{org_id}/notifiers/{notifier}', { org_id, notifier }, options)
+        : send('delete', '/cluster/notifiers/{notifier}', { notifier }, options));
+      return { message: `Deleted ${notifier}.` };
+    },
+  };
+}

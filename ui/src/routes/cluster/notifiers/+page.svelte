@@ -1,0 +1,5 @@
+<script lang="ts">
+  import Notifiers from '$lib/notifiers/Notifiers.svelte';
+</script>
+
+<Notifiers />

@@ -1,0 +1,154 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import { urlOf } from '$lib/api/routes';
+  import { session } from '$lib/api/session.svelte';
+  import Heading from '$lib/components/Heading.svelte';
+  import Id from '$lib/components/Id.svelte';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import Contacts from '$lib/devices/Contacts.svelte';
+  import { certificatePage } from '$lib/devices/certificates';
+  import {
+    deviceName,
+    expectDevice,
+    isMuted,
+    mute,
+    presenceState,
+    toggleRetired,
+    unmute,
+  } from '$lib/devices/presence';
+  import { documentPage } from '$lib/documents/address';
+  import { readMatches } from '$lib/documents/matches';
+  import { formationName, formationPage } from '$lib/formations/acts';
+  import { dismissOutstanding, qualityOf } from '$lib/formations/links';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import { shortId } from '$lib/text/names';
+  import { TIME_UNITS, amount, byteSize, counted, exactQuantity } from '$lib/text/units';
+
+  const DOCUMENTS_PER_PAGE = 20;
+
+  let { params } = $props();
+  const source = $derived(read('/orgs/{org_id}/formations/{app_id}/devices/{device}', params));
+  const readsDocuments = $derived(session.may('document:read', params));
+</script>
+
+<Heading
+  title={source.data ? deviceName(source.data) : params.device.replace(/^[0-9a-f]{64}$/, shortId)}
+  about="Device in {formationName(params)}"
+>
+  {#if source.data}
+    <ActButton act={expectDevice(params, source.data)} />
+    <ActButton act={(isMuted(source.data) ? unmute : mute)(params, source.data)} />
+    <ActButton act={toggleRetired(params, source.data)} />
+  {/if}
+</Heading>
+<Loaded {source}>
+  {#snippet children(device)}
+    {const { link, outstanding_documents: outstanding } = $derived(device)}
+    <div class="panel columns">
+      <dl>
+        <dt>State</dt>
+        <dd>
+          <State {...presenceState(device)} />
+          {#if device.retired && device.state !== 'retired'}<small>(retired once it disconnects)</small>{/if}
+        </dd>
+        <dt>Since</dt>
+        <dd><Time at={device.since} absent="–" /></dd>
+        <dt>Last contact</dt>
+        <dd>
+          {#if device.state === 'connected'}now{:else}<Time at={device.last_contact} />{/if}
+        </dd>
+        <dt>Contact interval</dt>
+        <dd>
+          {exactQuantity(device.interval_ms, TIME_UNITS) || 'none'}
+          {#if device.interval_ms}<small>
+              ({device.has_own_interval ? 'its own' : "the formation's"})
+            </small>{/if}
+        </dd>
+        <dt>Muted until</dt>
+        <dd><Time at={device.muted_until} absent="not muted" /></dd>
+      </dl>
+      <dl>
+        <dt>Endpoint ID</dt>
+        <dd><Id value={device.endpoint_id} /></dd>
+        {#if session.may('certificate:read', params)}
+          <dt>Certificate</dt>
+          <dd>
+            {#if device.node_id}
+              <a href={certificatePage(params, device.node_id)}>View or revoke</a>
+            {:else}
+              none
+            {/if}
+          </dd>
+        {/if}
+        {#if link}
+          <dt>Address</dt>
+          <dd>{link.addresses.join(', ') || 'unknown'}</dd>
+          <dt>Link</dt>
+          <dd>{qualityOf(link)}</dd>
+          <dt>Traffic</dt>
+          <dd>{byteSize(link.received_bytes)} received, {byteSize(link.sent_bytes)} sent</dd>
+        {/if}
+      </dl>
+    </div>
+    <Part title="Last seven days" about="By the hour. The round-trip time is the highest of each hour.">
+      <Contacts contacts={device.contacts} />
+    </Part>
+    <Part
+      title="Outstanding documents"
+      offers={link?.outstanding && !link.connected ? [dismissOutstanding(params, link)] : []}
+    >
+      <p class="quiet">
+        {link?.outstanding
+          ? `The gateway still needs ${counted(link.outstanding, 'document')} from this device.`
+          : 'The gateway knows of no document that it still needs from this device.'}
+        {#if outstanding.length && outstanding.length < (link?.outstanding ?? 0)}
+          The first {amount(outstanding.length)} are listed.
+        {/if}
+      </p>
+      {#if outstanding.length}
+        <Table
+          label="Outstanding documents"
+          rows={outstanding}
+          key={(key) => key}
+          columns={['Document']}
+          empty=""
+        >
+          {#snippet cells(key)}<td><Name text={key} /></td>{/snippet}
+        </Table>
+      {/if}
+    </Part>
+    {#if readsDocuments}
+      {const name = $derived(JSON.stringify(device.node_id ?? device.endpoint_id))}
+      {const filter = $derived(`@sender eq ${name} or @id eq ${name}`)}
+      <Part
+        title="Documents"
+        about="Those whose latest version this device sent, as their writer or as a relay, and those named after it."
+      >
+        <Table
+          label="Documents"
+          source={readMatches(params, {
+            filter,
+            fields: 'name',
+            sort: '-@modified',
+            limit: DOCUMENTS_PER_PAGE,
+          })}
+          key={({ doc_id }) => doc_id}
+          columns={['Document', 'Changed']}
+          numeric={['Changed']}
+          empty="No documents from this device."
+        >
+          {#snippet cells({ doc_id, last_modified })}
+            <td><a href={documentPage(params, doc_id)}><Name text={doc_id} /></a></td>
+            <td class="quiet"><Time at={last_modified} only="age" /></td>
+          {/snippet}
+        </Table>
+        <p><a href={urlOf(`${formationPage(params)}/query`, {}, { filter })}>Open as a query</a></p>
+      </Part>
+    {/if}
+  {/snippet}
+</Loaded>

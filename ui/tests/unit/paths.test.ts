@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest';
+import { pathsOf } from '$lib/devices/paths';
+
+test('each device is drawn on one path, and a connection overrides a relay', () => {
+  const states = {
+    a: 'connected',
+    b: 'connected',
+    c: 'disconnected',
+    d: 'silent',
+    e: 'silent',
+    f: 'never_seen',
+  };
+  const devices = Object.entries(states).map(([endpoint_id, state]) => ({
+    endpoint_id,
+    state,
+    has_own_interval: false,
+    retired: false,
+  }));
+  const relays = ['b', 'c', 'd'].map((endpoint_id) => ({ endpoint_id, via: 'a', observed_at: 1 }));
+  const [a, b, c, d, e] = devices;
+  expect(pathsOf(devices, relays)).toEqual({
+    direct: [b],
+    relayed: [{ via: 'a', relay: a, devices: [d, c] }],
+    unreached: [e],
+  });
+});
