@@ -34,15 +34,15 @@ test('documents with coordinates move on the map, and their versions can be comp
   ferry(54, { moored: true });
   write('ships:tug', { lat: 57.7, lon: 11.9 });
   write('notes:crew', { text: 'no position' });
-  await user.sees('2 of 3 documents on the map');
-  const markers = page.getByRole('application').locator('a');
+  await user.sees('2 documents on the map');
+  const markers = page.getByRole('application').locator('.unit');
   const isFerryNorth = async () => {
-    const [first, second] = await markers
-      .locator('circle')
+    const [tug, ferry] = await markers
+      .locator('.target')
       .evaluateAll((all) => all.map((one) => one.getBoundingClientRect().y));
-    return first < second;
+    return ferry < tug;
   };
-  await expect(markers).toHaveText(['ships:ferry', 'ships:tug']);
+  await expect(markers).toHaveText([/^\s*ships:tug \d+ s/, /^\s*Ferry \d+ s/]);
   expect(await isFerryNorth()).toBe(false);
   await inspect(user, 'map');
 
@@ -53,7 +53,8 @@ test('documents with coordinates move on the map, and their versions can be comp
   for (let step = 0; step < 3; step++) await user.click('Zoom in');
   await expect(markers).toHaveCount(0);
   await user.click('Show all');
-  await markers.first().locator('circle').click();
+  await markers.last().locator('circle').last().click();
+  await user.click(user.link('Open document'));
 
   await user.click(user.link('Compare'));
   await expect(user.row('position.latitude').getByRole('cell')).toHaveText([

@@ -1,28 +1,35 @@
 import { expect, test } from 'vitest';
-import { coordinatesOf } from '$lib/map/coordinates';
+import { CLUSTER_RADIUS_PX, clustersOf, placeLabels } from '$lib/map/clusters';
 import { outlines } from '$lib/map/outlines';
-import { fit, gridOf, offsetIn, project, tilesOf } from '$lib/map/projection';
+import { type Point, TILE_PX, ZOOM_MAX, fit, gridOf, offsetIn, project, tilesOf } from '$lib/map/projection';
 
-test('coordinates are found under their usual names', () => {
-  for (const content of [
-    { lat: 48.5, lon: -11 },
-    { Latitude: '48.5', Longitude: ' -11' },
-    { centerLat: 48.5, centerLng: -11, home_lat: 1 },
-    { base_lat: 1, base_lon: 2, lat_deg: 48.5, lon_deg: -11 },
-    { home: { lat: 1, lon: 2 }, position: { latitude: 48.5, longitude: -11, altitude: 3 } },
-    { state: { geometry: { type: 'Point', coordinates: [-11, 48.5] } } },
-  ])
-    expect(coordinatesOf(content), JSON.stringify(content)).toEqual({ latitude: 48.5, longitude: -11 });
-  for (const content of [
-    null,
-    { lat: 91, lon: 0 },
-    { lat: 485_000_000, lon: 110_000_000 },
-    { lat: '', lon: null },
-    { flat: 1, along: 2 },
-    { from_lat: 1, to_lon: 2 },
-    { waypoints: [{ lat: 1, lon: 2 }] },
-  ])
-    expect(coordinatesOf(content), JSON.stringify(content)).toBeUndefined();
+test('10,000 points are each in exactly one cluster, and no clusters overlap', () => {
+  const points = Array.from({ length: 10_000 }, (_, index) =>
+    project({ latitude: 48 + 30 * Math.sin(index * 1.7) ** 3, longitude: 170 * Math.sin(index) }),
+  );
+  for (const zoom of [0, 2, 4, ZOOM_MAX]) {
+    const clusters = clustersOf(points, zoom);
+    const pixels = (one: Point, other: Point) =>
+      Math.hypot(one.x - other.x, one.y - other.y) * TILE_PX * 2 ** zoom;
+    const members = clusters.flatMap((cluster) => cluster.members);
+    expect([members.length, new Set(members).size]).toEqual([10_000, 10_000]);
+    expect(
+      clusters.every((one) => one.members.every((point) => pixels(one, point) <= CLUSTER_RADIUS_PX)),
+    ).toBe(true);
+    if (zoom === ZOOM_MAX) expect(clusters).toHaveLength(10_000);
+    else
+      expect(
+        clusters.some((one) =>
+          clusters.some((other) => one !== other && pixels(one, other) < CLUSTER_RADIUS_PX),
+        ),
+      ).toBe(false);
+  }
+  expect(clustersOf(Array(10_000).fill(points[0]), ZOOM_MAX)).toHaveLength(1);
+});
+
+test('a label is omitted if it would cover a marker or an earlier label', () => {
+  const box = (left: number) => ({ left, right: left + 10, top: 0, bottom: 10 });
+  expect(placeLabels([0, 5, 10, 35].map(box), [box(30)])).toEqual([true, false, true, false]);
 });
 
 test('a fitted view shows all points, also across the antimeridian', () => {

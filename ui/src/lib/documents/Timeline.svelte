@@ -38,7 +38,7 @@
 
 <style>
   input {
-    flex: 100 1 280px;
+    flex: 100 1 220px;
     padding: 0;
     border: 0;
   }

@@ -1,10 +1,12 @@
 // A formation's collection policies: how they are described and edited. The gateway stores them as one ordered list.
 
+import { read } from '$lib/api/cache';
 import { send } from '$lib/api/client';
 import type { InFormation, Schemas } from '$lib/api/routes';
+import { session } from '$lib/api/session.svelte';
 import type { Act, Outcome } from '$lib/forms/acts.svelte';
 import { type Entered, type FieldSpec, toValues } from '$lib/forms/fields';
-import { commandLine } from '$lib/text/shell';
+import { commandLine, periodOption } from '$lib/text/shell';
 import { TIME_UNITS, exactQuantity } from '$lib/text/units';
 
 export type Rule = Schemas['PolicyRule'];
@@ -26,6 +28,11 @@ const FIELDS: FieldSpec[] = [
     name: 'version_fields',
     label: 'Version fields',
     hint: 'Comma-separated paths of timestamps or counters. The first that two versions have decides which is newer.',
+  },
+  {
+    name: 'keep_versions_ms',
+    label: 'Keep versions for',
+    hint: 'How long a superseded version is kept, such as 7 d, for trails and for reads as of a time. Leave empty to keep none.',
   },
   { name: 'ignore', label: 'Ignore: neither store nor deliver the documents', kind: 'check' },
   {
@@ -56,6 +63,31 @@ function matches(pattern: string, name: string): boolean {
   return name.slice(at).endsWith(last);
 }
 
+/** Returns how long a collection's versions are kept, or 0 if they aren't. */
+function keptMs(policies: Rule[], collection: string): number {
+  return policies.find((rule) => matches(rule.collection, collection))?.keep_versions_ms ?? 0;
+}
+
+/** Like `keptMs`. Without a collection, returns the longest time of any. Undefined if the policies are unknown. */
+export function readKeptMs(formation: InFormation, collection?: string): number | undefined {
+  if (!session.may('formation:read', formation)) return undefined;
+  const policies = read('/orgs/{org_id}/formations/{app_id}/policies', formation).data?.policies;
+  if (!policies) return undefined;
+  return collection === undefined
+    ? Math.max(0, ...policies.map((rule) => rule.keep_versions_ms ?? 0))
+    : keptMs(policies, collection);
+}
+
+/** Returns a warning for each pattern whose kept versions a change of the policies would delete. */
+export function versionLosses(from: Rule[], to: Rule[]): string[] {
+  return [...new Set([...from, ...to].map(({ collection }) => collection))].flatMap((pattern) => {
+    const kept = keptMs(to, pattern);
+    if (kept >= keptMs(from, pattern)) return [];
+    const which = kept ? ` that were superseded more than ${exactQuantity(kept, TIME_UNITS)} ago` : '';
+    return `This permanently deletes the kept versions of ${pattern}${which}.`;
+  });
+}
+
 /** Replaces the policy with the same pattern, or adds one before the first pattern that would hide it. */
 export function withRule(policies: Rule[], rule: Rule): Rule[] {
   const at = policies.findIndex(({ collection }) => matches(collection, rule.collection));
@@ -73,6 +105,7 @@ function ruleOf(form: Entered, collection: string): Rule {
     ignore: form.flag('ignore'),
     version_fields: form.list('version_fields'),
     absence_ms: form.milliseconds('absence_ms'),
+    keep_versions_ms: form.milliseconds('keep_versions_ms'),
   };
 }
 
@@ -94,6 +127,7 @@ export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule):
     required: true,
   };
   const pattern = (form: Entered) => rule?.collection ?? form.text('collection');
+  const policiesOf = (form: Entered) => withRule(stored.policies, ruleOf(form, pattern(form)));
   return {
     label: rule ? 'Edit…' : 'New policy',
     permission: 'formation:update',
@@ -109,7 +143,9 @@ export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule):
           ...rule,
           expire_after_ms: exactQuantity(rule.expire_after_ms, TIME_UNITS),
           absence_ms: exactQuantity(rule.absence_ms, TIME_UNITS),
+          keep_versions_ms: exactQuantity(rule.keep_versions_ms, TIME_UNITS),
         }),
+      warnings: async (form) => versionLosses(stored.policies, policiesOf(form)),
       command: (form) =>
         commandLine('formation policy set', [formation.app_id, pattern(form)], {
           org: formation.org_id,
@@ -117,20 +153,17 @@ export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule):
           'expire-unheld': form.flag('expire_unheld'),
           'soft-delete': form.flag('soft_delete'),
           'version-field': form.list('version_fields').join(','),
+          'keep-versions': periodOption(form.text('keep_versions_ms')),
           ignore: form.flag('ignore'),
           absence: form.text('absence_ms').replace(' ', ''),
         }),
     },
-    run: async (form) =>
-      savePolicies(
-        formation,
-        { policies: withRule(stored.policies, ruleOf(form, pattern(form))) },
-        stored.revision,
-      ),
+    run: async (form) => savePolicies(formation, { policies: policiesOf(form) }, stored.revision),
   };
 }
 
 export function removePolicy(formation: InFormation, stored: Stored, { collection }: Rule): Act {
+  const policies = stored.policies.filter((rule) => rule.collection !== collection);
   return {
     label: 'Remove…',
     permission: 'formation:update',
@@ -139,15 +172,11 @@ export function removePolicy(formation: InFormation, stored: Stored, { collectio
       title: `Remove the policy for ${collection}`,
       submit: 'Remove',
       text: "The next policy that matches then applies. Documents that have expired don't return.",
+      warnings: async () => versionLosses(stored.policies, policies),
       command: () =>
         commandLine('formation policy remove', [formation.app_id, collection], { org: formation.org_id }),
     },
-    run: () =>
-      savePolicies(
-        formation,
-        { policies: stored.policies.filter((rule) => rule.collection !== collection) },
-        stored.revision,
-      ),
+    run: () => savePolicies(formation, { policies }, stored.revision),
   };
 }
 

@@ -1,15 +1,17 @@
-<!-- @component Markers on country outlines, or on tiles if the node has a tile URL. Follows the markers until the user moves it. -->
+<!-- @component Units on country outlines, or on tiles if the node has a tile URL. Follows the units until the user moves it. -->
 <script lang="ts">
-  import { onMount, untrack } from 'svelte';
-  import type { Coordinates } from '$lib/map/coordinates';
+  import { type Snippet, onMount, untrack } from 'svelte';
+  import Markers from '$lib/map/Markers.svelte';
+  import { CLUSTER_RADIUS_PX, clustersOf } from '$lib/map/clusters';
   import { OUTLINE_ZOOM, outlines } from '$lib/map/outlines';
-  import { TILE_PX, type View, ZOOM_MAX, fit, gridOf, offsetIn, project, tilesOf } from '$lib/map/projection';
+  import { TILE_PX, type View, ZOOM_MAX, fit, gridOf, offsetIn, tilesOf } from '$lib/map/projection';
   import { type TileSource, tileSource, tileUrl } from '$lib/map/tiles';
+  import type { Unit } from '$lib/map/units';
 
   /** Closer than this, the coarse outlines would put markers on the wrong side of a coast. */
   const OUTLINE_ZOOM_MAX = 9;
-  /** With more markers in view, names appear only on hover. */
-  const LABELS_MAX = 25;
+  /** A pointer that moves further than this drags the map, and doesn't click. */
+  const CLICK_SLACK_PX = 4;
   const KEY_STEP_PX = 80;
   const ARROWS: Record<string, [number, number]> = {
     ArrowLeft: [-1, 0],
@@ -18,7 +20,19 @@
     ArrowDown: [0, 1],
   };
 
-  let { markers }: { markers: { name: string; href: string; coordinates: Coordinates }[] } = $props();
+  interface Props {
+    units: Unit[];
+    selected?: Unit;
+    trail: Unit[];
+    now: number;
+    staleMs: number;
+    onselect: (unit: Unit) => void;
+    /** Called for a cluster whose members are too close for any zoom to separate. */
+    onstack: (units: Unit[]) => void;
+    /** Controls directly below the map. */
+    children: Snippet;
+  }
+  let { units, selected, trail, now, staleMs, onselect, onstack, children }: Props = $props();
   let width = $state(0);
   let height = $state(0);
   let view = $state.raw<View>(fit([], 0, 0));
@@ -26,14 +40,26 @@
   let source = $state.raw<TileSource>();
   let tilesFail = $state(false);
   let drag: { x: number; y: number } | undefined;
+  let draggedPx = 0;
   let fitted = '';
 
   const scale = $derived(TILE_PX * 2 ** view.zoom);
   const grid = $derived(gridOf(view, width, height));
+  const zoom = $derived(view.zoom);
+  const clusters = $derived(
+    clustersOf(
+      units.filter((unit) => unit !== selected),
+      zoom,
+    ),
+  );
+  const isInView = ({ x, y }: { x: number; y: number }, marginPx = 0) =>
+    Math.abs(x) <= width / 2 + marginPx && Math.abs(y) <= height / 2 + marginPx;
+  // A cluster just outside the view may have members inside it.
   const shown = $derived(
-    markers
-      .map((marker) => ({ ...marker, ...offsetIn(view, project(marker.coordinates)) }))
-      .filter(({ x, y }) => Math.abs(x) <= width / 2 && Math.abs(y) <= height / 2),
+    clusters.flatMap((cluster) => {
+      const offset = offsetIn(view, cluster);
+      return isInView(offset, CLUSTER_RADIUS_PX) ? { ...offset, members: cluster.members } : [];
+    }),
   );
   const copies = $derived.by(() => {
     // One more copy on each side holds the countries that cross the antimeridian.
@@ -41,16 +67,13 @@
     return Array.from({ length: last - first + 1 }, (_, index) => first + index);
   });
 
-  // Refitting on every update would make the map shake, so it waits until a marker is added or leaves the view.
+  // Refitting on every update would make the map shake, so it waits until a unit is added or leaves the view.
   $effect(() => {
-    const state = [markers.length, width, height].join();
-    if (moved || (state === fitted && untrack(() => shown.length) === markers.length)) return;
+    if (moved) return;
+    const [points, state] = [[...units, ...trail], [units.length, width, height].join()];
+    if (state === fitted && untrack(() => points.every((point) => isInView(offsetIn(view, point))))) return;
     fitted = state;
-    view = fit(
-      markers.map(({ coordinates }) => project(coordinates)),
-      width,
-      height,
-    );
+    view = fit(points, width, height);
   });
 
   onMount(() => void tileSource().then((found) => (source = found)));
@@ -64,8 +87,21 @@
     };
   }
 
+  function show(next: View) {
+    [moved, view] = [true, next];
+  }
+
+  function expand(members: Unit[]) {
+    if (clustersOf(members, ZOOM_MAX).length === 1) return onstack(members);
+    const closest = fit(members, width, height);
+    show({ ...closest, zoom: Math.min(Math.max(closest.zoom, view.zoom + 1), ZOOM_MAX) });
+  }
+
   function onpointermove({ buttons, clientX, clientY }: PointerEvent) {
-    if (drag && buttons) move(drag.x - clientX, drag.y - clientY);
+    if (drag && buttons) {
+      draggedPx += Math.hypot(drag.x - clientX, drag.y - clientY);
+      move(drag.x - clientX, drag.y - clientY);
+    }
     drag = drag && buttons ? { x: clientX, y: clientY } : undefined;
   }
 
@@ -87,7 +123,8 @@
     tabindex="0"
     bind:clientWidth={width}
     bind:clientHeight={height}
-    onpointerdown={({ clientX, clientY }) => (drag = { x: clientX, y: clientY })}
+    onpointerdown={({ clientX, clientY }) => ([drag, draggedPx] = [{ x: clientX, y: clientY }, 0])}
+    onclickcapture={(event) => draggedPx > CLICK_SLACK_PX && event.stopPropagation()}
     ondblclick={(event) => {
       const { left, top } = event.currentTarget.getBoundingClientRect();
       move((event.clientX - left - width / 2) / 2, (event.clientY - top - height / 2) / 2, 1);
@@ -131,22 +168,28 @@
       {/each}
     {/if}
     <svg viewBox="{-width / 2} {-height / 2} {width} {height}" aria-hidden="true">
-      {#each shown as { name, href, x, y } (name)}
-        <a {href} tabindex="-1" class={{ named: shown.length <= LABELS_MAX }}>
-          <circle cx={x} cy={y} r="6" />
-          <text x={x > width / 4 ? x - 10 : x + 10} y={y + 4} text-anchor={x > width / 4 ? 'end' : 'start'}>
-            {name.replace(/^(.{32}).+/su, '$1…')}
-          </text>
-        </a>
-      {/each}
+      <Markers
+        {view}
+        {width}
+        clusters={shown}
+        {selected}
+        {trail}
+        {now}
+        {staleMs}
+        {onselect}
+        onexpand={expand}
+      />
     </svg>
   </div>
+  {@render children()}
   <div class="row">
     <button disabled={view.zoom >= ZOOM_MAX} onclick={() => move(0, 0, 1)}>Zoom in</button>
     <button disabled={view.zoom <= 0} onclick={() => move(0, 0, -1)}>Zoom out</button>
     <button disabled={!moved} onclick={() => ([moved, fitted] = [false, ''])}>Show all</button>
+    {#if trail.length}<button onclick={() => show(fit(trail, width, height))}>Show trail</button>{/if}
     <span class="grow"></span>
     <small>
+      Hollow markers are stale, and a cluster's ring is its stale share.
       {#if tilesFail}Tiles failed to load from the server in PEAT_UI_TILE_URL.{/if}
       {#if source?.credit}Tiles: {source.credit}.{/if}
       {view.zoom <= OUTLINE_ZOOM_MAX ? 'Coarse outlines: Natural Earth.' : 'Zoom out to see outlines.'}
@@ -157,7 +200,7 @@
 <style>
   .map {
     position: relative;
-    height: clamp(280px, 100dvh - 380px, 720px);
+    height: clamp(280px, 100dvh - 440px, 720px);
     overflow: hidden;
     border: var(--border);
     border-radius: var(--radius);
@@ -189,24 +232,7 @@
   line {
     stroke: var(--line);
   }
-  circle {
-    fill: var(--accent);
-    stroke: var(--ground);
-    stroke-width: 2;
-  }
   .degrees {
     fill: var(--quiet);
-  }
-  a text {
-    display: none;
-    fill: var(--text);
-    paint-order: stroke;
-    stroke: var(--ground);
-    stroke-linejoin: round;
-    stroke-width: 3;
-  }
-  .named text,
-  a:hover text {
-    display: inline;
   }
 </style>

@@ -1,7 +1,5 @@
 // Web Mercator, as tile servers use it. The world is the unit square, and it repeats horizontally.
 
-import type { Coordinates } from '$lib/map/coordinates';
-
 export const TILE_PX = 256;
 export const ZOOM_MAX = 18;
 /** The closest zoom that fitting chooses, so that a single marker has surroundings. */
@@ -9,6 +7,12 @@ const FIT_ZOOM_MAX = 15;
 const FIT_SINGLE_ZOOM = 5;
 const FIT_MARGIN_PX = 48;
 const LATITUDE_MAX = 85.051129;
+
+/** WGS 84, in degrees. */
+export interface Coordinates {
+  latitude: number;
+  longitude: number;
+}
 
 export interface Point {
   x: number;

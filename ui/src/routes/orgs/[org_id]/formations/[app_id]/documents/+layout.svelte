@@ -109,7 +109,7 @@
   @media (width > 1000px) {
     .split {
       display: grid;
-      grid-template-columns: 320px minmax(0, 1fr);
+      grid-template-columns: min(320px, 33%) minmax(0, 1fr);
       align-items: start;
       gap: 24px;
     }

@@ -1,88 +1,184 @@
 <script lang="ts">
-  import { pickParams } from '$lib/address';
+  import { page } from '$app/state';
+  import { numberParam, param, pickParams, setParams } from '$lib/address';
   import { read } from '$lib/api/cache';
+  import { connection } from '$lib/api/connection.svelte';
+  import { type Schemas, urlOf } from '$lib/api/routes';
   import Failure from '$lib/components/Failure.svelte';
   import Filter from '$lib/components/Filter.svelte';
-  import Loaded from '$lib/components/Loaded.svelte';
   import Name from '$lib/components/Name.svelte';
   import Notice from '$lib/components/Notice.svelte';
+  import Skeleton from '$lib/components/Skeleton.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
-  import { documentPage } from '$lib/documents/address';
+  import Incomplete from '$lib/documents/Incomplete.svelte';
+  import NoVersions from '$lib/documents/NoVersions.svelte';
+  import { collectionOf, documentPage } from '$lib/documents/address';
+  import { readKeptMs } from '$lib/formations/policies';
   import MapView from '$lib/map/MapView.svelte';
-  import { Positions } from '$lib/map/positions.svelte';
-  import { amount, counted } from '$lib/text/units';
+  import TimeSlider from '$lib/map/TimeSlider.svelte';
+  import { Poll } from '$lib/map/poll.svelte';
+  import { LABEL_FIELDS, type Unit, unitsOf } from '$lib/map/units';
+  import { clockTime, zoneName } from '$lib/text/time';
+  import { DAY_MS, amount, counted } from '$lib/text/units';
 
-  /** Maximum number of documents that are read. The most recently changed ones are chosen. */
-  const DOCUMENTS_MAX = 500;
+  const PAGE = { fields: LABEL_FIELDS.join(), limit: 1000 };
+  /** Maximum number of pages of units, and of a trail's versions. Beyond these, the page says what is missing. */
+  const UNIT_PAGES_MAX = 50;
+  const TRAIL_PAGES_MAX = 5;
+  const STALE_MS_DEFAULT = 600_000;
 
   let { params } = $props();
+  const formation = $derived({ org_id: params.org_id, app_id: params.app_id });
   const collections = $derived(
     read('/orgs/{org_id}/formations/{app_id}/collections', params)
       .data?.collections.map(({ collection }) => collection)
       .filter(Boolean) ?? [],
   );
-  const source = $derived(
-    read('/orgs/{org_id}/formations/{app_id}/documents', params, {
+  const at = $derived(numberParam('at'));
+  const now = $derived(at ?? connection.now);
+  const staleMs = $derived(numberParam('stale') ?? STALE_MS_DEFAULT);
+  const keptMs = $derived(readKeptMs(formation, param('collection') || undefined));
+  const createdAt = $derived(read('/orgs/{org_id}/formations/{app_id}', params).data?.created_at ?? 0);
+
+  // Repetitions of a query share an audit entry, so its parameters must not depend on the viewport.
+  const url = $derived(
+    urlOf('/orgs/{org_id}/formations/{app_id}/query', formation, {
       ...pickParams('collection', 'prefix'),
-      order: 'newest',
-      limit: DOCUMENTS_MAX,
+      bbox: '-180,-90,180,90',
+      at,
+      ...PAGE,
     }),
   );
-  const listed = $derived(source.data?.filter(({ deleted }) => !deleted) ?? []);
-  const org_id = $derived(params.org_id);
-  const app_id = $derived(params.app_id);
-  const positions = $derived(new Positions({ org_id, app_id }));
-  $effect(() => positions.follow(() => listed));
+  const query = new Poll<Schemas['QueryResult']>(UNIT_PAGES_MAX);
+  $effect(() => query.follow(url, !at));
+  const units = $derived(unitsOf(query.result?.pages.flatMap(({ documents }) => documents) ?? []));
 
-  const unread = $derived(listed.filter(({ doc_id }) => !positions.readings.has(doc_id)).length);
-  const markers = $derived(
-    listed
-      .flatMap(({ doc_id: name }) => {
-        const { coordinates, changedAt } = positions.readings.get(name) ?? {};
-        return coordinates ? [{ name, coordinates, changedAt, href: documentPage(params, name) }] : [];
-      })
-      .sort((a, b) => a.name.localeCompare(b.name)),
+  const document_id = $derived(param('unit'));
+  const selected = $derived(units.find(({ key }) => key === document_id));
+  const trailUrl = $derived(
+    document_id &&
+      urlOf(
+        '/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions',
+        { ...formation, document_id },
+        PAGE,
+      ),
   );
+  const versions = $derived(trailUrl ? new Poll<Schemas['ObservedVersion'][]>(TRAIL_PAGES_MAX) : undefined);
+  $effect(() => versions?.follow(trailUrl, true));
+  const trail = $derived(unitsOf(versions?.result?.pages.flat() ?? []).toReversed());
+
+  /** The keys of a cluster that no zoom separates. The table then lists only these. */
+  let stacked = $state.raw<Set<string>>();
+  let list = $state<HTMLElement>();
+  const listed = $derived(stacked ? units.filter(({ key }) => stacked?.has(key)) : units);
+
+  function listOnly(members: Unit[]) {
+    stacked = new Set(members.map(({ key }) => key));
+    list?.scrollIntoView({ block: 'center' });
+  }
+
+  const hrefOf = (unit: string) =>
+    urlOf(page.url.pathname, {}, { ...Object.fromEntries(page.url.searchParams), unit });
 </script>
 
 <div class="row filters">
   <Filter name="prefix" label="Key prefix" />
   <Filter name="collection" label="Collection" choices={[['', 'all'], ...collections]} />
+  <Filter
+    name="stale"
+    label="Stale after"
+    choices={[
+      ['60000', '1 min'],
+      ['', '10 min'],
+      ['3600000', '1 h'],
+      [String(DAY_MS), '1 d'],
+    ]}
+  />
+  {#if keptMs !== 0 || at}<Filter name="at" label="As of ({zoneName()})" time />{/if}
   <span class="grow wide-only"></span>
-  {#if source.data}
+  {#if query.result}
     <p class="quiet">
-      {amount(markers.length)} of {counted(listed.length, 'document')} on the map{unread
-        ? `, ${amount(unread)} still to read`
-        : ''}
+      {query.result.url === url ? `${counted(units.length, 'document')} on the map` : 'Loading…'}
     </p>
   {/if}
 </div>
-{#if source.hasMore}
-  <Notice tone="off">
-    Only the {amount(DOCUMENTS_MAX)} most recently changed documents are read. Filter by collection or key to see
-    others.
-  </Notice>
-{/if}
-{#if positions.problem}<Failure problem={positions.problem} />{/if}
-<Loaded {source}>
-  <MapView {markers} />
-  {#if markers.length || !unread}
+{#if query.problem}<Failure problem={query.problem} />{/if}
+{#if query.result}
+  {#if query.result.hasMore}
+    <Notice tone="warn">
+      Only the first {amount(units.length)} positions are shown. Filter by collection or key to see the others.
+    </Notice>
+  {/if}
+  <MapView
+    {units}
+    {selected}
+    {trail}
+    {now}
+    {staleMs}
+    onselect={({ key }) => setParams({ unit: key === document_id ? '' : key })}
+    onstack={listOnly}
+  >
+    {#if keptMs}<TimeSlider from={Math.max(createdAt, connection.now - keptMs)} />{/if}
+  </MapView>
+  <Incomplete pages={query.result.pages} isPast={!!at} />
+  {#if document_id}
+    <section class="panel row" aria-label="Selected document">
+      <div class="grow">
+        <h2><Name text={selected?.label ?? document_id} /></h2>
+        <p class="quiet">
+          {#if selected}
+            {selected.position.latitude.toFixed(5)}, {selected.position.longitude.toFixed(5)} at
+            {clockTime(selected.observedAt)}.
+          {:else}
+            Not on the map{at ? ' at this time' : ''}.
+          {/if}
+          {#if trail.length > 1}
+            Its trail has {versions?.result?.hasMore ? 'the latest ' : ''}{amount(trail.length)} positions since
+            {clockTime(trail[0].observedAt)}.
+          {/if}
+        </p>
+      </div>
+      <a class="button" href={documentPage(params, document_id)}>Open document</a>
+      <a class="button" href={urlOf(documentPage(params, document_id), {}, { tab: 'versions', at })}>
+        List versions
+      </a>
+      <button onclick={() => setParams({ unit: '' })}>Deselect</button>
+    </section>
+    {#if versions?.problem}<Failure problem={versions.problem} />{/if}
+  {/if}
+  {#if units.length || at}
+    <NoVersions {formation} collection={collectionOf(document_id) || param('collection') || undefined} />
+  {/if}
+  <div class="stack" bind:this={list}>
+    {#if stacked}
+      <Notice tone="off" role="status">
+        Listing the {counted(listed.length, 'document')} at one spot.
+        {#snippet actions()}<button onclick={() => (stacked = undefined)}>List all</button>{/snippet}
+      </Notice>
+    {/if}
     <Table
       label="Positions"
-      rows={markers}
-      key={({ name }) => name}
-      filters={['collection', 'prefix']}
-      columns={['Document', 'Latitude', 'Longitude', 'Changed']}
+      rows={listed}
+      key={({ key }) => key}
+      filters={['collection', 'prefix', 'at']}
+      columns={['Document', 'Name', 'Latitude', 'Longitude', 'Changed']}
       numeric={['Latitude', 'Longitude', 'Changed']}
       empty="No document has coordinates. The map looks for fields such as lat and lon or latitude and longitude, and for GeoJSON points."
     >
-      {#snippet cells({ name, href, coordinates, changedAt })}
-        <td><a {href}><Name text={name} /></a></td>
-        <td>{coordinates.latitude.toFixed(5)}</td>
-        <td>{coordinates.longitude.toFixed(5)}</td>
-        <td class="quiet"><Time at={changedAt} only="age" /></td>
+      {#snippet cells({ key, label, position, observedAt })}
+        <td><a href={hrefOf(key)} aria-current={key === document_id || undefined}><Name text={key} /></a></td>
+        <td>
+          {#if label !== key}<Name text={label} />{/if}
+        </td>
+        <td>{position.latitude.toFixed(5)}</td>
+        <td>{position.longitude.toFixed(5)}</td>
+        <td class="quiet">
+          <Time at={observedAt} only={at ? 'clock' : 'age'} />{now - observedAt > staleMs ? ', stale' : ''}
+        </td>
       {/snippet}
     </Table>
-  {/if}
-</Loaded>
+  </div>
+{:else if !query.problem}
+  <Skeleton />
+{/if}

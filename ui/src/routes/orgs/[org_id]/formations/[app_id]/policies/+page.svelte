@@ -9,7 +9,7 @@
   import { addPreset, editPolicy, expiryOf, removePolicy } from '$lib/formations/policies';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { commandLine } from '$lib/text/shell';
-  import { amount } from '$lib/text/units';
+  import { TIME_UNITS, amount, exactQuantity } from '$lib/text/units';
 
   let { params } = $props();
   const totals = $derived(read('/document-totals', {}, params).data?.[0]);
@@ -26,7 +26,7 @@
         label="Collection policies"
         rows={stored.policies}
         key={({ collection }) => collection}
-        columns={['Collection', 'Expires', 'Soft deletion', 'Version fields', '']}
+        columns={['Collection', 'Expires', 'Soft deletion', 'Version fields', 'Keeps versions', '']}
         empty="No policies: documents stay until a device sends a tombstone."
         command={commandLine('formation policy preset', [params.app_id], { org: params.org_id })}
       >
@@ -35,6 +35,7 @@
           <td>{expiryOf(rule)}</td>
           <td>{rule.soft_delete ? 'yes' : 'no'}</td>
           <td><Name text={rule.version_fields?.join(', ') || '–'} /></td>
+          <td>{exactQuantity(rule.keep_versions_ms, TIME_UNITS) || 'no'}</td>
           <td>
             <ActButton act={editPolicy(params, stored, rule)} />
             <ActButton act={removePolicy(params, stored, rule)} />

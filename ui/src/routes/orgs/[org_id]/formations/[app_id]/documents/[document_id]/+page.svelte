@@ -15,6 +15,7 @@
   import Compare from '$lib/documents/Compare.svelte';
   import Content from '$lib/documents/Content.svelte';
   import Deliveries from '$lib/documents/Deliveries.svelte';
+  import KeptVersions from '$lib/documents/KeptVersions.svelte';
   import Origin from '$lib/documents/Origin.svelte';
   import Timeline from '$lib/documents/Timeline.svelte';
   import Versions from '$lib/documents/Versions.svelte';
@@ -79,6 +80,7 @@
         ['Content', view('')],
         ['JSON', view('json')],
         [`Changes ${amount(changes)}`, view('changes')],
+        ['Versions', view('versions')],
         ['Compare', view('compare')],
         ['Deliveries', view('deliveries'), 'sink:read'],
       ]}
@@ -91,7 +93,7 @@
         Deleted at <Time at={last_modified} />. {DELETION_REASONS[status?.reason ?? '']}
       </Notice>
     {/if}
-    {#if first > 1 && param('tab') !== 'deliveries'}
+    {#if first > 1 && !['deliveries', 'versions'].includes(param('tab'))}
       <p class="quiet">
         History is kept from change {amount(first)}. The organization's history retention has removed earlier
         changes.
@@ -114,6 +116,8 @@
         {/snippet}
         {#snippet details(row)}<Code label="Change {row.number}" text={prettyJson(row)} />{/snippet}
       </Table>
+    {:else if param('tab') === 'versions'}
+      <KeptVersions document={params} />
     {:else if param('tab') === 'compare'}
       <Compare path={params} document={latest} />
     {:else if param('tab') === 'deliveries'}

@@ -1,0 +1,88 @@
+<!-- @component The versions of a document that its policy keeps, and its content as of a time. -->
+<script lang="ts">
+  import { page } from '$app/state';
+  import { numberParam } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import { urlOf } from '$lib/api/routes';
+  import Code from '$lib/components/Code.svelte';
+  import Filter from '$lib/components/Filter.svelte';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import NoVersions from '$lib/documents/NoVersions.svelte';
+  import type { DocumentRef } from '$lib/documents/acts';
+  import { collectionOf } from '$lib/documents/address';
+  import { cellText } from '$lib/documents/columns';
+  import { prettyJson } from '$lib/text/json';
+  import { shortId } from '$lib/text/names';
+  import { clockTime, zoneName } from '$lib/text/time';
+
+  let { document }: { document: DocumentRef } = $props();
+  const at = $derived(numberParam('at'));
+  const source = $derived(
+    read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions', document),
+  );
+  const selected = $derived(at && source.data?.find(({ last_modified }) => last_modified <= at));
+  // Versions that arrived together have the same time, so they are numbered from the oldest one.
+  const keys = $derived.by(() => {
+    const byTime = Map.groupBy(source.data ?? [], ({ last_modified }) => last_modified);
+    return new Map(
+      [...byTime].flatMap(([time, all]) =>
+        all.map((one, index) => [one, `${time}/${all.length - index}`] as const),
+      ),
+    );
+  });
+  const hrefAt = (at: number) =>
+    urlOf(page.url.pathname, {}, { ...Object.fromEntries(page.url.searchParams), at });
+</script>
+
+<NoVersions formation={document} collection={collectionOf(document.document_id)} />
+<div class="row filters"><Filter name="at" label="As of ({zoneName()})" time /></div>
+{#if at}
+  {const past = $derived(
+    read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}', document, { at }),
+  )}
+  <Loaded source={past}>
+    {#snippet children({ content, deleted })}
+      {#if deleted}
+        <Notice tone="off">The document was deleted at that time.</Notice>
+      {:else}
+        <Code label="Content as of {clockTime(at)}" text={prettyJson(content)} />
+      {/if}
+    {/snippet}
+    {#snippet gone()}
+      <Notice tone="off">
+        {past.problem?.code === 'version_not_kept'
+          ? "The version at that time wasn't kept."
+          : "The gateway didn't have this document at that time."}
+      </Notice>
+    {/snippet}
+  </Loaded>
+{/if}
+<Table
+  label="Versions"
+  {source}
+  key={(version) => keys.get(version) ?? version.last_modified}
+  columns={['Observed', 'Content']}
+  empty="No versions are kept."
+>
+  {#snippet cells(version)}
+    <td>
+      <a href={hrefAt(version.last_modified)} aria-current={version === selected || undefined}>
+        <Time at={version.last_modified} only="clock" />
+      </a>
+      {#if version.received_from}
+        <p class="quiet"><Name text={version.received_from.replace(/^[0-9a-f]{64}$/, shortId)} /></p>
+      {/if}
+    </td>
+    <td>
+      {#if version.content === null}
+        <span class="quiet">deleted, or not kept</span>
+      {:else}
+        <code><Name text={cellText(version.content)} /></code>
+      {/if}
+    </td>
+  {/snippet}
+</Table>

@@ -1,0 +1,69 @@
+<!-- @component The conditions of a query. They apply when submitted, because each run is a scan and is audited. -->
+<script lang="ts">
+  import { numberParam, pickParams, setParams } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import type { InFormation } from '$lib/api/routes';
+  import Field from '$lib/forms/Field.svelte';
+  import type { FieldSpec, Values } from '$lib/forms/fields';
+  import { fromTimeInput, toTimeInput, zoneName } from '$lib/text/time';
+
+  let { formation, columns, onrepeat }: { formation: InFormation; columns: string[]; onrepeat: () => void } =
+    $props();
+  const at = $derived(numberParam('at'));
+  const applied = $derived<Values>({
+    ...pickParams('filter', 'q', 'collection', 'bbox', 'fields'),
+    at: at ? toTimeInput(at) : '',
+  });
+  let edits = $state<Values>({});
+  const collections = $derived(
+    read('/orgs/{org_id}/formations/{app_id}/collections', formation).data?.collections.map(
+      ({ collection }) => collection,
+    ) ?? [],
+  );
+  const fields = $derived<FieldSpec[]>([
+    {
+      name: 'filter',
+      label: 'Filter',
+      placeholder: 'battery lt 20 and status eq "active"',
+      hint: 'Compare dotted paths, @key, @id, @modified or @sender with eq, ne, lt, le, gt, ge, co (contains), sw (starts with), ew (ends with) or pr (is present). Combine with and, or and not (…). Put text in double quotes.',
+    },
+    { name: 'q', label: 'Text', placeholder: 'words in keys or values', half: true },
+    {
+      name: 'collection',
+      label: 'Collection',
+      choices: [['', 'all'], ...new Set([...collections, applied.collection].filter(Boolean))],
+      half: true,
+    },
+    { name: 'bbox', label: 'Bounding box', placeholder: 'west,south,east,north', half: true },
+    { name: 'at', label: `As of (${zoneName()})`, kind: 'time', half: true },
+    {
+      name: 'fields',
+      label: 'Columns',
+      placeholder: columns.join(', ') || 'comma-separated paths',
+      half: true,
+    },
+  ]);
+
+  async function submit(event: SubmitEvent) {
+    event.preventDefault();
+    const changed = Object.entries(edits).filter(([name, text]) => text.trim() !== applied[name]);
+    if (changed.length)
+      await setParams(
+        Object.fromEntries(
+          changed.map(([name, text]) => [name, name === 'at' && text ? fromTimeInput(text) : text.trim()]),
+        ),
+      );
+    else onrepeat();
+    edits = {};
+  }
+</script>
+
+<form class="row filters" aria-label="Query" onsubmit={submit}>
+  {#each fields as field (field.name)}
+    <Field
+      {field}
+      bind:value={() => edits[field.name] ?? applied[field.name], (text) => (edits[field.name] = text ?? '')}
+    />
+  {/each}
+  <button class="primary">Run query</button>
+</form>

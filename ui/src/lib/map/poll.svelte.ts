@@ -1,0 +1,62 @@
+// A query scans the documents, so the map paces its reads by their cost instead of following every change.
+
+import { delay, getReply } from '$lib/api/client';
+import { connection } from '$lib/api/connection.svelte';
+import { Problem } from '$lib/api/problem';
+
+const PAUSE_MS_MIN = 3000;
+/** The pause after a load is at least this multiple of its duration. */
+const IDLE_FACTOR = 4;
+/** How often a hidden or paused page checks whether to continue. */
+const WAKE_MS = 250;
+
+/** All pages of a listing, reloaded as a whole. */
+export class Poll<Page> {
+  /** The previous URL's pages stay until those of the new one have loaded. */
+  result = $state.raw<{ url: string; pages: Page[]; hasMore: boolean }>();
+  problem = $state.raw<Problem>();
+
+  /** Beyond `pagesMax` pages, the result has `hasMore`. */
+  constructor(readonly pagesMax: number) {}
+
+  /** Loads a URL, and if it is live keeps reloading it, until the returned function is called. */
+  follow(url: string, isLive: boolean): () => void {
+    const stop = new AbortController();
+    void this.#run(url, isLive, stop.signal);
+    return () => stop.abort();
+  }
+
+  async #run(url: string, isLive: boolean, stop: AbortSignal) {
+    // This keeps the caller's effect from depending on what a load reads.
+    await delay(0);
+    for (let isFirst = true; !stop.aborted; isFirst = false) {
+      while (!stop.aborted && (document.hidden || (connection.paused && !isFirst))) await delay(WAKE_MS);
+      const began = performance.now();
+      try {
+        await this.#load(url, stop);
+        if (!isLive) return;
+      } catch (error) {
+        if (stop.aborted) return;
+        this.problem = Problem.from(error);
+        const mayRecover = this.problem.transient || [409, 429].includes(this.problem.status);
+        // Keep stale positions during an outage, but not those of another query, or after a loss of permission.
+        if (!mayRecover || this.result?.url !== url) this.result = undefined;
+        if (!mayRecover) return;
+      }
+      await delay(Math.max(PAUSE_MS_MIN, IDLE_FACTOR * (performance.now() - began)));
+    }
+  }
+
+  async #load(url: string, stop: AbortSignal) {
+    const pages: Page[] = [];
+    let next: string | undefined = url;
+    while (next && pages.length < this.pagesMax && !stop.aborted) {
+      const reply: { value: Page; next?: string } = await getReply<Page>(next, true);
+      pages.push(reply.value);
+      next = reply.next;
+    }
+    if (stop.aborted) return;
+    this.result = { url, pages, hasMore: !!next };
+    this.problem = undefined;
+  }
+}

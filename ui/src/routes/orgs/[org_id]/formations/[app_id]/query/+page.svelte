@@ -1,0 +1,131 @@
+<script lang="ts">
+  import { numberParam, param, pickParams } from '$lib/address';
+  import { urlOf } from '$lib/api/routes';
+  import Filter from '$lib/components/Filter.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import Incomplete from '$lib/documents/Incomplete.svelte';
+  import NoVersions from '$lib/documents/NoVersions.svelte';
+  import QueryForm from '$lib/documents/QueryForm.svelte';
+  import { documentPage } from '$lib/documents/address';
+  import { cellText, deriveColumns, valueAt } from '$lib/documents/columns';
+  import { readMatches } from '$lib/documents/matches';
+  import type { Choice } from '$lib/forms/fields';
+  import { withMarks } from '$lib/text/names';
+  import { matches } from '$lib/text/units';
+
+  const FORMATS = { csv: 'CSV', ndjson: 'NDJSON', geojson: 'GeoJSON' };
+  const OWN_COLUMNS = { Document: '@key', Changed: '@modified' };
+
+  let { params } = $props();
+  const conditions = $derived({
+    ...pickParams('collection', 'prefix', 'filter', 'q', 'bbox', 'fields'),
+    at: numberParam('at'),
+  });
+  const query = $derived({ ...conditions, sort: param('sort') });
+  const source = $derived(readMatches(params, query));
+  const rows = $derived(source.data);
+  // Counting examines every document, so the first page doesn't wait for it.
+  const count = $derived(
+    source.hasMore && !query.sort ? readMatches(params, { ...conditions, limit: 1, total: true }) : undefined,
+  );
+  const total = $derived((count ?? source).pages?.[0].total);
+
+  // Sorting changes the first page, but must not change the columns.
+  let derivedFor: { conditions?: string; paths: string[] } = { paths: [] };
+  const paths = $derived.by(() => {
+    if (query.fields) return [...new Set(query.fields.split(/\s*,\s*/).filter(Boolean))];
+    const [first, key] = [
+      source.pages?.find(({ documents }) => documents.length),
+      JSON.stringify(conditions),
+    ];
+    if (first && derivedFor.conditions !== key) {
+      const contents = first.documents.map(({ content }) => content);
+      derivedFor = {
+        conditions: key,
+        paths: deriveColumns(contents, `${query.filter} ${query.sort.replace(/^-/, '')}`),
+      };
+    }
+    return derivedFor.paths;
+  });
+  const titles = $derived(
+    paths.map((path) => (Object.hasOwn(OWN_COLUMNS, path) ? `“${path}”` : withMarks(path))),
+  );
+  const sorts = $derived({
+    ...OWN_COLUMNS,
+    ...Object.fromEntries(titles.map((title, index) => [title, paths[index]])),
+  });
+  const orders = $derived(
+    Object.entries(sorts).flatMap(([title, path]): Choice[] => [
+      [path, `${title} ↑`],
+      [`-${path}`, `${title} ↓`],
+    ]),
+  );
+
+  function repeat() {
+    void source.refresh();
+    void count?.refresh();
+  }
+</script>
+
+<QueryForm formation={params} columns={paths} onrepeat={repeat} />
+{#if query.at}<NoVersions formation={params} collection={query.collection || undefined} />{/if}
+<Incomplete pages={count?.pages ?? source.pages ?? []} isPast={!!query.at} />
+{#if rows?.length}
+  <div class="row filters">
+    <Filter
+      name="sort"
+      label="Sort by"
+      choices={[...new Map([['', 'default'], ...orders] as [string, string][])]}
+    />
+    <p class="grow quiet" role="status">
+      {matches(total ?? rows.length, typeof total === 'number' || !source.hasMore)}
+    </p>
+    <div class="row">
+      {#each Object.entries(FORMATS) as [format, label] (format)}
+        <a
+          class="button"
+          href={urlOf('/orgs/{org_id}/formations/{app_id}/query/export', params, { ...query, format })}
+          download
+        >
+          Export {label}
+        </a>
+      {/each}
+    </div>
+  </div>
+{/if}
+{#key paths.join()}
+  <Table
+    label="Matches"
+    {source}
+    {sorts}
+    scrolls
+    key={({ doc_id }) => doc_id}
+    filters={['collection', 'prefix', 'filter', 'q', 'bbox', 'at']}
+    columns={['Document', ...titles, 'Changed']}
+    numeric={['Changed']}
+    empty="No documents yet. Documents appear when a device connects and syncs them."
+  >
+    {#snippet cells({ doc_id, content, last_modified })}
+      <td>
+        <a href={urlOf(documentPage(params, doc_id), {}, query.at && { tab: 'versions', at: query.at })}>
+          <Name text={doc_id} />
+        </a>
+      </td>
+      {#each paths as path (path)}
+        {const text = $derived(cellText(valueAt(content, path)))}
+        <td>
+          {#if text}<Name {text} />{/if}
+        </td>
+      {/each}
+      <td class="quiet"><Time at={last_modified} only={query.at ? 'clock' : 'age'} /></td>
+    {/snippet}
+  </Table>
+{/key}
+
+<style>
+  p {
+    line-height: var(--target);
+  }
+</style>
