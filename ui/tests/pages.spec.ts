@@ -36,6 +36,9 @@ test('a new gateway without a token needs no sign-in, and guides the user throug
   await user.click('I have saved it');
   await visit(user, {
     'empty-formation': FIELD,
+    'empty-presence': `${FIELD}/devices`,
+    'empty-query': `${FIELD}/query`,
+    'empty-notifiers': '/orgs/acme/notifiers',
     'empty-inbox': '/inbox',
     'empty-backups': '/cluster/backups',
     'empty-access': '/access',
@@ -85,6 +88,7 @@ test('organization pages are accessible and fit the viewport', async ({ user, si
     formation: FIELD,
     devices: `${COAST}/certificates?name=drone`,
     device: `${COAST}/certificates/drone-7`,
+    'unseen-device': `${COAST}/devices/drone-7`,
     revocations: `${COAST}/revocations`,
     rotation: `${COAST}/rotation`,
     policies: `${COAST}/policies`,
