@@ -75,9 +75,10 @@ impl Tracker {
         });
         open.extend(lasting.by_ref().take(NOTIFIED_PROBLEMS_MAX.saturating_sub(open.len())));
         let had_overflow = notifier.open.iter().find(|problem| problem.kind == OVERFLOW_KIND);
-        if lasting.next().is_some()
-            || had_overflow.is_some() && open.len() + self.appeared.len() > NOTIFIED_PROBLEMS_MAX
-        {
+        // The summary is resolved together with the listed problems that disappeared with it.
+        let is_full = open.len() + self.appeared.len() > NOTIFIED_PROBLEMS_MAX
+            || open.len() >= NOTIFIED_PROBLEMS_MAX && !self.disappeared.is_empty();
+        if lasting.next().is_some() || had_overflow.is_some() && is_full {
             open.push(had_overflow.cloned().unwrap_or_else(|| overflow(now)));
         }
         if notifier.pending.is_some() {
