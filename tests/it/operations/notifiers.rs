@@ -127,7 +127,7 @@ fn a_failing_chat_webhook_is_a_problem_and_gets_its_message_later() {
         assert!(!site.json("notifier list").to_string().contains("/events"));
         chat.fail(None);
         let is_quota = |one: &Value| {
-            one["text"].as_str().unwrap().contains("uses 1 of its 1 for max_formations")
+            one["text"].as_str().unwrap().contains("is at 1 of 1 in quota max_formations")
         };
         received(&chat, "the quota", |all| all.iter().any(is_quota)).await;
         site.until("notifier list", |all| all[0]["failure"].is_null()).await;

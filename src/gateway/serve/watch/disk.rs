@@ -15,12 +15,12 @@ use super::Context;
 
 /// Interval between samples, in seconds.
 const SAMPLE_S: u64 = 30;
-/// The numbers of samples from which a rate is derived: ten minutes, one hour, six hours and a day.
-const WINDOWS: [usize; 4] = [20, 120, 720, 2880];
-/// A window forecasts at most this multiple of its own length.
-const REACH_FACTOR: u64 = 100;
 /// Maximum time that is forecast, in seconds.
 const HORIZON_S: u64 = 7 * 86_400;
+/// The windows from which a rate is derived (ten minutes, one hour, six hours and a day), each as its number of samples
+/// and the seconds that it can forecast. Ten minutes may be one rise of the sawtooth, so they only report an emergency.
+const WINDOWS: [(usize, u64); 4] =
+    [(20, 3 * 3600), (120, 4 * 86_400), (720, HORIZON_S), (2880, HORIZON_S)];
 /// The number of samples for which a forecast outlasts its evidence, so that the warning doesn't flap.
 const HOLD_SAMPLES: u32 = 60;
 
@@ -51,11 +51,10 @@ impl Forecast {
     /// Adds a sample, and returns the seconds until the disk is full.
     fn add(&mut self, free_bytes: u64) -> Option<u64> {
         self.samples.push_front(free_bytes);
-        self.samples.truncate(WINDOWS[WINDOWS.len() - 1]);
+        self.samples.truncate(WINDOWS[WINDOWS.len() - 1].0);
         let full_in_s = |rate: f64| (free_bytes as f64 / rate) as u64;
         let samples = &*self.samples.make_contiguous();
-        let rates = WINDOWS.into_iter().filter_map(|window| {
-            let reach_s = (window as u64 * SAMPLE_S * REACH_FACTOR).min(HORIZON_S);
+        let rates = WINDOWS.into_iter().filter_map(|(window, reach_s)| {
             rate(samples.get(..window)?).filter(|rate| full_in_s(*rate) <= reach_s)
         });
         self.held = match (rates.reduce(f64::max), self.held) {

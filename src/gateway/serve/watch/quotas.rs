@@ -39,7 +39,7 @@ fn problem(near: &NearQuota) -> TenantProblem {
     let owner = app
         .as_ref()
         .map_or_else(|| "the organization".to_owned(), |app| format!("formation {app}"));
-    let message = format!("{owner} uses {used} of its {allowed} for {quota}; {consequence}");
+    let message = format!("{owner} is at {used} of {allowed} in quota {quota}; {consequence}");
     let subject = app.as_ref().map_or_else(|| (*quota).to_owned(), |app| format!("{app}/{quota}"));
     Problem::new(ProblemKind::QUOTA, message).about(subject).of_tenant(org, app.as_deref())
 }
