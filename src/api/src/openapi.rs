@@ -71,6 +71,8 @@ const PATH_PARAMETERS: &[(&str, &str)] = &[
     ("number", "The entry's position in its audit chain"),
     ("job_id", "The job ID, such as `acme.8412`"),
     ("document_id", "The document's key, percent-encoded"),
+    ("device", "The device's node ID or endpoint ID"),
+    ("notifier", "The notifier's name"),
     ("rule_id", "The admission rule ID"),
     ("token_id", "The token ID (not the secret)"),
     ("public_key", "The device's Ed25519 public key: 64 hexadecimal digits"),

@@ -12227,7 +12227,10 @@ export interface operations {
                 /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
-            path?: never;
+            path: {
+                /** @description The notifier's name */
+                notifier: string;
+            };
             cookie?: never;
         };
         requestBody: {
@@ -12284,7 +12287,10 @@ export interface operations {
                 /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
-            path?: never;
+            path: {
+                /** @description The notifier's name */
+                notifier: string;
+            };
             cookie?: never;
         };
         requestBody?: never;
@@ -12331,7 +12337,10 @@ export interface operations {
                 /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
-            path?: never;
+            path: {
+                /** @description The notifier's name */
+                notifier: string;
+            };
             cookie?: never;
         };
         requestBody?: never;
@@ -16594,6 +16603,8 @@ export interface operations {
                 org_id: string;
                 /** @description The formation ID */
                 app_id: string;
+                /** @description The device's node ID or endpoint ID */
+                device: string;
             };
             cookie?: never;
         };
@@ -16659,6 +16670,8 @@ export interface operations {
                 org_id: string;
                 /** @description The formation ID */
                 app_id: string;
+                /** @description The device's node ID or endpoint ID */
+                device: string;
             };
             cookie?: never;
         };
@@ -20453,6 +20466,8 @@ export interface operations {
             path: {
                 /** @description The organization ID */
                 org_id: string;
+                /** @description The notifier's name */
+                notifier: string;
             };
             cookie?: never;
         };
@@ -20513,6 +20528,8 @@ export interface operations {
             path: {
                 /** @description The organization ID */
                 org_id: string;
+                /** @description The notifier's name */
+                notifier: string;
             };
             cookie?: never;
         };
@@ -20565,6 +20582,8 @@ export interface operations {
             path: {
                 /** @description The organization ID */
                 org_id: string;
+                /** @description The notifier's name */
+                notifier: string;
             };
             cookie?: never;
         };
