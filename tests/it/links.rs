@@ -234,6 +234,28 @@ fn documents_on_a_lost_device_stay_outstanding_across_a_failover_until_they_are_
 }
 
 #[test]
+fn document_that_was_cut_short_is_named_across_failovers_until_it_arrives() {
+    run(Shape::radio(512_000, 0.0), async |site| {
+        site.connect().await;
+        site.until_checked().await;
+        site.connect_for(30_000).await;
+        site.put("reports:large", 120_000);
+        site.until_link(|link| link["connected"] == false).await;
+        let path = format!("{FIELD}/devices/unit-7");
+        for _ in 0..3 {
+            site.until_link(|link| link["checking"] == false).await;
+            let device = site.api.read(&path).await;
+            assert_eq!(device["outstanding_documents"], json!(["reports:large"]), "{device}");
+            site.restart_gateway().await;
+        }
+        site.disconnect().await;
+        site.connect().await;
+        site.until_stored("reports:large").await;
+        site.until(&path, |device| device["outstanding_documents"] == json!([])).await;
+    });
+}
+
+#[test]
 fn reconnect_fetches_new_documents_cheaply_and_checks_the_rest_within_the_budget() {
     run(Shape::UNLIMITED, async |site| {
         site.fill("tracks", 1000);

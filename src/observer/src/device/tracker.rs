@@ -110,7 +110,7 @@ impl Tracker {
         sample: Sample,
         now: Instant,
     ) {
-        self.awaited_until = None;
+        (self.awaited_until, self.account.report.outstanding_sample) = (None, None);
         self.meter.connect(sample.stats.round_trip);
         self.checker.connect(sample.stats.reconciliations, now);
         self.connection = Some(Connection {
@@ -459,8 +459,10 @@ impl Tracker {
             listed.max(self.outstanding.unnamed).max(late_frames).max(is_cut_short.into());
         let outstanding = self.outstanding.count(now, !self.links.is_empty()) + unnamed;
         let mut report = self.account.report.clone();
-        report.outstanding_sample = Some(self.outstanding.sample(now, !self.links.is_empty()))
-            .filter(|keys| !keys.is_empty());
+        // The keys that an earlier leader reported last as long as its count, or until the device connects.
+        let inherited = report.outstanding_sample.take().filter(|_| outstanding > 0);
+        let own = self.outstanding.sample(now, !self.links.is_empty());
+        report.outstanding_sample = Some(own).filter(|keys| !keys.is_empty()).or(inherited);
         report.is_checking = match connection {
             Some(_) => self.checker.is_owed() || self.account.requested_check().is_some(),
             None => self.awaited_until.is_some_and(|until| now < until),

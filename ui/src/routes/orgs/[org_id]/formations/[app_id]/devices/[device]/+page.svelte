@@ -107,7 +107,7 @@
           ? `The gateway still needs ${counted(link.outstanding, 'document')} from this device.`
           : 'The gateway knows of no document that it still needs from this device.'}
         {#if outstanding.length && outstanding.length < (link?.outstanding ?? 0)}
-          The first {amount(outstanding.length)} are listed.
+          The list names {amount(outstanding.length)} of them.
         {/if}
       </p>
       {#if outstanding.length}
