@@ -20,6 +20,7 @@ mod postgres_cleanup;
 mod postgres_connections;
 mod postgres_repairs;
 mod postgres_tables;
+mod presence;
 mod protected;
 mod redaction;
 mod redis_losses;

@@ -96,14 +96,14 @@ impl<'a> Validator<'a> {
 }
 
 /// A webhook sink, with the schema of its requests.
-struct Webhook {
+pub(super) struct Webhook {
     payload: &'static str,
     schema: String,
-    receiver: Receiver,
+    pub(super) receiver: Receiver,
 }
 
 impl Webhook {
-    fn messages(&self) -> Vec<Message> {
+    pub(super) fn messages(&self) -> Vec<Message> {
         let message =
             |(headers, body): (_, String)| Message { headers, ..Message::new(&self.schema, &body) };
         self.receiver.requests().into_iter().map(message).collect()
@@ -178,7 +178,7 @@ fn every_kind_of_event_satisfies_the_served_schemas_and_the_cloudevents_sdk() {
 }
 
 /// Starts a receiver, and returns it with the request body that creates its sink.
-async fn webhook(payload: &'static str, mut settings: Value) -> (Webhook, Value) {
+pub(super) async fn webhook(payload: &'static str, mut settings: Value) -> (Webhook, Value) {
     let receiver = Receiver::start().await;
     receiver.trust(SIGNING_SECRET);
     settings["url"] = receiver.url.as_str().into();

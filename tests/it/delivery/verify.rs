@@ -69,14 +69,14 @@ async fn finished(fixture: &Fixture, path: &str) -> Value {
 }
 
 /// Verifies all sinks concurrently, and returns the finished jobs.
-async fn verify(fixture: &Fixture, sinks: &[String], repair: bool) -> Vec<Value> {
+pub(super) async fn verify(fixture: &Fixture, sinks: &[String], repair: bool) -> Vec<Value> {
     let one = async |sink: &String| finished(fixture, &start(fixture, sink, repair).await).await;
     join_all(sinks.iter().map(one)).await
 }
 
 /// Asserts each job's state, part of its message, and its differences as `<document> <kind>`.
 #[track_caller]
-fn assert_results(jobs: &[Value], state: &str, message: &str, differences: &[&str]) {
+pub(super) fn assert_results(jobs: &[Value], state: &str, message: &str, differences: &[&str]) {
     for job in jobs {
         let listed = job["comparison"]["differences"].as_array().into_iter().flatten();
         let mut listed: Vec<_> = listed
