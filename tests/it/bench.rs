@@ -190,6 +190,14 @@ fn a_quick_benchmark_of_payloads_compares_state_with_patches_for_both_histories(
 }
 
 #[test]
+fn a_quick_benchmark_of_queries_measures_cold_and_cached_pages_and_writes_beside_them() {
+    let _exclusive = exclusive();
+    let rows = quick_rows("query");
+    assert_eq!(rows.len(), 8);
+    assert!(rows.iter().all(|row| row["ours"].as_f64().is_some_and(|ms| ms > 0.0)), "{rows:?}");
+}
+
+#[test]
 fn a_quick_benchmark_of_delivery_measures_every_kind_of_sink() {
     let _exclusive = exclusive();
     let rows = rows_of(crate::support::sink_servers::with_servers(), "delivery", &[]);

@@ -13,7 +13,7 @@
 //! * [`sides`]: the order in which the systems are put under load.
 //! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
-//! * [`delivery`], [`enrollment`], [`fleet`], [`links`], [`mesh`], [`payload`]: separate suites.
+//! * [`delivery`], [`enrollment`], [`fleet`], [`links`], [`mesh`], [`payload`], [`query`]: separate suites.
 //! * [`sample`], [`report`], [`table`], [`plots`]: results.
 //!
 //! Everything runs on one machine. The servers and the load generator share its CPUs, so only ratios within
@@ -48,6 +48,7 @@ mod payload;
 mod pipeline;
 mod plots;
 mod protocol;
+mod query;
 mod report;
 mod run;
 mod sample;
@@ -166,6 +167,8 @@ enum Suite {
     Fleet,
     /// The traffic and latency of a device behind a slow link, compared with two devices; only the options `only`, `json` and `data` apply
     Links,
+    /// The first page of queries over 100,000 documents, and the latency of writes beside them; only the options `rounds`, `json` and `data` apply
+    Query,
 }
 
 /// The sizes and durations derived from the arguments.

@@ -34,6 +34,7 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
         Suite::Fleet => return super::fleet::run(&arguments).await,
         Suite::Links => return super::links::run(&arguments).await,
         Suite::Mesh => return mesh::run(&arguments).await,
+        Suite::Query => return super::query::run(&arguments).await,
         Suite::Payload => return super::payload::run(&arguments).await,
     }
     let data = arguments.data_directory();
