@@ -37,7 +37,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 fn query_page(page: PageQuery, with_total: bool) -> Result<QueryPage, Error> {
     let Paging { limit, cursor } = page.try_into()?;
-    Ok(QueryPage { limit, cursor, with_total })
+    Ok(QueryPage::new(limit, cursor, with_total))
 }
 
 /// Finds the documents that aren't deleted by their content, at the present or at a time in the past. All pages of a

@@ -45,6 +45,7 @@ pub struct ReadOptions {
 
 /// What is known about a document at a time in the past.
 #[derive(Debug)]
+#[non_exhaustive]
 pub enum AsOf {
     /// It had this version.
     Known(Box<DocumentView>),

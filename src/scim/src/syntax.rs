@@ -13,6 +13,7 @@ const DEPTH_MAX: usize = 16;
 
 /// A parsed filter, whose paths are as they were written.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub enum Expression {
     /// At least one of these matches.
     Any(Vec<Expression>),
@@ -30,6 +31,7 @@ pub enum Expression {
 
 /// A comparison. `ne` is parsed as the negation of `eq`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Operator {
     /// `eq`.
     Equal,

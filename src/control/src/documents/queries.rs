@@ -30,6 +30,7 @@ const PAGE_BYTES: usize = 4 << 20;
 
 /// Which page of a query to return.
 #[derive(Debug)]
+#[non_exhaustive]
 pub struct QueryPage {
     /// Maximum number of documents.
     pub limit: usize,
@@ -37,6 +38,13 @@ pub struct QueryPage {
     pub cursor: Option<String>,
     /// Whether to count the matches on all pages.
     pub with_total: bool,
+}
+
+impl QueryPage {
+    /// Selects up to `limit` documents after a cursor.
+    pub fn new(limit: usize, cursor: Option<String>, with_total: bool) -> Self {
+        Self { limit, cursor, with_total }
+    }
 }
 
 /// A page of a document's versions, with the cursor of the next.
@@ -189,7 +197,7 @@ pub(super) fn known(as_of: AsOf, app: &str, key: &DocumentKey) -> Result<Documen
     match as_of {
         AsOf::Known(view) => Ok(*view),
         AsOf::Absent => Err(Error::not_found("document at that time with the key", key.as_str())),
-        AsOf::NotKept => {
+        _ => {
             let detail = format!(
                 "the version that {key} had at that time wasn't kept; to keep versions from now on, run \
                  `formation policy set {app} COLLECTION --keep-versions 7d`"

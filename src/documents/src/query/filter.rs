@@ -52,6 +52,7 @@ fn prepare(filter: &mut Expression) -> Result<(), String> {
             }
             check_path(path)
         }
+        _ => Err("queries don't support this kind of condition".to_owned()),
     }
 }
 
@@ -75,7 +76,7 @@ pub(super) fn reads_content(filter: &Expression) -> bool {
         Expression::Any(all) | Expression::All(all) => all.iter().any(reads_content),
         Expression::Not(inner) => reads_content(inner),
         Expression::Present(path) | Expression::Compare(path, ..) => !is_metadata(path),
-        Expression::Within(..) => true,
+        _ => true,
     }
 }
 
@@ -97,6 +98,8 @@ impl Candidate<'_> {
             Expression::Within(path, inner) => {
                 self.any(path, &mut |content| Candidate { content, ..*self }.matches(inner))
             }
+            // `prepare` has rejected these.
+            _ => false,
         }
     }
 
