@@ -1,6 +1,6 @@
 //! Scheduling priority.
 
-/// Gives the calling thread the lowest priority, for good. Only Linux has a priority per thread.
+/// Permanently gives the calling thread the lowest priority. Only Linux has a priority per thread.
 pub fn lower_this_thread() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::setpriority_process(None, 19) {
