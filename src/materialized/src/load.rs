@@ -13,8 +13,10 @@ use crate::state::State;
 /// A history with more changes than this is materialized if [`Document::is_compact`] holds.
 pub const LONG_HISTORY_CHANGES: usize = 256;
 
-/// A state that takes at most this much memory is always compact.
+/// The state of a long history is always compact if it takes at most this much memory.
 const SMALL_STATE_BYTES: usize = 1 << 20;
+/// The same for a short history, which Automerge holds in about 32 KiB.
+const SMALL_SHORT_STATE_BYTES: usize = 128 << 10;
 /// A state is compact if it takes at most this many times Automerge's memory.
 const MEMORY_RATIO_MAX: usize = 4;
 /// Maximum number of roots of a compact state. A relay that merges a new history with each write makes the observer
@@ -94,8 +96,8 @@ impl Document {
 
 impl State {
     /// Builds a document from a stored base and the change rows after it. The base is a checkpoint, or any number
-    /// of Automerge chunks. The result is materialized if the base is a checkpoint, or if the history is longer
-    /// than [`LONG_HISTORY_CHANGES`] and [`Document::is_compact`] holds.
+    /// of Automerge chunks. The result is materialized if the base is a checkpoint, if the history is longer
+    /// than [`LONG_HISTORY_CHANGES`] and [`Document::is_compact`] holds, or if Automerge rejects the history.
     ///
     /// Without a checkpoint, a change that is repeated or lacks a dependency is ignored, as in Automerge. After a
     /// checkpoint, the rows must hold only changes that continue it.
@@ -124,7 +126,13 @@ impl State {
                 Ok(_) | Err(_) => {}
             }
         }
-        history.into_automerge().map(|document| Self::Automerge(Box::new(document)))
+        match history.to_automerge() {
+            Ok(document) => Ok(Self::Automerge(Box::new(document))),
+            // A materialized state accepts the changes of a device that has reused its actor ID, and Automerge doesn't.
+            Err(error) => {
+                history.materialize(MEMORY_BYTES_MAX).map(Self::Materialized).map_err(|_| error)
+            }
+        }
     }
 }
 
@@ -136,7 +144,9 @@ fn compact_bytes_max(stored_bytes: usize, changes: usize, actors: usize) -> Opti
         .saturating_mul(AUTOMERGE_BYTES_PER_STORED_BYTE)
         .saturating_add(changes.saturating_mul(AUTOMERGE_BYTES_PER_CHANGE))
         .saturating_add(clocks);
-    let bytes_max = automerge.saturating_mul(MEMORY_RATIO_MAX).max(SMALL_STATE_BYTES);
+    let small =
+        if changes > LONG_HISTORY_CHANGES { SMALL_STATE_BYTES } else { SMALL_SHORT_STATE_BYTES };
+    let bytes_max = automerge.saturating_mul(MEMORY_RATIO_MAX).max(small);
     (clocks <= CLOCKS_BYTES_MAX).then_some(bytes_max)
 }
 
@@ -203,9 +213,11 @@ impl<'a> History<'a> {
         })
     }
 
-    fn into_automerge(self) -> Result<Automerge, DecodeError> {
-        let mut document = chunks::load(self.saved.map_or(&[], |(_, bytes)| bytes))?;
-        guarded("Automerge rejects a stored change", || document.apply_changes(self.changes).ok())?;
+    fn to_automerge(&self) -> Result<Automerge, DecodeError> {
+        let mut document = chunks::load(self.saved.as_ref().map_or(&[], |(_, bytes)| bytes))?;
+        guarded("Automerge rejects a stored change", || {
+            document.apply_changes(self.changes.iter().cloned()).ok()
+        })?;
         Ok(document)
     }
 }

@@ -20,3 +20,4 @@ mod released_versions;
 mod retention;
 mod snapshots;
 mod stock_peers;
+mod young_documents;

@@ -108,6 +108,13 @@ pub(crate) fn long_history(saved: &[u8]) -> Result<Option<Vec<Change>>, ChunkErr
     }
 }
 
+/// Returns the changes of a valid saved document with at most `operations_max` operations, in causal order; `None` for
+/// any other bytes.
+pub(crate) fn small_history(saved: &[u8], operations_max: usize) -> Option<Vec<Change>> {
+    take_chunk(&mut &*saved, &mut DecodeBudget::of_rows(operations_max as u64)).ok()?;
+    SavedDocument::read(saved).and_then(|saved| saved.changes()).ok()
+}
+
 /// Returns changes as consecutive chunks.
 pub(crate) fn concatenated(changes: &[Change]) -> Vec<u8> {
     changes.iter().map(Change::raw_bytes).collect::<Vec<_>>().concat()
@@ -149,6 +156,15 @@ pub(crate) fn heads(saved: &[u8]) -> Option<Vec<ChangeHash>> {
     for _ in 0..columns::unsigned(&mut body).ok()? {
         columns::field(&mut body).ok()?;
     }
+    leading_hashes(body)
+}
+
+/// Returns the heads of a sync message, without decoding the rest. They follow the byte with its version.
+pub(crate) fn announced_heads(message: &[u8]) -> Option<Vec<ChangeHash>> {
+    leading_hashes(message.get(1..)?)
+}
+
+fn leading_hashes(mut body: &[u8]) -> Option<Vec<ChangeHash>> {
     let heads = columns::unsigned(&mut body).ok()?;
     let heads = columns::take(&mut body, heads.checked_mul(columns::HASH_BYTES)?).ok()?;
     heads.chunks_exact(columns::HASH_BYTES as usize).map(|hash| hash.try_into().ok()).collect()

@@ -1,9 +1,16 @@
 //! A document as stored in the committed state.
 
+use automerge::Change;
+use peat_gateway_materialized::{Document, SavedDocument, changes_of};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Deletion, Divergence};
 use peat_gateway_state::space::{ReadError, Reader};
+
+use super::graph::causal_order;
+
+/// Maximum size of a [`StoredDocument::short_history`].
+const SHORT_HISTORY_BYTES_MAX: usize = 256 << 10;
 
 /// A committed document.
 #[derive(Clone, Debug, Default)]
@@ -50,5 +57,20 @@ impl StoredDocument {
             versions: head.divergence.unwrap_or_else(agreed),
             bytes: head.bytes,
         }))
+    }
+
+    /// Returns the whole history in causal order, if it is small, has no checkpoint, and has at most `changes_max`
+    /// changes.
+    pub(crate) fn short_history(&self, changes_max: usize) -> Option<Vec<Change>> {
+        let rows = || std::iter::once(&self.base).chain(&self.changes);
+        let in_base = || SavedDocument::read(&self.base).map_or(0, |saved| saved.change_count());
+        if Document::is_checkpoint(&self.base)
+            || rows().map(Vec::len).sum::<usize>() > SHORT_HISTORY_BYTES_MAX
+            || in_base() + self.changes.len() > changes_max
+        {
+            return None;
+        }
+        let changes = changes_of(&rows().flatten().copied().collect::<Vec<u8>>()).ok()?;
+        (changes.len() <= changes_max).then(|| causal_order(changes, |_| false).0)
     }
 }

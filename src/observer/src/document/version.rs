@@ -9,7 +9,7 @@ use peat_gateway_mesh::json;
 use super::chunks;
 use super::fields::Content;
 use super::graph::{self, Node};
-use super::replica::{ApplyError, Replica, check_clocks};
+use super::replica::{Aging, ApplyError, Replica, check_clocks};
 
 /// A device's version, to be compared with the replica, and then merged into it or adopted.
 pub(crate) struct Version {
@@ -35,35 +35,50 @@ impl Version {
         Self { state, nodes, hashes, actors, changes: Vec::new(), saved: None }
     }
 
-    /// Reads a saved document. With `may_materialize`, that takes linear time however many actors it has.
+    /// Reads a saved document. With `aging`, that takes linear time however many actors it has.
     ///
     /// # Errors
     /// The bytes are invalid or exceed a limit.
-    pub(crate) fn read(saved: &[u8], may_materialize: bool) -> Result<Self, chunks::ChunkError> {
-        if may_materialize && let Some(changes) = chunks::long_history(saved)? {
-            let version = chunks::catch_panic(|| Self::of_changes(changes, true))?;
-            return Ok(Self { saved: Some(saved.to_vec()), ..version });
-        }
-        chunks::document(saved).map(Self::of)
+    pub(crate) fn read(saved: &[u8], aging: Option<Aging>) -> Result<Self, chunks::ChunkError> {
+        let changes = match aging {
+            Some(aging) => match chunks::small_history(saved, aging.operations_max) {
+                None => chunks::long_history(saved)?,
+                small => small,
+            },
+            None => None,
+        };
+        let Some(changes) = changes else { return chunks::document(saved).map(Self::of) };
+        let version = chunks::catch_panic(|| Self::of_changes(changes, aging))?;
+        Ok(Self { saved: Some(saved.to_vec()), ..version })
     }
 
-    /// Builds a version from its whole history, in causal order.
+    /// Builds a version from its whole history, in causal order. Without `aging`, it isn't materialized.
     ///
     /// # Errors
     /// A change is invalid, or the history exceeds a limit.
     pub(crate) fn of_changes(
         changes: Vec<Change>,
-        may_materialize: bool,
+        aging: Option<Aging>,
     ) -> Result<Self, ApplyError> {
-        if may_materialize && changes.len() > LONG_HISTORY_CHANGES {
-            let (document, actors) = (materialize(&changes)?, count_actors(&changes));
-            if document.is_compact(chunks::total_bytes(&changes), actors) {
+        let document = match aging {
+            Some(_) if changes.len() > LONG_HISTORY_CHANGES => Some(materialize(&changes)?),
+            // Automerge may accept an irregular operation.
+            Some(aging) if aging.admits(&changes) => materialize(&changes).ok(),
+            _ => None,
+        };
+        let actors = count_actors(&changes);
+        match document.filter(|document| document.is_compact(chunks::total_bytes(&changes), actors))
+        {
+            Some(document) => {
                 let nodes = changes.iter().map(Node::of).collect();
-                let version = Self::new(State::Materialized(document), nodes, actors);
-                return Ok(Self { changes, ..version });
+                Ok(Self { changes, ..Self::new(State::Materialized(document), nodes, actors) })
             }
+            None => Self::continuing(Automerge::new(), changes),
         }
-        Self::continuing(Automerge::new(), changes)
+    }
+
+    pub(crate) fn is_materialized(&self) -> bool {
+        matches!(self.state, State::Materialized(_))
     }
 
     /// Builds the version that consists of `start` and `changes`, which are in causal order.

@@ -18,6 +18,8 @@ use crate::link::peer_errors::FormationPeerErrors;
 
 /// How often connected devices' access is checked. A revocation must take effect within a second.
 pub(super) const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
+/// While nothing is revoked or changed, only one in this many checks reads the state. It finds expired certificates.
+const UNCHANGED_CHECKS_PER_READ: u32 = 10;
 
 /// How often a restored cluster looks for certificates and revocations in the journaled documents, at first and at most.
 const RELEARN_INTERVAL: (Duration, Duration) =
@@ -61,23 +63,32 @@ impl Membership {
     }
 
     async fn check_periodically(mut self) -> RestartRequired {
-        let mut checks = Rounds::new(ACCESS_INTERVAL);
+        let (mut checks, mut read_at, mut skipped) = (Rounds::new(ACCESS_INTERVAL), None, 0);
         loop {
             if self.roster.borrow().is_empty() {
                 // The roster closes only when the formation stops, which also drops this future.
                 self.roster.wait_for(|links| !links.is_empty()).await.ok();
                 checks.resume();
+                read_at = None;
             }
             checks.tick().await;
-            let links = self.roster.borrow().clone();
-            if let Err(error) = self.check_access(&links).await {
-                return error;
+            // The revision is read before the state, and a new link may have been admitted just before it advanced.
+            let has_changed = read_at.replace(self.access.revision()) != read_at
+                || self.roster.has_changed().unwrap_or(true);
+            skipped += 1;
+            if has_changed || skipped == UNCHANGED_CHECKS_PER_READ {
+                skipped = 0;
+                let links = self.roster.borrow_and_update().clone();
+                if let Err(error) = self.check_access(&links).await {
+                    return error;
+                }
             }
+            self.detect_duplicate_keys();
         }
     }
 
     /// Checks that every connected device is still admitted.
-    async fn check_access(&mut self, links: &Roster) -> Result<(), RestartRequired> {
+    async fn check_access(&self, links: &Roster) -> Result<(), RestartRequired> {
         if links.is_empty() {
             return Ok(());
         }
@@ -96,11 +107,17 @@ impl Membership {
                 open.close.close(CloseReason::Rejected);
             }
         }
-        let usages: Vec<KeyUsage> = links.values().map(LinkHandle::key_usage).collect();
-        if let Some(keys) = self.detector.check(&usages, tokio::time::Instant::now()) {
+        Ok(())
+    }
+
+    fn detect_duplicate_keys(&mut self) {
+        let usages: Vec<KeyUsage> =
+            self.roster.borrow().values().map(LinkHandle::key_usage).collect();
+        if !usages.is_empty()
+            && let Some(keys) = self.detector.check(&usages, tokio::time::Instant::now())
+        {
             self.peer_errors.record_duplicate_keys(&keys);
         }
-        Ok(())
     }
 }
 

@@ -6,6 +6,8 @@
 
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use automerge::Automerge;
 use peat_gateway_materialized::{self as materialized, LONG_HISTORY_CHANGES, SavedDocument, State};
@@ -15,6 +17,7 @@ use peat_gateway_state::query::{self, DocumentContent};
 use peat_gateway_state::record::Document;
 use peat_gateway_state::{Command, Reader};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::Journal;
@@ -31,9 +34,27 @@ const REWRITE_RATIO_MAX: usize = 4;
 const CHANGE_BYTES_MIN: usize = 64;
 /// Maximum number of documents queued for compaction. At the limit, a document is skipped until it grows
 /// again or the retention task finds it.
-pub(crate) const QUEUE_MAX: usize = 64;
+pub(crate) const QUEUE_MAX: usize = 4096;
+/// Minimum time between two checkpoints on a node. The documents of a fleet that writes at one rate are all due at
+/// once, and would otherwise take the CPU from live changes for seconds.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(40);
 /// Maximum number of documents whose growth or last check is tracked. At the limit, all are reset.
 const COUNTED_MAX: usize = 10_000;
+
+/// Spaces out the checkpoints of all organizations.
+static CHECKPOINTS: Pacer = Pacer(Mutex::new(None));
+
+/// Hands out times that are [`CHECKPOINT_INTERVAL`] apart. Holds the latest one.
+struct Pacer(Mutex<Option<Instant>>);
+
+impl Pacer {
+    /// Returns when a task that has just made a checkpoint may make its next one.
+    fn reserve(&self, now: Instant) -> Instant {
+        let mut latest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let next = latest.map_or(now, |latest| latest.max(now)) + CHECKPOINT_INTERVAL;
+        *latest.insert(next)
+    }
+}
 
 /// Tracks document growth, so that only likely candidates for compaction are loaded.
 ///
@@ -86,6 +107,8 @@ pub(super) struct Compactor {
     /// Documents that were found to stay in Automerge, with the base that they had. Loading such a document is
     /// expensive, so its length alone doesn't cause another check.
     not_materialized: HashMap<Target, u64>,
+    /// When the next document may be checked.
+    paused_until: Option<Instant>,
 }
 
 /// The result of checking a document.
@@ -115,6 +138,9 @@ impl Compactor {
         proposer: &Proposer<J>,
         target: &Target,
     ) -> Result<(), MaintenanceError> {
+        if let Some(until) = self.paused_until.take() {
+            sleep_until(until).await;
+        }
         let can_checkpoint = proposer.journal.version() >= CHECKPOINTS_FROM;
         let checked_base = self.not_materialized.get(target).copied();
         let rewrite = read(proposer, target, move |view, target| {
@@ -122,7 +148,10 @@ impl Compactor {
         });
         let base_sequence = match rewrite.await? {
             Rewrite::NotDue => return Ok(()),
-            Rewrite::Checkpoint(checkpoint) => return store(proposer, target, checkpoint).await,
+            Rewrite::Checkpoint(checkpoint) => {
+                self.paused_until = Some(CHECKPOINTS.reserve(Instant::now()));
+                return store(proposer, target, checkpoint).await;
+            }
             Rewrite::NotMaterialized { base_sequence } => base_sequence,
             Rewrite::Compaction { through, saved } => {
                 let command = CompactDocument {
@@ -296,4 +325,22 @@ async fn store<J: Journal>(
         saved: saved_form(proposer, target, saved).await?,
     };
     propose(proposer, Command::CheckpointDocument(command)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checkpoints_that_are_due_together_are_spread_out() {
+        let (pacer, now) = (Pacer(Mutex::new(None)), Instant::now());
+        let delays: Vec<Duration> = (0..3).map(|_| pacer.reserve(now) - now).collect();
+        assert_eq!(delays, [1, 2, 3].map(|turn| turn * CHECKPOINT_INTERVAL));
+        let later = now + 100 * CHECKPOINT_INTERVAL;
+        assert_eq!(
+            pacer.reserve(later),
+            later + CHECKPOINT_INTERVAL,
+            "an idle time isn't saved up for a burst"
+        );
+    }
 }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   a device connects or is about to be dialed ──┐
-//!   every half second, all connected devices ────┴─► Access ──► committed certificates and revocations
+//!   periodically, all connected devices ─────────┴─► Access ──► committed certificates and revocations
 //! ```
 
 use std::collections::HashMap;
@@ -31,6 +31,7 @@ type CheckFn = dyn Fn(PublicKey, bool) -> Result<AdmissionStatus, ReadError> + S
 #[derive(Clone)]
 pub(crate) struct Access {
     check: Arc<CheckFn>,
+    revision: Arc<dyn Fn() -> u64 + Send + Sync>,
     peer_errors: FormationPeerErrors,
     enrollment: Arc<Enrollment>,
     rejections: RejectionLog,
@@ -50,10 +51,25 @@ impl Access {
     ) -> Self {
         let (org, app) = formation_id.clone();
         let own = PublicKey(*own.as_bytes());
+        let counted = journal.clone();
+        let revision = Arc::new(move || counted.settings_counter());
         let check = Arc::new(move |key, is_connected| {
             journal.admission_status(&org, &app, &own, &key, is_connected)
         });
-        Self { check, peer_errors, enrollment, rejections, formation_id, first_contact: None }
+        Self {
+            check,
+            revision,
+            peer_errors,
+            enrollment,
+            rejections,
+            formation_id,
+            first_contact: None,
+        }
+    }
+
+    /// Returns a counter that advances when a key is revoked or a formation changes.
+    pub(crate) fn revision(&self) -> u64 {
+        (self.revision)()
     }
 
     /// Records that no device has connected since the cluster was restored.

@@ -3,7 +3,7 @@
 //! Any formation may evict any entry. A replica is removed from the cache while it is used, and dropped only after
 //! the lock is released, so the lock covers only map operations.
 //!
-//! Small replicas are mostly fixed overhead and are quick to load again, so they get only part of the cache. A backlog
+//! Small replicas are quick to load again, so they get only part of the cache. A backlog
 //! of small documents then leaves the rest to the replicas that are expensive to load.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -127,7 +127,7 @@ impl FormationCache {
         let replaced = entries.remove(self.id, &document);
         let used = entries.next_number();
         entries.order.insert(used, (self.id, document.clone()));
-        if cached.charge.bytes() <= Replica::SMALL_BYTES_MAX {
+        if cached.replica.is_small() {
             entries.small.insert(used);
             entries.small_bytes += cached.charge.bytes();
         }

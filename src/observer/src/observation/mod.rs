@@ -349,7 +349,7 @@ impl<J: Journal> Observation<J> {
         if stored.is_some() {
             self.metrics.memory.record_load();
         }
-        match chunks::catch_panic(|| Replica::load(stored, self.store.aging().is_some())) {
+        match chunks::catch_panic(|| Replica::load(stored, self.store.aging())) {
             Ok(replica) => Ok(Some(replica)),
             Err(error) => {
                 self.hold(document, &error.to_string(), now);

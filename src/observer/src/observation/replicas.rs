@@ -93,7 +93,7 @@ mod tests {
     /// Returns a replica that isn't small.
     fn replica(ticket: u64) -> Replica {
         let mut replica = Replica::default();
-        (0..=u8::MAX).for_each(|byte| assert!(replica.record_event(Hash32([byte; 32]))));
+        (0..=10).for_each(|byte| assert!(replica.record_event(Hash32([byte; 32]))));
         replica.newest_ticket = ticket;
         replica
     }

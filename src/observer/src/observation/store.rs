@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use automerge::ChangeHash;
+use automerge::{Change, ChangeHash};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::CHECKPOINTS_FROM;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
@@ -131,6 +131,36 @@ impl<J: Journal> Store<J> {
             let view = self.journal.view();
             query::first_change_hashes(&*view, (&self.org, &self.app), document, limit)
         })
+    }
+
+    /// Moves a replica with a short history to Automerge, if all of its changes are committed.
+    pub(super) fn restore_history(
+        &self,
+        document: &DocumentKey,
+        replica: &mut Replica,
+    ) -> Result<(), ReadError> {
+        if replica.may_restore_history()
+            && self
+                .head(document)?
+                .is_some_and(|head| head.heads == event::sorted(&replica.heads()))
+            && let Some(stored) = self.journal.stored_document(&self.org, &self.app, document)?
+        {
+            replica.restore_history(&stored);
+        }
+        Ok(())
+    }
+
+    /// Moves a replica to Automerge if its state is, or with `changes` may become, much larger than its history.
+    pub(super) fn make_room(
+        &self,
+        document: &DocumentKey,
+        replica: &mut Replica,
+        changes: &[Change],
+    ) -> Result<(), ReadError> {
+        match replica.outgrows_state(changes) {
+            true => self.restore_history(document, replica),
+            false => Ok(()),
+        }
     }
 
     /// See [`Replica::recall`].

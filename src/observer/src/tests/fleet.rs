@@ -397,7 +397,7 @@ impl Fleet {
 
     /// Returns the heads of the state that a new leader would load.
     pub(super) fn heads(&self) -> Vec<ChangeHash> {
-        Replica::load(Some(self.stored()), true).unwrap().heads()
+        Replica::load(Some(self.stored()), Some(Aging::default())).unwrap().heads()
     }
 
     pub(super) fn is_diverged(&self) -> bool {

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::fake_journal::FakeJournal;
-use crate::document::replica::Replica;
+use crate::document::replica::{Aging, Replica};
 use crate::document::stored::StoredDocument;
 use crate::document_message::DocumentMessage;
 use crate::journal::pipeline::{self, Job, Notice};
@@ -132,7 +132,7 @@ impl Harness {
 
 /// Returns the JSON of a stored document.
 pub(super) fn stored_json(stored: &StoredDocument) -> Value {
-    Replica::load(Some(stored.clone()), true).unwrap().state().to_json()
+    Replica::load(Some(stored.clone()), Some(Aging::default())).unwrap().state().to_json()
 }
 
 /// Returns a document with `edits` changes.

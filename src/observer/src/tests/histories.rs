@@ -13,11 +13,12 @@ const A: usize = 0;
 const B: usize = 1;
 const SEEDS: u64 = 300;
 
-/// Returns a fleet for each transport, with young documents and with documents that are treated as old ones.
+/// Returns a fleet for each transport, with young documents, and with documents that are treated as old or large ones.
 fn fleets(devices: usize) -> impl Iterator<Item = Fleet> {
-    let old = Aging { automerge_changes_max: 0, window_changes: 1 };
+    let old = Aging { short_changes_max: 0, window_changes: 1, ..Aging::default() };
+    let large = Aging { operations_max: 0, ..Aging::default() };
     [Transport::Snapshot, Transport::Sync].into_iter().flat_map(move |transport| {
-        [Aging::default(), old].map(|aging| Fleet::new(devices, transport, aging))
+        [Aging::default(), old, large].map(|aging| Fleet::new(devices, transport, aging))
     })
 }
 

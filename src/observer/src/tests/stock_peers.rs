@@ -257,7 +257,7 @@ impl World {
             node.document.get_change_by_hash(hash).is_some() || node.lost.contains(hash)
         };
         // The last sync in an old document is a guess, which a device doesn't request.
-        let is_guess = self.observation.store.aging.automerge_changes_max == 0;
+        let is_guess = self.observation.store.aging.short_changes_max == 0;
         let last_sync = last_sync(message).filter(|_| !is_guess);
         for hash in message.heads.iter().chain(&message.need).chain(last_sync) {
             assert!(has(hash), "a reply mentioned another device's change");
@@ -312,7 +312,10 @@ fn committed_changes_become_the_union_of_all_devices_and_nothing_is_relayed() {
         let mut world = World::new(seed, &kinds(&mut random));
         if seed >= SEEDS {
             let window_changes = random.below(4) as usize;
-            world.observation.store.aging = Aging { automerge_changes_max: 0, window_changes };
+            world.observation.store.aging =
+                Aging { short_changes_max: 0, window_changes, ..Aging::default() };
+        } else if seed % 3 == 0 {
+            world.observation.store.aging.operations_max = 0;
         }
         world.share_history();
         world.loss_percent = [0, 0, 5, 30][random.below(4) as usize];

@@ -36,6 +36,11 @@ impl Default for DecodeBudget {
 }
 
 impl DecodeBudget {
+    /// Returns a budget for a number of changes and operations, of up to 64 bytes each on average.
+    pub(super) fn of_rows(rows: u64) -> Self {
+        Self { bytes: rows * 64, rows }
+    }
+
     /// Charges a chunk's decoded size to the budget. The `body` of a compressed change must already be
     /// inflated.
     ///

@@ -1,19 +1,21 @@
 //! Keeps the cost of a replica independent of its document's age. (ADR 0049)
 //!
-//! A long history leaves Automerge for a materialized state, and keeps only its newest hashes. The older hashes that
-//! a message mentions are recalled from the committed state first, so the rest of the observer needn't know.
+//! A replica has a materialized state, and only the newest hashes of a long history. The older hashes that a message
+//! mentions are recalled from the committed state first, so the rest of the observer needn't know.
+//!
+//! A short history moves to Automerge if its state is large, as that of a long text is, or if an earlier state is needed.
 
 use std::collections::HashSet;
 
-use automerge::ChangeHash;
+use automerge::{Change, ChangeHash};
 use peat_gateway_materialized::{Document, LONG_HISTORY_CHANGES, State};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::space::ReadError;
 
-use super::held::Held;
-use super::{ApplyError, Replica};
-use crate::document::chunks::ChunkError;
+use super::{ApplyError, Replica, load_automerge};
+use crate::document::chunks::{self, ChunkError};
 use crate::document::graph::{self, Node};
+use crate::document::stored::StoredDocument;
 use crate::document::stored_history::StoredHistory;
 use crate::document::version::Version;
 
@@ -23,15 +25,29 @@ const REPLACED_KEPT_MAX: usize = 256;
 /// When a replica stops keeping its history. Tests use smaller values.
 #[derive(Clone, Copy)]
 pub(crate) struct Aging {
-    /// A document with more changes is materialized, unless that would take much more memory.
-    pub automerge_changes_max: usize,
-    /// The number of committed hashes that a materialized document keeps.
+    /// A history of up to this many changes keeps all of its hashes, and can move to Automerge. A longer one is
+    /// materialized, unless that would take much more memory.
+    pub short_changes_max: usize,
+    /// The number of committed hashes that a longer history keeps.
     pub window_changes: usize,
+    /// A short history moves to Automerge before it gets more operations than this at once.
+    pub operations_max: usize,
+}
+
+impl Aging {
+    /// Whether these changes are few enough to be applied to the materialized state of a short history.
+    pub(crate) fn admits(self, changes: &[Change]) -> bool {
+        changes.iter().map(Change::len).sum::<usize>() <= self.operations_max
+    }
 }
 
 impl Default for Aging {
     fn default() -> Self {
-        Self { automerge_changes_max: LONG_HISTORY_CHANGES, window_changes: 128 }
+        Self {
+            short_changes_max: LONG_HISTORY_CHANGES,
+            window_changes: 128,
+            operations_max: 16 << 10,
+        }
     }
 }
 
@@ -64,7 +80,7 @@ impl Replica {
     pub(crate) fn begin_message(&mut self, aging: Option<Aging>, committed: u64) {
         self.aging = aging;
         self.materialize_if_old();
-        if let (Some(aging), State::Materialized(_)) = (aging, &self.state) {
+        if let Some(aging) = aging.filter(|_| self.is_materialized() && !self.is_short()) {
             let tickets = (committed, self.newest_ticket);
             self.held.shrink(aging.window_changes, &self.state.heads(), tickets);
         }
@@ -87,6 +103,35 @@ impl Replica {
     /// Whether the replica has only the current state, and can't build earlier ones.
     pub(crate) fn is_materialized(&self) -> bool {
         matches!(self.state, State::Materialized(_))
+    }
+
+    /// Whether the history is short, and all of its hashes are in memory.
+    fn is_short(&self) -> bool {
+        !self.is_partial()
+            && self.aging.is_none_or(|aging| self.held.hashes().len() <= aging.short_changes_max)
+    }
+
+    /// Whether [`Replica::restore_history`] is worth trying.
+    pub(crate) fn may_restore_history(&self) -> bool {
+        self.is_materialized() && self.is_short()
+    }
+
+    /// Whether Automerge would take much less memory for the document, now or once it has `changes`.
+    pub(crate) fn outgrows_state(&self, changes: &[Change]) -> bool {
+        let State::Materialized(document) = &self.state else { return false };
+        self.aging.is_none_or(|aging| !aging.admits(changes))
+            || !document.is_compact(self.bytes, self.actors)
+    }
+
+    /// Moves the document to Automerge, unless `stored` lacks some of its changes or Automerge rejects them.
+    pub(crate) fn restore_history(&mut self, stored: &StoredDocument) {
+        let loaded = (!Document::is_checkpoint(&stored.base))
+            .then(|| chunks::catch_panic(|| load_automerge(stored)));
+        if let Some(Ok(document)) = loaded
+            && document.get_heads() == self.heads()
+        {
+            self.state = State::Automerge(Box::new(document));
+        }
     }
 
     /// Whether the document has changes whose hashes must be recalled.
@@ -181,9 +226,11 @@ impl Replica {
     pub(super) fn materialize_if_old(&mut self) {
         let (Some(aging), State::Automerge(document)) = (self.aging, &self.state) else { return };
         let changes = self.held.hashes().len();
-        if changes > aging.automerge_changes_max.max(2 * self.declined_at_changes) {
+        if changes > aging.short_changes_max.max(2 * self.declined_at_changes) {
             match Document::of(document) {
-                Ok(state) if state.is_compact(self.bytes, self.actors) => self.switch_to(state),
+                Ok(state) if state.is_compact(self.bytes, self.actors) => {
+                    self.state = State::Materialized(state)
+                }
                 _ => self.declined_at_changes = changes,
             }
         }
@@ -192,15 +239,8 @@ impl Replica {
     /// Materializes the document, whatever memory that takes.
     pub(super) fn materialize(&mut self) -> Result<(), ApplyError> {
         if let State::Automerge(document) = &self.state {
-            self.switch_to(Document::of(document).map_err(ChunkError::from)?);
+            self.state = State::Materialized(Document::of(document).map_err(ChunkError::from)?);
         }
         Ok(())
-    }
-
-    fn switch_to(&mut self, materialized: Document) {
-        let previous = std::mem::replace(&mut self.state, State::Materialized(materialized));
-        if let State::Automerge(document) = previous {
-            self.held = Held::of_nodes(graph::of_document(&document).0);
-        }
     }
 }

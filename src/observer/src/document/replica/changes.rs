@@ -7,7 +7,6 @@ use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 use super::{ApplyError, EVENT_BYTES_MAX, Replica, check_clocks, check_event_size};
 use crate::document::chunks::{ChunkError, patches};
 use crate::document::event;
-use crate::document::graph::Node;
 use crate::document::images::{self, MESSAGE_IMAGE_BYTES_MAX};
 
 /// Maximum total size of the patches of one message's changes. The remaining changes are skipped.
@@ -28,6 +27,9 @@ impl Replica {
         let mut is_history_restored = false;
         let mut failure = None;
         changes.retain(|change| !self.holds(&change.hash()));
+        if self.held.hashes().is_empty() && !changes.is_empty() && self.outgrows_state(&changes) {
+            self.state = State::Automerge(Box::default());
+        }
         for change in &changes {
             match self.apply_one(change, patches_bytes) {
                 Ok(Some(mut event)) => {
@@ -92,7 +94,6 @@ impl Replica {
                 document
                     .apply_changes_log_patches([change.clone()], &mut log)
                     .map_err(ApplyError::invalid)?;
-                self.held.insert(change.hash());
                 let patches = document.make_patches(&mut log);
                 Ok(peat_gateway_mesh::patches::of_change(document, change, &patches))
             }
@@ -101,7 +102,6 @@ impl Replica {
                 if let Err(error @ peat_gateway_materialized::ApplyError::Invalid(_)) = patches {
                     return Err(error.into());
                 }
-                self.held.push(Node::of(change));
                 patches
             }
         };
@@ -125,8 +125,9 @@ impl Replica {
         }
     }
 
-    /// Adds a change that has been applied to the size of the history.
+    /// Adds a change that has been applied to the history.
     pub(super) fn count(&mut self, change: &Change) {
+        self.held.push(change.hash(), change.deps());
         self.actors += usize::from(change.seq() == 1);
         self.bytes += change.raw_bytes().len();
     }

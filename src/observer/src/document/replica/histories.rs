@@ -1,7 +1,7 @@
 //! Merges a version that a device holds into a replica, or replaces one history with another.
 
-use automerge::{Automerge, Change, ChangeHash};
-use peat_gateway_materialized::{SavedDocument, State};
+use automerge::{Change, ChangeHash};
+use peat_gateway_materialized::{LONG_HISTORY_CHANGES, SavedDocument, State};
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::Hash32;
 
@@ -9,15 +9,15 @@ use super::aging::Trimmed;
 use super::held::Held;
 use super::{ApplyError, EVENT_BYTES_MAX, Replica, check_event_size};
 use crate::document::version::Version;
-use crate::document::{chunks, event, graph};
+use crate::document::{chunks, event};
 
 /// What can be built from a replica and some of a device's changes.
 pub(crate) enum Branch {
     Version(Box<Version>),
     /// Changes that only add to the replica's history.
     Continuation(Vec<Change>),
-    /// The version builds on an earlier state, which a materialized replica doesn't have.
-    NeedsHistory,
+    /// The version builds on an earlier state, which a materialized replica doesn't have. Holds the arguments.
+    NeedsHistory((Vec<ChangeHash>, Vec<Change>)),
 }
 
 impl Replica {
@@ -31,7 +31,7 @@ impl Replica {
         (base, changes): (Vec<ChangeHash>, Vec<Change>),
     ) -> Result<Branch, ApplyError> {
         let version = match &self.state {
-            _ if base.is_empty() => Version::of_changes(changes, self.aging.is_some())?,
+            _ if base.is_empty() => Version::of_changes(changes, self.aging)?,
             State::Automerge(document) => {
                 Version::continuing(document.fork_at(&base).map_err(ApplyError::invalid)?, changes)?
             }
@@ -39,7 +39,7 @@ impl Replica {
                 let has_all = self.heads().iter().all(|head| base.contains(head));
                 return Ok(match has_all && is_plain_continuation(heads, &changes) {
                     true => Branch::Continuation(changes),
-                    false => Branch::NeedsHistory,
+                    false => Branch::NeedsHistory((base, changes)),
                 });
             }
         };
@@ -50,6 +50,9 @@ impl Replica {
     /// That takes one scan, and rebuilds no earlier change.
     pub(crate) fn continuation(&self, saved: &[u8]) -> Option<Vec<Change>> {
         let State::Materialized(document) = &self.state else { return None };
+        if document.heads().is_empty() {
+            return None;
+        }
         let received = SavedDocument::read(saved).ok()?;
         let changes = received.changes_after(document.heads()).ok()??;
         let is_small = chunks::total_bytes(&changes) < saved.len();
@@ -96,7 +99,7 @@ impl Replica {
         if !is_extension && version.contains(self) {
             return self.replace(version, hash);
         }
-        if let State::Materialized(_) = version.state {
+        if version.is_materialized() && version.nodes.len() > LONG_HISTORY_CHANGES {
             self.materialize()?;
         }
         self.add_all(&added)?;
@@ -132,12 +135,9 @@ impl Replica {
     ) -> Result<NewEvent, ApplyError> {
         let saved = version.save();
         let Version { state, nodes, hashes, actors, .. } = version;
-        self.replaced.extend(self.held.hashes().difference(&hashes));
+        self.replaced.extend(self.held.hashes());
         self.replaced.retain(|hash| !hashes.contains(hash));
-        self.held = match state {
-            State::Automerge(_) => Held::of_hashes(hashes),
-            State::Materialized(_) => Held::of_nodes(nodes),
-        };
+        self.held = Held::of_nodes(&nodes);
         (self.state, self.actors, self.deleted) = (state, actors, false);
         (self.trimmed, self.declined_at_changes) = (Trimmed::Nothing, 0);
         self.snapshot_event(hash, saved)
@@ -157,7 +157,10 @@ impl Replica {
         let mut events = Vec::new();
         let mut changes = version.changes_missing_from(self);
         if !version.shares_changes(self) && !changes.is_empty() {
-            let first = Version::continuing(Automerge::new(), vec![changes.remove(0)])?;
+            let first = Version::of_changes(
+                vec![changes.remove(0)],
+                self.aging.filter(|_| version.is_materialized()),
+            )?;
             let hash = event::version_hash(&first.heads(), may_repeat);
             events.push(self.replace(first, hash)?);
         }
@@ -171,11 +174,9 @@ impl Replica {
         match &mut self.state {
             State::Automerge(document) => {
                 document.apply_changes(changes.iter().cloned()).map_err(ApplyError::invalid)?;
-                changes.iter().for_each(|change| self.held.insert(change.hash()));
             }
             State::Materialized(document) => {
-                changes.iter().try_for_each(|change| document.apply(change))?;
-                changes.iter().for_each(|change| self.held.push(graph::Node::of(change)));
+                changes.iter().try_for_each(|change| document.apply(change))?
             }
         }
         for change in changes {

@@ -10,30 +10,34 @@ use std::fmt::Display;
 
 use automerge::sync::{BloomFilter, Have};
 use automerge::{Automerge, ChangeHash};
-use peat_gateway_materialized::State;
+use peat_gateway_materialized::{Document, State};
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{Deletion, Divergence};
 use thiserror::Error;
 
 use super::chunks::{self, ChunkError};
+use super::event;
 use super::fields::Content;
 use super::images::ImageRecorder;
 use super::stored::StoredDocument;
-use super::{event, graph};
+use super::version::Version;
 pub(crate) use aging::Aging;
 use aging::{ReplacedHashes, Trimmed};
 use held::Held;
 pub(crate) use histories::Branch;
 
-/// A replica's fixed share of resident memory, as measured with `fleet/memory/documents`. A quarter of it is the
-/// fragmentation that constant eviction causes.
-const REPLICA_BYTES_FIXED: usize = 32 << 10;
-/// Approximate bytes of memory per stored byte, for columns, indexes and hashes.
-const MEMORY_PER_STORED_BYTE: usize = 4;
-/// Approximate memory for a change's entries in the change graph and the hash tables. A stored base has almost no
+/// A replica's approximate fixed memory: the struct, its entries in the cache, and its smallest allocations.
+const REPLICA_BYTES_FIXED: usize = 3 << 10;
+/// The same for an Automerge document, including the fragmentation that constant eviction causes.
+const AUTOMERGE_BYTES_FIXED: usize = 29 << 10;
+/// Automerge's approximate bytes of memory per stored byte, for columns, indexes and hashes.
+const AUTOMERGE_BYTES_PER_STORED_BYTE: usize = 4;
+/// Automerge's approximate memory for a change's entries in its change graph. A stored base has almost no
 /// bytes per change, because it has no hashes.
-const MEMORY_PER_CHANGE_BYTES: usize = 256;
+const AUTOMERGE_BYTES_PER_CHANGE: usize = 200;
+/// Maximum number of hashes, and of stored bytes, of a [small](Replica::is_small) replica.
+const SMALL_MAX: (usize, usize) = (10, 2 << 10);
 /// Approximate memory for a hash in a set.
 const MEMORY_PER_HASH_BYTES: usize = 56;
 /// Maximum size of a change or saved form that can be journaled.
@@ -92,7 +96,6 @@ impl From<peat_gateway_materialized::ApplyError> for ApplyError {
 }
 
 /// A loaded document, with the hashes of the changes that it holds or has replaced.
-#[derive(Default)]
 pub(crate) struct Replica {
     state: State,
     held: Held,
@@ -116,7 +119,7 @@ pub(crate) struct Replica {
     pub(crate) unverifiable: HashSet<Vec<Hash32>>,
     /// Adds images to the document's events.
     pub(crate) images: ImageRecorder,
-    /// The number of actors that have changed the document, while it is in Automerge.
+    /// The number of actors that have changed the document. Accurate unless the replica is partial.
     actors: usize,
     /// The ticket of this document's newest item in the pipeline.
     pub(crate) newest_ticket: u64,
@@ -124,36 +127,45 @@ pub(crate) struct Replica {
     bytes: usize,
 }
 
-impl Replica {
-    /// Maximum [`Replica::memory_bytes`] of a small replica: about ten small changes, or 2 KiB of stored data.
-    pub(crate) const SMALL_BYTES_MAX: usize = REPLICA_BYTES_FIXED + (8 << 10);
+impl Default for Replica {
+    fn default() -> Self {
+        Self {
+            state: State::Materialized(Document::default()),
+            held: Held::default(),
+            replaced: HashSet::new(),
+            replaced_hashes: ReplacedHashes::default(),
+            trimmed: Trimmed::default(),
+            aging: None,
+            declined_at_changes: 0,
+            events: HashSet::new(),
+            deleted: false,
+            deletion: None,
+            versions: Divergence::default(),
+            unverifiable: HashSet::new(),
+            images: ImageRecorder::default(),
+            actors: 0,
+            newest_ticket: 0,
+            bytes: 0,
+        }
+    }
+}
 
+impl Replica {
     /// Builds a replica from the committed document.
     ///
     /// # Errors
     /// The stored bytes are not a valid document. Nothing is then sent or accepted for it.
     pub(crate) fn load(
         stored: Option<StoredDocument>,
-        may_materialize: bool,
+        aging: Option<Aging>,
     ) -> Result<Self, ApplyError> {
         let Some(stored) = stored else {
             return Ok(Self { replaced_hashes: ReplacedHashes::All, ..Self::default() });
         };
-        let state = match may_materialize {
-            true => State::load(&stored.base, stored.changes.iter().map(Vec::as_slice))
-                .map_err(ApplyError::invalid)?,
-            false => State::Automerge(Box::new(load_automerge(&stored)?)),
-        };
-        let (held, actors) = match &state {
-            State::Automerge(document) => {
-                let (nodes, actors) = graph::of_document(document);
-                (Held::of_hashes(nodes.iter().map(|node| node.hash).collect()), actors)
-            }
-            State::Materialized(_) => (Held::of_heads(state.heads()), 0),
-        };
+        let (state, held, actors) = load_state(&stored, aging)?;
         Ok(Self {
             state,
-            // `State::load` has just decided against materializing.
+            // Loading has just decided against materializing.
             declined_at_changes: Some(held.hashes().len())
                 .filter(|changes| *changes > peat_gateway_materialized::LONG_HISTORY_CHANGES)
                 .unwrap_or(0),
@@ -215,6 +227,11 @@ impl Replica {
         !self.versions.alternatives.is_empty()
     }
 
+    /// Whether the document exists, isn't diverged, and has exactly these heads, which are sorted.
+    pub(crate) fn is_agreed_at(&self, heads: &[ChangeHash]) -> bool {
+        !heads.is_empty() && !self.is_diverged() && self.heads() == heads
+    }
+
     /// Returns the document, including changes that aren't committed yet.
     pub(crate) fn state(&self) -> &State {
         &self.state
@@ -230,13 +247,22 @@ impl Replica {
         let changes = self.held.hashes().len();
         let content = match &self.state {
             State::Automerge(_) => {
-                self.bytes * MEMORY_PER_STORED_BYTE + clocks_bytes(changes, self.actors)
+                let history = self.bytes * AUTOMERGE_BYTES_PER_STORED_BYTE
+                    + changes * AUTOMERGE_BYTES_PER_CHANGE;
+                AUTOMERGE_BYTES_FIXED + history + clocks_bytes(changes, self.actors)
             }
             State::Materialized(document) => document.memory_bytes(),
         };
-        let history = changes * MEMORY_PER_CHANGE_BYTES
+        let hashes = self.held.memory_bytes()
             + (self.replaced.len() + self.events.len()) * MEMORY_PER_HASH_BYTES;
-        REPLICA_BYTES_FIXED + content + self.images.bytes() + history
+        REPLICA_BYTES_FIXED + content + self.images.bytes() + hashes
+    }
+
+    /// Whether the document has had so few changes that loading it again is quick.
+    pub(crate) fn is_small(&self) -> bool {
+        let (hashes_max, bytes_max) = SMALL_MAX;
+        self.held.hashes().len() + self.replaced.len() + self.events.len() <= hashes_max
+            && self.bytes <= bytes_max
     }
 
     /// Sets whether the document's next events get images.
@@ -257,13 +283,10 @@ impl Replica {
         besides: Option<&HashSet<ChangeHash>>,
     ) -> Have {
         let heads = self.heads();
-        let mut hashes: Vec<ChangeHash> = match &self.state {
+        let mut hashes: Vec<ChangeHash> = match since {
             _ if since == heads => Vec::new(),
-            _ if since.is_empty() => self.held.hashes().iter().copied().collect(),
-            State::Automerge(document) => {
-                document.get_changes_meta(since).iter().map(|change| change.hash).collect()
-            }
-            State::Materialized(_) => self.held.after(since, &heads),
+            [] => self.held.hashes().iter().copied().collect(),
+            _ => self.held.after(since, &heads),
         };
         hashes.extend(besides.into_iter().flatten());
         Have { last_sync: since.to_vec(), bloom: BloomFilter::from_hashes(hashes.iter()) }
@@ -273,7 +296,8 @@ impl Replica {
     pub(crate) fn delete(&mut self, deletion: Deletion) {
         self.deletion = Some(deletion);
         self.replaced.extend(std::mem::take(&mut self.held).hashes());
-        (self.state, self.trimmed, self.deleted) = (State::default(), Trimmed::Nothing, true);
+        (self.state, self.trimmed, self.deleted) =
+            (State::Materialized(Document::default()), Trimmed::Nothing, true);
         self.versions = Divergence::default();
         (self.actors, self.bytes) = (0, 0);
     }
@@ -315,6 +339,31 @@ pub(crate) fn check_event_size(
     Ok(event)
 }
 
+/// Returns a committed document's state, its hashes and its number of actors.
+fn load_state(
+    stored: &StoredDocument,
+    aging: Option<Aging>,
+) -> Result<(State, Held, usize), ApplyError> {
+    let short = aging.and_then(|aging| stored.short_history(aging.short_changes_max));
+    let version = match (short.and_then(|changes| Version::of_changes(changes, aging).ok()), aging)
+    {
+        (Some(version), _) => version,
+        (None, None) => Version::of(load_automerge(stored)?),
+        (None, Some(_)) => {
+            match State::load(&stored.base, stored.changes.iter().map(Vec::as_slice))
+                .map_err(ApplyError::invalid)?
+            {
+                State::Automerge(document) => Version::of(*document),
+                state @ State::Materialized(_) => {
+                    let held = Held::of_heads(&state.heads());
+                    return Ok((state, held, 0));
+                }
+            }
+        }
+    };
+    Ok((version.state, Held::of_nodes(&version.nodes), version.actors))
+}
+
 /// Builds an Automerge document from a stored base and changes. The base must not be a checkpoint.
 pub(crate) fn load_automerge(stored: &StoredDocument) -> Result<Automerge, ApplyError> {
     let mut document = if stored.base.is_empty() {
@@ -336,7 +385,6 @@ mod tests {
     use automerge::{AutoCommit, ROOT};
 
     use super::*;
-    use crate::document::version::Version;
 
     #[test]
     fn actors_of_merged_documents_count_once() {

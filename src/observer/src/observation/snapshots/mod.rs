@@ -4,7 +4,6 @@ mod deferred;
 
 use std::time::Instant;
 
-use automerge::sync::Message;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
@@ -83,9 +82,7 @@ impl<J: Journal> Observation<J> {
         let Some(doubt) = self.doubts.get(link, document) else { return false };
         let heads = match message {
             DocumentMessage::Snapshot { payload, .. } => chunks::heads(payload),
-            DocumentMessage::Sync { payload, .. } => {
-                chunks::catch_panic(|| Message::decode(payload)).ok().map(|message| message.heads)
-            }
+            DocumentMessage::Sync { payload, .. } => chunks::announced_heads(payload),
             _ => None,
         };
         let is_repeated = heads.is_some_and(|mut heads| {
@@ -144,11 +141,12 @@ impl<J: Journal> Observation<J> {
                 self.metrics.snapshots_known.inc();
                 return Ok(());
             }
+            self.store.make_room(document, replica, &[])?;
             if let Some(changes) = replica.continuation(payload) {
                 return self.process_continuation(origin, replica, heads, &changes);
             }
         }
-        let version = match Version::read(payload, self.store.aging().is_some()) {
+        let version = match Version::read(payload, self.store.aging()) {
             Ok(version) => version,
             Err(error) => {
                 self.reject_message(link, document, &error, now);

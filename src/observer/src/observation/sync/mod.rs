@@ -55,10 +55,10 @@ impl<J: Journal> Observation<J> {
         Ok(())
     }
 
-    /// Handles a sync message that only repeats the committed heads. Returns `false` if it needs the replica.
+    /// Handles a sync message that only repeats the current heads. Returns `false` if it needs the replica.
     ///
-    /// Devices repeat their heads in every list, and when they poll or are probed. Loading a replica for each would
-    /// evict the replicas of the documents that are being written.
+    /// Devices repeat their heads in every list, when they poll or are probed, and when they relay a change. Loading
+    /// a replica for each would evict the replicas of the documents that are being written.
     pub(super) fn process_unchanged(
         &mut self,
         handling: Handling,
@@ -68,16 +68,18 @@ impl<J: Journal> Observation<J> {
         now: Instant,
     ) -> Result<bool, ReadError> {
         let link = handling.source.link;
+        let Some(heads) = chunks::announced_heads(payload) else { return Ok(false) };
         // A loaded replica may be ahead of the committed state.
-        if self.replicas.peek(document, |_| ()).is_some() {
-            return Ok(false);
-        }
-        let Ok(message) = chunks::catch_panic(|| Message::decode(payload)) else {
+        let is_current = match self.replicas.peek(document, |replica| replica.is_agreed_at(&heads))
+        {
+            Some(is_current) => is_current,
+            None => self.store.is_current(document, &heads)?,
+        };
+        let message =
+            is_current.then(|| chunks::catch_panic(|| Message::decode(payload)).ok()).flatten();
+        let Some(message) = message.filter(|message| message.changes.is_empty()) else {
             return Ok(false);
         };
-        if !message.changes.is_empty() || !self.store.is_current(document, &message.heads)? {
-            return Ok(false);
-        }
         let exchange = self.links.exchange(link, document);
         // An entry of a list gets no reply, so it needs no exchange either.
         if is_listed && exchange.is_none_or(Exchange::is_settled) {
@@ -118,7 +120,10 @@ impl<J: Journal> Observation<J> {
         if let Some(reply) = exchange.confirm_unchanged(announcement, now) {
             let payload = reply.encode().into();
             let reply = SyncReply { link, document: document.clone(), payload, urgency };
-            self.output.reply_when_committed(0, reply);
+            self.output.reply_when_committed(
+                self.replicas.uncommitted_ticket(document).unwrap_or(0),
+                reply,
+            );
         }
         self.put_exchange(link, document, exchange);
     }
@@ -175,6 +180,7 @@ impl<J: Journal> Observation<J> {
         exchange.keep_orphans(orphans);
         if !ready.is_empty() {
             self.prepare_changes(origin, replica)?;
+            self.store.make_room(document, replica, &ready)?;
         }
         let (events, failure) = replica.apply_all(ready);
         self.enqueue(link, document, replica, events);
@@ -248,12 +254,19 @@ impl<J: Journal> Observation<J> {
         let Some(parts) = whole.or_else(|| exchange.assemble(replica, heads)) else {
             return Ok(false);
         };
-        match replica.branch(heads, parts)? {
+        let branch = match replica.branch(heads, parts)? {
+            Branch::NeedsHistory(parts) => {
+                self.store.restore_history(origin.document, replica)?;
+                replica.branch(heads, parts)?
+            }
+            branch => branch,
+        };
+        match branch {
             Branch::Version(version) => self.process_version(origin, replica, *version)?,
             Branch::Continuation(changes) => {
                 self.process_continuation(origin, replica, heads, &changes)?;
             }
-            Branch::NeedsHistory => {
+            Branch::NeedsHistory(_) => {
                 exchange.require_history();
                 return Ok(false);
             }

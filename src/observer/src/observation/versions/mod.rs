@@ -243,6 +243,9 @@ impl<J: Journal> Observation<J> {
             event::version_hash(&heads, self.store.may_repeat(origin.document, replica, &heads)?);
         let may_extend = self.store.journal.version() >= EXTENSIONS_VERSION;
         self.prepare_changes(origin, replica)?;
+        if !version.is_materialized() {
+            self.store.restore_history(origin.document, replica)?;
+        }
         let event = replica.merge(version, hash, may_extend)?;
         self.enqueue(origin.link, origin.document, replica, vec![event]);
         self.move_holder(origin, replica, Position::Current, &heads)

@@ -23,7 +23,7 @@ fn large_changes(count: usize) -> Vec<Change> {
 fn device_can_always_push_after_a_probe_or_a_confirmation_of_an_unchanged_document() {
     let mut device = AutoCommit::new();
     device.put(ROOT, "n", 1).unwrap();
-    let mut replica = Replica::load(None, false).unwrap();
+    let mut replica = Replica::load(None, None).unwrap();
     replica.apply_all(device.get_changes(&[]));
     let report = |message: Message| Announcement {
         heads: message.heads,
