@@ -5,7 +5,7 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use peat_gateway_state::ids::NodeId;
+use peat_gateway_state::ids::{NodeId, OrgId};
 use peat_gateway_state::{Actor, Envelope, ReadError, Reader};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -138,6 +138,23 @@ impl Handle {
     ) -> Result<(), SnapshotError> {
         let written = self.parts.core.store.stream_snapshot(view, version_max, to);
         written.map_err(|error| store_error(&error))
+    }
+
+    /// Like [`Handle::write_snapshot`], with only what a new cluster needs to take over a stopped organization.
+    ///
+    /// # Errors
+    /// Same as [`Handle::write_snapshot`], or the organization hasn't stopped in this view.
+    pub fn write_organization(
+        &self,
+        view: &View,
+        org: &OrgId,
+        to: &mut dyn Write,
+    ) -> Result<(), SnapshotError> {
+        self.parts
+            .core
+            .store
+            .stream_organization(view, org, to)
+            .map_err(|error| store_error(&error))
     }
 
     /// Returns the number of syncs, appends and applied entries since startup, for metrics.

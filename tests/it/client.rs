@@ -103,6 +103,7 @@ fn responses_decode_into_their_types_without_loss() {
             start_rotation("acme", "field", &typed(json!({"authority": true}))), get_rotation("acme", "field"),
             finish_rotation("acme", "field"), set_renewal_grace("acme", "field", &typed(json!({"grace_ms": 1}))),
             issue_scim_token("acme:login", &typed(json!({}))), get_scim_trust("acme:login"),
+            get_move("acme"), begin_move("acme"), cancel_move("acme"),
             health(),
         );
         let dry_run = requests::delete_sink("acme", &sink).query(&query::DryRunQuery { dry_run: Some(true) });

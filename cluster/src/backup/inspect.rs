@@ -5,9 +5,12 @@ use std::io::{BufReader, Read};
 use std::path::Path;
 
 use peat_gateway_proto::stored as proto;
+use peat_gateway_state::apply::transit;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::record::{ClusterClock, ClusterKey, ClusterOrigin, ClusterSettings};
+use peat_gateway_state::record::{
+    ClusterClock, ClusterKey, ClusterOrigin, ClusterSettings, Relocation,
+};
 use peat_gateway_state::{Space, codec};
 
 use super::{Inspection, Progress, SnapshotError, SnapshotMember, SpaceUse, store_error};
@@ -32,6 +35,21 @@ pub fn inspect(
     let file = File::open(path).map_err(StoreError::file("open", path));
     let file = file.map_err(|error| store_error(&error))?;
     inspect_stream(BufReader::with_capacity(BUFFER_BYTES, file), progress)
+}
+
+/// Returns the move whose organization a snapshot file carries; `None` for a backup, or for a file that can't be read.
+/// Reads only the first rows.
+pub fn carried_move(path: &Path) -> Option<Relocation> {
+    let file = BufReader::new(File::open(path).ok()?);
+    let (reader, mut carried) = (SnapshotReader::read(unwrapped(file).ok()?).ok()?, None);
+    let read = reader.each_row(|_, space, key, value| {
+        carried = transit::announced(space, &key[1..], value);
+        match space == Space::Cluster && carried.is_none() {
+            true => Ok(()),
+            false => Err(StoreError::Snapshot("the remaining rows aren't needed".to_owned())),
+        }
+    });
+    read.err().and(carried)
 }
 
 /// Reads a snapshot from a stream and verifies all of it, through to the end of the stream.

@@ -27,7 +27,7 @@ use crate::error::StartError;
 use crate::store::StoreError;
 use crate::store::restore::BuildError;
 
-pub use inspect::{inspect, inspect_download, inspect_stream};
+pub use inspect::{carried_move, inspect, inspect_download, inspect_stream};
 pub use recover::{RecoverOptions, preview_recovery, recover};
 pub use restore::{Operator, restore};
 

@@ -101,7 +101,7 @@ pub(super) fn from_file(
         backup: Some(*backup),
     };
     let mut seen = Progress { rows: 0, rows_total: inspection.rows };
-    build_directory(directory, operation, facts, old_node, |add| {
+    build_directory(directory, operation, (facts, inspection.command_version), old_node, |add| {
         let opened = File::open(file).map_err(StoreError::file("open", file))?;
         let reader = SnapshotReader::read(unwrapped(BufReader::new(opened))?)?;
         reader.each_row(|family, _, key, value| {
@@ -118,7 +118,7 @@ pub(super) fn from_file(
 pub(super) fn build_directory(
     directory: &Directory,
     operation: RestoreOperation,
-    facts: Facts,
+    (facts, version): (Facts, Option<u16>),
     old_node: Option<u64>,
     fill: impl FnOnce(&mut AddRow<'_>) -> Result<(), StoreError>,
 ) -> Result<NewCluster, SnapshotError> {
@@ -127,7 +127,7 @@ pub(super) fn build_directory(
     let (cluster_id, from_cluster) = (facts.cluster_id, facts.from_cluster);
     let from_index = facts.from_index;
     let staging = StagingDirectory::begin(directory, operation).map_err(directory_error)?;
-    let built = build(&staging.new_directory(), Plan { facts, node_id }, fill);
+    let built = build(&staging.new_directory(), Plan { facts, node_id, version }, fill);
     let Built { index, state_hash, rows } = match built {
         Ok(built) => built,
         Err(error) => {

@@ -85,6 +85,11 @@ const MEMTABLE_BLOOM_RATIO: f64 = 0.01;
 /// Size of one partition of an SST file's index or filter. With 4 KiB partitions, finding the right
 /// partition took three times as long as searching it.
 const INDEX_PART_BYTES: usize = 32 << 10;
+/// The first cluster version whose builds can read SST files that are compressed with Zstandard.
+const ZSTD_FROM: u16 = 9;
+/// Size of a data block of changes and events before compression. A change repeats its predecessor's hash, actor and
+/// keys, so small blocks compress poorly.
+const HISTORY_BLOCK_BYTES: usize = 16 << 10;
 /// Maximum number of RocksDB info log files.
 const TEXT_LOG_FILES_MAX: usize = 4;
 /// Maximum size of one RocksDB info log file.
@@ -196,12 +201,41 @@ pub(super) fn database_options() -> Options {
 #[derive(Clone)]
 pub(super) struct ColumnOptions {
     cache: Cache,
+    /// Whether the last level of changes and events is compressed with Zstandard, which a rollback couldn't read.
+    uses_zstd: Arc<AtomicBool>,
 }
 
 impl ColumnOptions {
     pub(super) fn new() -> Self {
         // With 0, the cache adapts to the size of its entries.
-        Self { cache: Cache::new_hyper_clock_cache(BLOCK_CACHE_BYTES, 0) }
+        Self {
+            cache: Cache::new_hyper_clock_cache(BLOCK_CACHE_BYTES, 0),
+            uses_zstd: Arc::default(),
+        }
+    }
+
+    /// Uses what every build of this cluster version can read, in the column families that are created from now on.
+    pub(super) fn allow(&self, version: u16) {
+        self.uses_zstd.fetch_or(version >= ZSTD_FROM, Ordering::Relaxed);
+    }
+
+    /// Like [`ColumnOptions::allow`], and also changes the column families of a generation.
+    pub(super) fn upgrade(
+        &self,
+        database: &Database,
+        generation: u64,
+        version: u16,
+    ) -> Result<(), StoreError> {
+        self.allow(version);
+        for family in
+            [Family::Journal, Family::Documents].into_iter().filter(|_| version >= ZSTD_FROM)
+        {
+            let column = database.column(&state_column(family, generation))?;
+            let changed =
+                database.db.set_options_cf(&column, &[("bottommost_compression", "kZSTD")]);
+            changed.map_err(StoreError::database("change the compression"))?;
+        }
+        Ok(())
     }
 
     /// Returns the options for the named column family.
@@ -225,6 +259,15 @@ impl ColumnOptions {
             options.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_RATIO);
             tables.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
             tables.set_partition_filters(true);
+        }
+        if [Family::Journal, Family::Documents]
+            .iter()
+            .any(|family| column.starts_with(family.name()))
+        {
+            tables.set_block_size(HISTORY_BLOCK_BYTES);
+            if self.uses_zstd.load(Ordering::Relaxed) {
+                options.set_bottommost_compression_type(DBCompressionType::Zstd);
+            }
         }
         if column.starts_with(Family::Documents.name()) {
             // A window of 0 leaves only the ratio as a trigger.

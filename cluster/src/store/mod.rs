@@ -70,7 +70,7 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError};
 
 use openraft::Membership;
-use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::ids::{Hash32, OrgId};
 use prost::Message;
 use rocksdb::WriteBatch;
 use tokio::sync::watch;
@@ -273,13 +273,17 @@ impl Store {
         self.core.counters.read()
     }
 
-    /// Writes the cluster's version to FORMAT, which an outdated build reads first. Blocks until
-    /// the write is durable.
+    /// Writes the cluster's version to FORMAT, which an outdated build reads first, and then starts to write files that
+    /// such a build couldn't read. Blocks until the write is durable.
     ///
     /// # Errors
     /// The disk failed. The version is still recorded in the state.
     pub(crate) fn mark_version(&self, version: u16) -> io::Result<()> {
-        self.core.directory.mark_version(version)
+        let Core { directory, columns, database, .. } = &*self.core;
+        directory.mark_version(version)?;
+        columns
+            .upgrade(database, self.core.view().position().generation, version)
+            .map_err(io::Error::other)
     }
 
     /// Returns the timings of the flusher's current work and of past syncs.
@@ -329,6 +333,19 @@ impl Store {
         to: &mut dyn Write,
     ) -> Result<(), StoreError> {
         snapshot::stream_for(&self.core, view, version_max, to)
+    }
+
+    /// Streams the snapshot that carries a stopped organization to a new cluster.
+    ///
+    /// # Errors
+    /// Same as [`Store::stream_snapshot`].
+    pub(crate) fn stream_organization(
+        &self,
+        view: &View,
+        org: &OrgId,
+        to: &mut dyn Write,
+    ) -> Result<(), StoreError> {
+        snapshot::stream_organization(&self.core, view, org, to)
     }
 
     /// Begins to receive a snapshot from another node.

@@ -192,6 +192,8 @@ pub mod code {
         INVALID_IMPORT = "invalid_import";
         /// The mesh ID isn't 8 uppercase hex characters.
         INVALID_MESH_ID = "invalid_mesh_id";
+        /// A move's receipt or release code is wrong.
+        INVALID_MOVE_CODE = "invalid_move_code";
         /// The mesh node's ID violates the rules of [`crate::ids::MeshNodeId`].
         INVALID_NODE_ID = "invalid_node_id";
         /// The organization's ID violates the rules of [`crate::ids::OrgId`].
@@ -236,6 +238,8 @@ pub mod code {
         MISSING_ANCESTOR = "missing_ancestor";
         /// A staged part is missing and must be staged again.
         MISSING_PART = "missing_part";
+        /// The step doesn't fit the state of the organization's move.
+        MOVE_CONFLICT = "move_conflict";
         /// Another key has the node ID.
         NODE_ID_TAKEN = "node_id_taken";
         /// A removed node can't rejoin with the same ID.
@@ -244,6 +248,8 @@ pub mod code {
         NOT_FOUND = "not_found";
         /// The cluster has no settings yet.
         NOT_INITIALIZED = "not_initialized";
+        /// The organization is being moved to another cluster, or has been.
+        ORGANIZATION_MOVING = "organization_moving";
         /// The target organization doesn't exist.
         ORGANIZATION_NOT_FOUND = "organization_not_found";
         /// Requesters can't approve their own requests.

@@ -51,6 +51,7 @@ mod links;
 mod members;
 mod metric_totals;
 mod metrics;
+mod moves;
 mod notifiers;
 mod openapi;
 mod organizations;
@@ -278,6 +279,7 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(presence::routes())
         .merge(links::routes())
         .merge(devices::routes())
+        .merge(moves::routes())
         .merge(notifiers::routes())
         .merge(rotation::routes())
         .merge(content::routes())

@@ -49,7 +49,16 @@ async fn get_snapshot(
 ) -> Result<Response, Failure> {
     let permit = api.service.capacity.snapshots.take()?;
     let reply = api.service.snapshots.export_for(&request.call, version_max(&headers)).await?;
-    let index = reply.index;
+    Ok(download(&api, reply.value, permit))
+}
+
+/// Returns the response that streams a snapshot.
+pub(super) fn download(
+    api: &Api,
+    source: SnapshotSource,
+    permit: OwnedSemaphorePermit,
+) -> Response {
+    let index = source.index;
     let (chunks, body) = mpsc::channel(CHUNKS_AHEAD);
     let to = Chunks {
         buffer: Vec::with_capacity(CHUNK_BYTES),
@@ -57,7 +66,7 @@ async fn get_snapshot(
         runtime: Handle::current(),
         shutdown: api.shutdown.clone(),
     };
-    tokio::task::spawn_blocking(move || stream(reply.value, to, permit));
+    tokio::task::spawn_blocking(move || stream(source, to, permit));
     let mut response = Response::new(Body::from_stream(ReceiverStream::new(body)));
     let headers = response.headers_mut();
     headers.insert(INDEX, index.into());
@@ -67,7 +76,7 @@ async fn get_snapshot(
     if let Ok(name) = HeaderValue::from_str(&name) {
         headers.insert(header::CONTENT_DISPOSITION, name);
     }
-    Ok(response)
+    response
 }
 
 /// Returns the newest cluster version whose snapshots the client can verify.

@@ -9,7 +9,7 @@ use peat_gateway_cluster::{
     MembershipChanged, MembershipCommand, MembershipError, MembershipView, NodeHealth, NodeStatus,
     ProposeError, RaiseError, ReadIndexError, ReadinessError, Tap, Upgrade, VersionRaised,
 };
-use peat_gateway_state::ids::NodeId;
+use peat_gateway_state::ids::{NodeId, OrgId};
 use peat_gateway_state::{Actor, Envelope, Reader};
 use tokio::sync::watch;
 
@@ -102,6 +102,16 @@ pub trait Cluster: Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<SnapshotSource, ReadIndexError>> {
         self.snapshot(consistency, timeout)
+    }
+
+    /// Returns the snapshot that carries a stopped organization, as of `_min_index` or later; `None` if there is no store.
+    fn snapshot_of(
+        &self,
+        _org: OrgId,
+        _min_index: u64,
+        _timeout: Duration,
+    ) -> BoxFuture<'_, Result<Option<SnapshotSource>, ReadIndexError>> {
+        std::future::ready(Ok(None)).boxed()
     }
 
     /// Subscribes to the counters that advance when this node applies entries.
@@ -272,6 +282,24 @@ impl Cluster for Handle {
             let write: WriteSnapshot =
                 Box::new(move |to| handle.write_snapshot_for(&view, version_max, to));
             Ok(SnapshotSource { index, write })
+        }
+        .boxed()
+    }
+
+    fn snapshot_of(
+        &self,
+        org: OrgId,
+        min_index: u64,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<Option<SnapshotSource>, ReadIndexError>> {
+        async move {
+            let consistency = Consistency { stale: true, min_index, ..Consistency::default() };
+            let (view, handle) = (Handle::read(self, consistency, timeout).await?, self.clone());
+            let index = view.applied_index();
+            Ok(Some(SnapshotSource {
+                index,
+                write: Box::new(move |to| handle.write_organization(&view, &org, to)),
+            }))
         }
         .boxed()
     }

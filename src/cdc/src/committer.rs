@@ -4,7 +4,7 @@
 //! commit is retried with the latest progress at that time. Cursors only move forward, so applying an old
 //! command again has no effect.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -45,6 +45,8 @@ struct Waiting {
     advances: BTreeMap<(OrgId, SinkId), CursorAdvance>,
     /// The last sink whose progress was taken.
     last: Option<(OrgId, SinkId)>,
+    /// The organizations in the command that is being committed.
+    in_flight: BTreeSet<OrgId>,
 }
 
 impl Pending {
@@ -55,12 +57,24 @@ impl Pending {
         self.arrived.notify_one();
     }
 
+    /// Waits until no progress of an organization is left to commit. Its workers must have exited.
+    pub(crate) async fn wait_until_committed(&self, org: &OrgId) {
+        let has_progress = || {
+            let waiting = self.lock();
+            waiting.in_flight.contains(org) || waiting.advances.keys().any(|(own, _)| own == org)
+        };
+        while has_progress() {
+            tokio::time::sleep(COMMIT_INTERVAL / 4).await;
+        }
+    }
+
     fn take(&self) -> Vec<CursorAdvance> {
-        let Waiting { advances, last } = &mut *self.lock();
+        let Waiting { advances, last, in_flight } = &mut *self.lock();
         let after = last.take().map_or(Bound::Unbounded, Bound::Excluded);
         let round_robin = advances.range((after, Bound::Unbounded)).chain(advances.iter());
         let mut keys: Vec<_> = round_robin.take(ADVANCES_MAX).map(|(key, _)| key.clone()).collect();
         let taken = keys.iter().filter_map(|key| advances.remove(key)).collect();
+        *in_flight = keys.iter().map(|(org, _)| org.clone()).collect();
         *last = keys.pop();
         taken
     }
@@ -135,6 +149,7 @@ pub(crate) async fn run<J: Journal>(
                 COMMIT_BACKOFF.delay(failures)
             }
         };
+        pending.lock().in_flight.clear();
         if is_last && (failures > 0 || pending.is_empty()) {
             return;
         }

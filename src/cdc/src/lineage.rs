@@ -4,6 +4,8 @@
 //!   OWN                         in a cluster that was never restored
 //!   OWN PARENT FAMILY HEAD      after a restore
 //! ```
+//!
+//! A move loses nothing, so it doesn't change the lineage.
 
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::{ReadError, Reader, query};
@@ -26,11 +28,16 @@ pub(crate) fn of(reader: &dyn Reader, org: &OrgId) -> Result<String, ReadError> 
         query::settings(reader)?.map(|one| (one.cluster_id, one.seal_domain)).unwrap_or_default();
     let created_at = query::organization(reader, org)?.map_or(0, |found| found.created_at);
     let name = |id: [u8; 16]| format!("{}-{created_at}", hex::encode(id));
+    let own = name(query::known_as(reader, org, cluster)?);
     Ok(match query::origin(reader)?.zip(query::restored_head(reader, org)?) {
         Some((origin, head)) => {
-            format!("{} {} {} {head}", name(cluster), name(origin.cluster_id), name(domain))
+            format!(
+                "{own} {} {} {head}",
+                name(query::known_as(reader, org, origin.cluster_id)?),
+                name(domain)
+            )
         }
-        None => name(cluster),
+        None => own,
     })
 }
 

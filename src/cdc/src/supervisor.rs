@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::ids::{OrgId, SinkId};
-use peat_gateway_state::record::{Cursor, Sink};
+use peat_gateway_state::record::{Cursor, Relocation, RelocationPhase, Sink};
 use tokio::task::{JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
 
@@ -15,7 +15,7 @@ use super::attempt_log::AttemptLog;
 use super::committer::{self, Pending};
 use super::content::Contents;
 use super::gate::Gates;
-use super::journal::{BlockingReadError, Journal, read_blocking};
+use super::journal::{BlockingReadError, Journal, WorkError, read_blocking};
 use super::metrics::Metrics;
 use super::open::{self, Opened};
 use super::retry::{Backoff, RetryPolicy};
@@ -133,17 +133,22 @@ impl<J: Journal> Workers<J> {
     /// Starts and stops workers to match the configured sinks; never returns.
     async fn supervise(&mut self) {
         let mut changes = self.environment.journal.changes();
-        let mut desired = BTreeMap::new();
+        let (mut desired, mut moves) = (BTreeMap::new(), Vec::new());
         let mut read = None;
         loop {
             let seen = changes.borrow_and_update().sinks;
             if read != Some(seen) {
                 match self.desired().await {
-                    Ok(found) => (desired, read) = (found, Some(seen)),
+                    Ok(found) => ((desired, moves), read) = (found, Some(seen)),
                     Err(reason) => tracing::error!(%reason, "failed to read sinks"),
                 }
             }
             self.reconcile(&desired).await;
+            for stopping in moves.iter().filter(|one| one.phase == RelocationPhase::Stopping) {
+                if let Err(error) = self.confirm_stop(stopping).await {
+                    tracing::warn!(org = %stopping.org_id, %error, "failed to record that delivery has stopped; retrying");
+                }
+            }
             tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
             let changed = changes.wait_for(|newest| newest.sinks != seen);
             // Reconcile again when the sinks change or the timeout elapses.
@@ -151,12 +156,22 @@ impl<J: Journal> Workers<J> {
         }
     }
 
-    /// Reads the enabled sinks on a blocking thread.
-    async fn desired(&self) -> Result<BTreeMap<SinkKey, Sink>, BlockingReadError> {
-        let sinks = read_blocking(&self.environment.journal, J::enabled_sinks).await?;
+    /// Reads the sinks that need a worker, and the moves, on a blocking thread.
+    async fn desired(
+        &self,
+    ) -> Result<(BTreeMap<SinkKey, Sink>, Vec<Relocation>), BlockingReadError> {
+        let read = |journal: &J| Ok((journal.enabled_sinks()?, journal.moves()?));
+        let (mut sinks, moves) = read_blocking(&self.environment.journal, read).await?;
+        sinks.retain(|sink| moves.iter().all(|one| one.org_id != sink.org_id));
         let keyed =
             sinks.into_iter().map(|sink| ((sink.org_id.clone(), sink.sink_id.clone()), sink));
-        Ok(keyed.collect())
+        Ok((keyed.collect(), moves))
+    }
+
+    /// Commits the last cursors of an organization whose workers have exited, so that its next cluster repeats nothing.
+    async fn confirm_stop(&self, stopping: &Relocation) -> Result<(), WorkError> {
+        self.environment.commits.wait_until_committed(&stopping.org_id).await;
+        self.environment.journal.confirm_stop(stopping).await
     }
 
     async fn reconcile(&mut self, desired: &BTreeMap<SinkKey, Sink>) {

@@ -44,6 +44,7 @@ mod names;
 mod newest;
 mod notifier;
 mod org;
+mod org_move;
 pub mod output;
 mod overview;
 mod peat_node;

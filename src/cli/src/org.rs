@@ -14,7 +14,7 @@ use super::fields::{columns, field};
 use super::history::{self, Limits};
 use super::output::Column;
 use super::overview::DryRun;
-use super::{Connection, Context, Failure, Format, amount, output};
+use super::{Connection, Context, Failure, Format, amount, org_move, output};
 
 /// Arguments of `org`.
 #[derive(Args, Debug)]
@@ -87,6 +87,9 @@ enum Verb {
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
     },
+    /// Move an organization to a new cluster, with its keys, certificates, documents, cursors and audit chain
+    #[command(subcommand)]
+    Move(org_move::Verb),
     /// Delete an organization with its formations, sinks, documents and journal
     Delete {
         /// Organization ID or display name
@@ -159,6 +162,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 quotas: None,
             })
         }
+        Verb::Move(verb) => return org_move::run(&context, verb).await,
         Verb::Usage { org } => return usage(&context, &org).await,
         Verb::Get { org } => requests::get_organization(org),
         Verb::Update { org, display_name, quotas, if_match } => {

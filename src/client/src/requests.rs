@@ -223,6 +223,12 @@ operations! {
     delete_organization(org_id): DELETE "/orgs/{org_id}" => Option<DeletionPreview>;
     get_organization(org_id): GET "/orgs/{org_id}" => OrganizationView;
     update_organization(org_id): PATCH "/orgs/{org_id}" body OrganizationPatch => OrganizationView;
+    get_move(org_id): GET "/orgs/{org_id}/move" => MoveView;
+    begin_move(org_id): POST "/orgs/{org_id}/move" => MoveView;
+    cancel_move(org_id): DELETE "/orgs/{org_id}/move" => MoveView;
+    get_move_snapshot(org_id): GET "/orgs/{org_id}/move/snapshot" => Stream;
+    hand_over_organization(org_id): POST "/orgs/{org_id}/move/handover" body HandoverBody => MoveView;
+    accept_organization(org_id): POST "/orgs/{org_id}/move/acceptance" body AcceptanceBody => MoveView;
     get_history(org_id): GET "/orgs/{org_id}/history" => HistoryView;
     delete_history_retention(org_id): DELETE "/orgs/{org_id}/history/retention" => ();
     set_history_retention(org_id): PUT "/orgs/{org_id}/history/retention" body HistoryRetentionBody => HistoryView;

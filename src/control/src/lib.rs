@@ -42,6 +42,7 @@ pub mod limits;
 pub mod links;
 pub mod members;
 pub mod mesh_address;
+pub mod moves;
 pub mod notifiers;
 pub mod organizations;
 pub mod port_range;

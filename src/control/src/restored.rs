@@ -29,7 +29,7 @@ const ALWAYS_UNKNOWN: [&str; 7] = [
     "which CRLs were imported: no backup contains them, so import them again",
     "which documents were erased after the backup: erase them again",
     "the audit entries after the backup, which only a forwarded copy has",
-    "which organizations, formations and settings were changed or deleted after the backup",
+    "which organizations, formations and settings were changed, moved or deleted after the backup",
 ];
 
 /// The origin of a restored cluster, with warnings for the operator.

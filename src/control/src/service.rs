@@ -40,6 +40,7 @@ use crate::keys::Keys;
 use crate::limits::Capacity;
 use crate::links::Links;
 use crate::members::Members;
+use crate::moves::Moves;
 use crate::notifiers::Notifiers;
 use crate::organizations::Organizations;
 use crate::port_range::PortRange;
@@ -165,6 +166,8 @@ pub struct Resources {
     pub keys: Keys,
     /// Exports snapshots of the whole state.
     pub snapshots: Snapshots,
+    /// Moves organizations to new clusters.
+    pub moves: Moves,
     /// Inspects and releases a restored cluster.
     pub restore: Restore,
     /// Reports on the NATS ingress, and manages its dead letters.
@@ -316,6 +319,7 @@ impl Resources {
             members: Members::new(store.clone(), cluster.clone()),
             settings: ReplicatedSettings::new(store.clone()),
             keys: Keys::new(store.clone(), keyring),
+            moves: Moves::new(store.clone(), cluster.clone(), rejections.clone()),
             snapshots: Snapshots::new(cluster, rejections.clone()),
             jobs: Jobs::new(store, nodes.clone()),
             flow,

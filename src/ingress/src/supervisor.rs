@@ -148,9 +148,13 @@ fn revision(changes: &Changes) -> (u64, u64, u64) {
 }
 
 fn read_tenants(reader: &dyn Reader) -> Result<Tenants, ReadError> {
-    let mut tenants = Tenants::new();
+    let (mut tenants, moving) = (Tenants::new(), query::moving_organizations(reader)?);
     for organization in query::organizations(reader, None, usize::MAX)? {
         let org = organization.org_id;
+        // Its subjects are released, so that the stream of its next cluster can capture them.
+        if moving.contains(&org) {
+            continue;
+        }
         let formations = query::formations(reader, &org, None, usize::MAX)?;
         let apps = formations.iter().map(|formation| formation.app_id.as_str());
         let subjects =

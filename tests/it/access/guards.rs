@@ -77,6 +77,7 @@ fn one_person_cannot_get_around_the_two_person_rule() {
         names_do_not_identify(&site).await;
         guarded_actions_need_an_exact_approval(&site, &ids).await;
         platform_roles_create_no_approver(&site).await;
+        site.blocked(&site.account("r1", "root").await, "POST /orgs/acme/move", &Value::Null).await;
         apply_requests_approvals(&site).await;
     });
 }

@@ -1,10 +1,12 @@
-//! A lost site and a lost device, with the runbooks' commands and devices that are separate processes.
+//! A lost site, a lost device and a move, with the runbooks' commands and devices that are separate processes.
 
 #[cfg(feature = "s3")]
 mod bucket;
 mod lost_device;
 #[cfg(all(feature = "postgres", feature = "s3"))]
 mod lost_site;
+#[cfg(feature = "postgres")]
+mod moving;
 mod new_site;
 #[cfg(feature = "aws-kms")]
 mod replica_key;

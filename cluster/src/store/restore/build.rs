@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use openraft::Membership;
 use openraft::impls::leader_id_std::LeaderId;
-use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::apply::restore::{Facts, Restoration, raise};
+use peat_gateway_state::apply::{Overlay, transit};
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::{ReadError, Space, codec};
@@ -39,6 +39,8 @@ pub(crate) struct Plan {
     pub(crate) facts: Facts,
     /// The node's ID, which has never been used before.
     pub(crate) node_id: u64,
+    /// The state's cluster version, if it is known before the rows are read.
+    pub(crate) version: Option<u16>,
 }
 
 /// The position and size of a restored state.
@@ -103,30 +105,38 @@ pub(crate) fn build(
     let directory = Directory::create(target)?;
     let lock = directory.lock()?;
     let columns = ColumnOptions::new();
+    columns.allow(plan.version.unwrap_or_default());
     let (database, _) = open_database(&directory, &columns, lock)?;
     let database = Arc::new(database);
     let tables = target.join("tables");
     fs::create_dir(&tables).map_err(StoreError::file("create", &tables))?;
     let mut hash = StateHash::default();
-    let mut rows = 0;
+    let (mut rows, mut carried) = (0, None);
     let revokes_tokens = plan.facts.backup.is_some_and(|backup| !backup.keeps_tokens);
     load_rows(&database, &columns, 0, &tables, |add| {
         fill(&mut |family, key, value| {
             let unknown = || StoreError::Snapshot("a row has an unknown key space".to_owned());
             let (byte, own_key) = key.split_first().ok_or_else(unknown)?;
             let space = Space::from_byte(*byte).ok_or_else(unknown)?;
-            let value = raise(space, value, revokes_tokens).map_err(unreadable)?;
+            carried = carried.take().or_else(|| transit::announced(space, own_key, value));
+            let value = match carried {
+                Some(_) => value.into(),
+                None => raise(space, value, revokes_tokens).map_err(unreadable)?,
+            };
             hash.add(space, own_key, &value);
             rows += 1;
             add(family, key, &value)
         })
     })?;
     fs::remove_dir_all(&tables).map_err(StoreError::file("remove", &tables))?;
-    let Plan { facts, node_id } = plan;
+    let Plan { facts, node_id, .. } = plan;
     let (cluster_id, term) = (facts.cluster_id, facts.term);
-    let mut restoration = Restoration::new(facts);
+    let mut restoration = Restoration::new(facts.clone());
     let index = restoration.index();
-    finish_rows(&database, &mut restoration, &mut hash)?;
+    finish_rows(&database, &mut hash, |overlay| match carried.take() {
+        Some(carried) => transit::arrive(overlay, carried, &facts, index).map(|()| false),
+        None => restoration.step(overlay),
+    })?;
     let version = cluster_version(&View::take(&database, Position::default())?)?;
     directory.check_cluster(version)?;
     directory.write_format(version)?;
@@ -148,16 +158,16 @@ fn vote(term: u64, node_id: u64) -> Vote {
     Vote { leader_id: LeaderId { term, voted_for: node_id }, committed: false }
 }
 
-/// Runs the restore's remaining steps after all rows are loaded, each step in its own write.
+/// Runs the restore's remaining steps after all rows are loaded, each in its own write, while `step` returns `true`.
 fn finish_rows(
     database: &Arc<Database>,
-    restoration: &mut Restoration,
     hash: &mut StateHash,
+    mut step: impl FnMut(&mut Overlay<'_>) -> Result<bool, ReadError>,
 ) -> Result<(), StoreError> {
     loop {
         let view = View::take(database, Position::default())?;
         let mut overlay = Overlay::new(&view);
-        let more = restoration.step(&mut overlay).map_err(unreadable)?;
+        let more = step(&mut overlay).map_err(unreadable)?;
         let mut batch = WriteBatch::default();
         for (space, key, value) in overlay.finish(hash) {
             let column = database.column(&state_column(space.family(), 0))?;

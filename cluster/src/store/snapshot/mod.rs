@@ -31,5 +31,6 @@ pub(crate) use incoming::IncomingSnapshot;
 pub(super) use install::install;
 pub(crate) use loaded::AddRow;
 pub(super) use loaded::{drop_generation, load_rows};
+pub(super) use stream::stream_organization;
 pub(super) use wrapper::stream_for;
 pub(crate) use wrapper::unwrapped;

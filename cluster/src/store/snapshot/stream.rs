@@ -6,13 +6,19 @@
 use std::io::Write;
 use std::path::Path;
 
-use peat_gateway_state::Family;
+use peat_gateway_proto::stored as proto;
+use peat_gateway_state::apply::transit;
+use peat_gateway_state::hash::StateHash;
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::{Family, ReadError, codec};
 
 use super::file::header_of;
 use super::format::{BlockWriter, header_region};
+use super::loaded::AddRow;
+use crate::causes::chain;
 use crate::store::core::Core;
 use crate::store::error::StoreError;
-use crate::store::view::View;
+use crate::store::view::{View, full_key};
 
 /// Writes a snapshot of a view, in the format of a snapshot file.
 ///
@@ -31,13 +37,65 @@ pub(in crate::store) fn stream(
             Ok(())
         })?;
     }
-    let region = header_region(&header)?;
+    write(&header, to, |add| {
+        Family::ALL
+            .into_iter()
+            .try_for_each(|family| view.each_row(family, |key, value| add(family, key, value)))
+    })
+}
+
+/// Writes a snapshot with only the rows that carry a stopped organization to a new cluster.
+///
+/// # Errors
+/// Same as [`stream`].
+pub(in crate::store) fn stream_organization(
+    core: &Core,
+    view: &View,
+    org: &OrgId,
+    to: &mut dyn Write,
+) -> Result<(), StoreError> {
+    let (mut header, mut hash) = (header_of(core, view)?, StateHash::default());
+    let unreadable = |error: ReadError| StoreError::Snapshot(chain(&error));
+    transit::each_row(view, org, &mut |space, key, value| {
+        hash.add(space, key, value);
+        header.rows += 1;
+        Ok(())
+    })
+    .map_err(unreadable)?;
+    header.state_hash = codec::encode(&hash).into();
+    write(&header, to, |add| {
+        let written = transit::each_row(view, org, &mut |space, key, value| {
+            add(space.family(), &full_key(space, key), value).map_err(Failure::Write)
+        });
+        written.map_err(|failure| match failure {
+            Failure::Read(error) => unreadable(error),
+            Failure::Write(error) => error,
+        })
+    })
+}
+
+/// Why rows weren't copied.
+enum Failure {
+    Read(ReadError),
+    Write(StoreError),
+}
+
+impl From<ReadError> for Failure {
+    fn from(error: ReadError) -> Self {
+        Self::Read(error)
+    }
+}
+
+/// Writes the header, the rows that `fill` adds, and the trailer.
+fn write(
+    header: &proto::SnapshotHeader,
+    to: &mut dyn Write,
+    fill: impl FnOnce(&mut AddRow<'_>) -> Result<(), StoreError>,
+) -> Result<(), StoreError> {
+    let region = header_region(header)?;
     let destination = Path::new("the stream");
     to.write_all(&region).map_err(StoreError::file("write", destination))?;
     let mut blocks = BlockWriter::new(to, destination);
-    for family in Family::ALL {
-        view.each_row(family, |key, value| blocks.add(family, key, value))?;
-    }
-    let to = blocks.end(&region)?;
-    to.flush().map_err(StoreError::file("write", destination))
+    fill(&mut |family, key, value| blocks.add(family, key, value))?;
+    blocks.end(&region)?.flush().map_err(StoreError::file("write", destination))
 }

@@ -35,6 +35,23 @@ fn a_newer_format_is_rejected_and_the_error_names_the_version_to_start() {
 }
 
 #[test]
+fn zstandard_is_used_only_once_no_rollback_could_fail_to_read_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let uses_zstd = || {
+        let files =
+            fs::read_dir(directory.path().join("db")).unwrap().map(|entry| entry.unwrap().path());
+        let newest =
+            files.filter(|path| path.to_string_lossy().contains("/OPTIONS-")).max().unwrap();
+        fs::read_to_string(newest).unwrap().contains("bottommost_compression=kZSTD")
+    };
+    store.mark_version(8).unwrap();
+    assert!(!uses_zstd());
+    store.mark_version(9).unwrap();
+    assert!(uses_zstd());
+}
+
+#[test]
 fn directory_of_a_newer_cluster_is_rejected_and_one_of_this_version_is_marked() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());

@@ -44,6 +44,11 @@ pub(super) struct Subject {
 }
 
 impl Subject {
+    /// Returns the organization that the request targets.
+    pub(super) fn org(&self) -> Option<&OrgId> {
+        self.org.as_ref()
+    }
+
     /// Captures a request's action and target; `None` for commands that write their own entries.
     pub(super) fn of(
         overlay: &Overlay<'_>,
@@ -216,6 +221,9 @@ impl Subject {
                 let chain = c.org_id.as_ref();
                 (super::audit_retention::action(chain), c.org_id.clone(), chain_target(chain))
             }
+            Command::Extension(Extension::MoveOrganization(c)) => {
+                organization(Action::UpdateOrganization, &c.org_id)
+            }
             Command::StartJob(c) => jobs(c.owner()),
             Command::CancelJob(c) => jobs(c.org_id.as_ref()),
             Command::ReportKeys(c) => (Action::ReportKeys, None, format!("node/{}", c.node)),
@@ -260,6 +268,7 @@ impl Subject {
             | Command::RememberPeers(_)
             | Command::Extension(
                 Extension::ReportLinks(_)
+                | Extension::ConfirmStop(_)
                 | Extension::ContinueErasure(_)
                 | Extension::TrimAudit(_)
                 | Extension::ReportPresence(_)
@@ -338,7 +347,7 @@ pub(super) fn append(
     append_detailed(overlay, entry, chain, new, Vec::new()).map(drop)
 }
 
-/// Appends an entry with details to a chain, and returns the entry's number.
+/// Appends an entry with details to a chain, or to the cluster's if a move has closed it. Returns the entry's number.
 pub(super) fn append_detailed(
     overlay: &mut Overlay<'_>,
     entry: &Entry,
@@ -351,6 +360,10 @@ pub(super) fn append_detailed(
     {
         text.truncate(truncated(text).len());
     }
+    let chain = match chain {
+        Some(org) if query::is_chain_closed(overlay, org)? => None,
+        chain => chain,
+    };
     let end = ChainHead::of(overlay, chain)?;
     let mut written = AuditEntry {
         number: end.head.number + 1,

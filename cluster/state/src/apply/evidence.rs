@@ -2,6 +2,7 @@
 
 use super::audit::{DONE, NewEntry, append_detailed};
 use super::chain::set_mark;
+use super::relocation;
 use super::work::{ApplyContext, Decided, check_revision, found, reject, truncated};
 use crate::audit::chain_target;
 use crate::command::{Actor, RecordAccesses, ReportForwarding, SetForwarding, SignAudit};
@@ -39,6 +40,9 @@ pub(super) fn record_accesses(work: &mut ApplyContext<'_>, command: RecordAccess
 pub(super) fn sign(work: &mut ApplyContext<'_>, actor: &Actor, command: &SignAudit) -> Decided {
     let SignAudit { org_id, checkpoint, new_key } = command;
     let (chain, head) = (org_id.as_ref(), checkpoint.head);
+    if let Some(org) = chain {
+        relocation::check_running(work, org)?;
+    }
     let signed = query::audit_entry(&work.rows, chain, head.number)?;
     found(signed.filter(|entry| entry.hash == head.hash), || Message::AuditEntryNotFound {
         number: head.number,

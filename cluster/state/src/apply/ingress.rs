@@ -9,10 +9,10 @@
 //! A command runs as an ordinary client request of [`INGRESS_PRINCIPAL`], whose idempotency key names its
 //! row. The row replaces the idempotency record, so the guarantee doesn't expire.
 
-use super::access;
 use super::audit::{NewEntry, append};
 use super::overlay::Overlay;
 use super::work::{ApplyContext, Decided, Entry, found};
+use super::{access, relocation};
 use crate::command::{
     Actor, ChangeIngress, Idempotency, IngressChange, IngressUpdate, ReportIngress,
 };
@@ -73,6 +73,7 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportIngress) -> Dec
     let ReportIngress { fence, org_id, update } = command;
     if let Some(org) = &org_id {
         work.parent_organization(org)?;
+        relocation::check_running(work, org)?;
     }
     match (org_id, update) {
         (Some(org), IngressUpdate::Health(None)) => {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::documents::lifecycle::{self, Status};
 use super::documents::{Extension, OpenDocument, past};
 use super::work::{ApplyContext, Decided, reject};
-use super::{erasure, staging, version};
+use super::{erasure, relocation, staging, version};
 use crate::codec;
 use crate::command::{
     AppendChanges, DELIVERY_FROM, DIVERGENCE_FROM, DocumentBatch, EventBody, NewEvent,
@@ -318,6 +318,7 @@ pub(super) fn write_row(
     if runs.is_empty() {
         return Ok(Outcome::Appended { first: 0, last: 0, known });
     }
+    relocation::check_running(work, org)?;
     let mut counters = query::counters(&work.rows, org)?;
     let first = counters.journal_last + 1;
     let last = counters.journal_last + runs.iter().map(|run| run.events.len() as u64).sum::<u64>();

@@ -46,6 +46,7 @@ mod peers;
 mod presence;
 mod raise;
 mod rejections;
+mod relocation;
 mod repair;
 pub mod restore;
 mod sealing;
@@ -54,6 +55,7 @@ mod sink;
 mod sink_history;
 mod slots;
 mod staging;
+pub mod transit;
 mod trim;
 mod version;
 mod work;
@@ -273,7 +275,14 @@ fn request(
     let rejected = match known {
         IdempotencyLookup::Rejected(message) => Some(message),
         _ if !query::is_initialized(overlay)? => Some(Message::NotInitialized),
-        _ => version::check(overlay, &command)?,
+        _ => match version::check(overlay, &command)? {
+            None => relocation::check_request(
+                overlay,
+                subject.as_ref().and_then(audit::Subject::org),
+                &command,
+            )?,
+            rejected => rejected,
+        },
     };
     let (verdict, effects) = match rejected {
         Some(message) => (Err(message.into()), Effects::default()),
@@ -297,11 +306,17 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
         Command::ImportAudit(command) => import::audit_entries(work, command),
         Command::CreateOrganization(command) => organization::create(work, command),
         Command::UpdateOrganization(command) => organization::update(work, command),
-        Command::SetHistoryRetention(command) => organization::set_retention(work, &command),
+        Command::SetHistoryRetention(command) => {
+            relocation::record_pruning(work, &command.org_id)?;
+            organization::set_retention(work, &command)
+        }
         Command::DeleteOrganization(command) => organization::delete(work, &command),
         Command::CreateFormation(command) => formation::create(work, command),
         Command::UpdateFormation(command) => formation::update(work, command),
-        Command::DeleteFormation(command) => formation::delete(work, &command),
+        Command::DeleteFormation(command) => {
+            relocation::record_pruning(work, &command.org_id)?;
+            formation::delete(work, &command)
+        }
         Command::CreateSink(command) => sink::create(work, command),
         Command::UpdateSink(command) => sink::update(work, command),
         Command::DeleteSink(command) => sink::delete(work, &command),
@@ -376,6 +391,8 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
             Extension::SetNotifier(command) => notification::set(work, command),
             Extension::ReportNotifier(command) => notification::report(work, command),
             Extension::TrimPastVersions(command) => documents::past::trim(work, &command),
+            Extension::MoveOrganization(command) => relocation::step(work, command),
+            Extension::ConfirmStop(command) => relocation::confirm_stop(work, &command),
             Extension::TrimAudit(command) => audit_retention::trim(work, actor, &command),
         },
     }

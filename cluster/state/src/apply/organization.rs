@@ -38,6 +38,8 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateOrganization) -
         let (name, id) = (keys::organization_name(&org_id), org_id.as_str().as_bytes().to_vec());
         work.rows.put(Space::OrganizationName, name, id)?;
     }
+    // The record of a predecessor that was handed over to another cluster.
+    work.rows.delete(Space::Cluster, keys::OwnedRow::Relocation.key(Some(&org_id)))?;
     let counters = query::counters(&work.rows, &org_id)?;
     let key = keys::organization(&org_id);
     work.rows.put_record(Space::OrganizationCounters, key, &counters)?;
@@ -102,9 +104,12 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteOrganization) 
     }
     super::access::delete_grants(work, org, None)?;
     cascade::delete_organization_rows(&mut work.rows, &keys::organization_range(org))?;
-    for row in
-        [keys::OwnedRow::Erasures, keys::OwnedRow::AuditRetention, keys::OwnedRow::RestoredHead]
-    {
+    for row in [
+        keys::OwnedRow::Erasures,
+        keys::OwnedRow::AuditRetention,
+        keys::OwnedRow::RestoredHead,
+        keys::OwnedRow::Successors,
+    ] {
         work.rows.delete(Space::Cluster, row.key(Some(org)))?;
     }
     work.rows.delete_range(Space::Cluster, &keys::notifier_range(Some(org)), &|_| true)?;

@@ -58,6 +58,14 @@ pub struct Facts {
     pub backup: Option<Backup>,
 }
 
+impl Facts {
+    /// Returns the origin of the state as the audit log records it.
+    pub(super) fn describe(&self) -> String {
+        let from: String = self.from_cluster.iter().map(|byte| format!("{byte:02x}")).collect();
+        format!("cluster/{from} at index {} by {}", self.from_index, self.source)
+    }
+}
+
 /// Options for restoring a backup, which does not reflect later revocations, token uses or closed
 /// formations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -208,8 +216,7 @@ impl Restoration {
         };
         overlay.put_record(Space::Cluster, keys::cluster(ClusterKey::Origin), &origin)?;
         let entry = Entry { index: self.index(), term: facts.term, now };
-        let from: String = facts.from_cluster.iter().map(|byte| format!("{byte:02x}")).collect();
-        let target = format!("cluster/{from} at index {} by {}", facts.from_index, facts.source);
+        let target = facts.describe();
         let new = NewEntry {
             actor: &facts.actor,
             action: AuditAction::RestoreCluster,

@@ -5,9 +5,9 @@ use minicbor::{Decode, Encode};
 use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM, PRESENCE_FROM, RECOVERY_FROM};
 use super::{
     ChangeCoverage, ChangeDirectory, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust,
-    Command, ContinueErasure, Fence, Relearn, ReportCoverage, ReportLinks, ReportNotifier,
-    ReportPresence, SendDeletions, SetApplicationKey, SetAuditRetention, SetNotifier, SetPolicies,
-    SetSinkDecoding, TrimAudit, TrimPastVersions,
+    Command, ConfirmStop, ContinueErasure, Fence, MoveOrganization, Relearn, ReportCoverage,
+    ReportLinks, ReportNotifier, ReportPresence, SendDeletions, SetApplicationKey,
+    SetAuditRetention, SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
 };
 use crate::ids::OrgId;
 
@@ -43,6 +43,8 @@ pub enum Extension {
     ChangePresence(#[n(0)] ChangePresence),
     #[n(17)]
     SetNotifier(#[n(0)] SetNotifier),
+    #[n(20)]
+    MoveOrganization(#[n(0)] MoveOrganization),
     // Leader-only commands.
     #[n(1)]
     ReportLinks(#[n(0)] ReportLinks),
@@ -58,6 +60,8 @@ pub enum Extension {
     ReportNotifier(#[n(0)] ReportNotifier),
     #[n(19)]
     TrimPastVersions(#[n(0)] TrimPastVersions),
+    #[n(21)]
+    ConfirmStop(#[n(0)] ConfirmStop),
 }
 
 impl Extension {
@@ -77,7 +81,9 @@ impl Extension {
             Self::Relearn(c) => Some(&c.org_id),
             Self::ChangePresence(c) => Some(&c.org_id),
             Self::SetNotifier(c) => c.org_id.as_ref(),
+            Self::MoveOrganization(c) => Some(&c.org_id),
             Self::ReportLinks(_)
+            | Self::ConfirmStop(_)
             | Self::ReportPresence(_)
             | Self::ReportNotifier(_)
             | Self::TrimPastVersions(_)
@@ -101,7 +107,9 @@ impl Extension {
             | Self::ChangeTrust(_)
             | Self::ChangePresence(_)
             | Self::SetNotifier(_)
+            | Self::MoveOrganization(_)
             | Self::Relearn(_) => None,
+            Self::ConfirmStop(c) => Some(c.fence),
             Self::ReportPresence(c) => Some(c.fence),
             Self::ReportNotifier(c) => Some(c.fence),
             Self::TrimPastVersions(c) => Some(c.fence),
@@ -115,7 +123,11 @@ impl Extension {
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
             Self::ChangeLinks(_) | Self::ReportLinks(_) => LINKS_FROM,
-            Self::ChangeDirectory(_) | Self::ChangeTrust(_) | Self::Relearn(_) => RECOVERY_FROM,
+            Self::ChangeDirectory(_)
+            | Self::ChangeTrust(_)
+            | Self::Relearn(_)
+            | Self::MoveOrganization(_)
+            | Self::ConfirmStop(_) => RECOVERY_FROM,
             Self::ChangeCoverage(_) | Self::SendDeletions(_) | Self::ReportCoverage(_) => {
                 COVERAGE_FROM
             }

@@ -30,6 +30,7 @@ mod organization;
 mod origin;
 mod presence;
 mod relearn;
+mod relocation;
 mod rotation;
 mod rule;
 mod sealing;
@@ -88,6 +89,7 @@ pub use organization::{CreateOrganization, DeleteOrganization, QuotaChanges, Upd
 pub use origin::{Guard, Origin};
 pub use presence::{ChangePresence, PresenceChange, ReportPresence, Transition};
 pub use relearn::{Relearn, Relearned};
+pub use relocation::{ConfirmStop, MoveOrganization, MoveStep};
 pub use rotation::{ChangeTrust, REISSUED_MAX, Reissue, RotationStart, TrustChange};
 pub use rule::{ChangeRule, RuleChange};
 pub use sealing::{

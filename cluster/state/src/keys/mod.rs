@@ -51,6 +51,10 @@ pub enum OwnedRow {
     RestoredHead,
     /// The prefix of the owner's [`notifier`] rows.
     Notifiers,
+    /// The organization's [`crate::record::Relocation`].
+    Relocation,
+    /// A list of [`crate::record::Successor`].
+    Successors,
 }
 
 impl OwnedRow {
@@ -76,6 +80,8 @@ impl OwnedRow {
             Self::AuditFloor => "audit_floor",
             Self::RestoredHead => "restored_head",
             Self::Notifiers => "notifiers",
+            Self::Relocation => "relocation",
+            Self::Successors => "successors",
         })
     }
 }

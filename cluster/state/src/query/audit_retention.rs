@@ -56,6 +56,10 @@ pub fn removable_audit(
     now: u64,
 ) -> Result<Option<u64>, ReadError> {
     let Some(age_ms) = audit_retention(reader, chain)? else { return Ok(None) };
+    // A removal appends an entry.
+    if chain.map(|org| super::is_chain_closed(reader, org)).transpose()? == Some(true) {
+        return Ok(None);
+    }
     let mut last = audit_number_at(reader, chain, now.saturating_sub(age_ms))? - 1;
     for owner in [chain, None] {
         if forwarding(reader, owner)?.is_some_and(|one| owner == chain || one.settings.all_chains) {

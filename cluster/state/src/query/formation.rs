@@ -32,12 +32,12 @@ pub fn formations(
     records(reader, Space::Formation, &range, limit)
 }
 
-/// Returns the active formations of all organizations, which the leader observes.
+/// Returns the formations that the leader observes: the active ones of all organizations that aren't moving.
 pub fn active_formations(reader: &dyn Reader) -> Result<Vec<Formation>, ReadError> {
-    let mut active = Vec::new();
+    let (mut active, moving) = (Vec::new(), super::moving_organizations(reader)?);
     let range = keys::full_range();
     scan_records(reader, Space::Formation, &range, false, &mut |_, formation: Formation| {
-        if formation.status == FormationStatus::Active {
+        if formation.status == FormationStatus::Active && !moving.contains(&formation.org_id) {
             active.push(formation);
         }
         true

@@ -26,6 +26,7 @@ mod notification;
 mod organization;
 mod past_version;
 mod presence;
+mod relocation;
 mod rotation;
 mod rule;
 mod sealing;
@@ -99,6 +100,9 @@ pub use past_version::{
     next_with_past_versions, past_version_after, past_version_at, scan_past_versions,
 };
 pub use presence::{contact_hours, device_presence, device_presences, presence_settings};
+pub use relocation::{
+    is_chain_closed, known_as, moving_organizations, relocation, relocations, successors,
+};
 pub use rotation::{is_renewable, previous_genesis, renewal_grace, returning_node, rotation};
 pub use rule::{has_provider, rules, rules_revision};
 pub use sealing::{SealedRow, key_rewrap, node_keys, scan_sealed};

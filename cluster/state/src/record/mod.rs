@@ -35,6 +35,7 @@ mod payload;
 mod policy;
 pub(crate) mod presence;
 mod provider;
+mod relocation;
 mod role;
 mod rotation;
 mod rule;
@@ -132,6 +133,7 @@ pub use presence::{
     PresenceSettings, PresenceState,
 };
 pub use provider::{GROUPS_MAX, PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Person, Provider};
+pub use relocation::{Relocation, RelocationPhase, Successor};
 pub use role::{
     BINDINGS_MAX, Grant, GrantError, Grantee, PERSON_NAME_BYTES_MAX, Role, RoleBinding, Stamp,
     is_plain_name,

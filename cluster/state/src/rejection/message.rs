@@ -248,6 +248,16 @@ messages! {
     262 InvalidPresenceSettings => Invalid, INVALID_SETTINGS;
     263 NotifierNotFound { 0 name: String } => NotFound, NOT_FOUND;
     264 TooManyNotifiers => TooMany, QUOTA_EXCEEDED;
+
+    // Moves
+    265 OrganizationMoving { 0 org: OrgId } => Conflict, ORGANIZATION_MOVING;
+    266 OrganizationMoved { 0 org: OrgId } => Conflict, ORGANIZATION_MOVING;
+    267 MoveNotStopped { 0 org: OrgId } => Conflict, MOVE_CONFLICT;
+    268 OrganizationHandedOver { 0 org: OrgId } => Conflict, MOVE_CONFLICT;
+    269 MoveTargetsThisCluster { 0 org: OrgId } => Conflict, MOVE_CONFLICT;
+    270 MoveLeavesThisCluster { 0 org: OrgId } => Conflict, MOVE_CONFLICT;
+    271 WrongReceipt => Invalid, INVALID_MOVE_CODE;
+    272 WrongReleaseCode => Invalid, INVALID_MOVE_CODE;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

@@ -338,6 +338,20 @@ pub(super) fn render(message: &Message) -> String {
         NotifierNotFound { name } => "there is no notifier named {name}; `notifier list` shows the names";
         TooManyNotifiers =>
             "an organization or the platform has at most {} notifiers; delete one first", crate::record::NOTIFIERS_MAX;
+        OrganizationMoving { org } =>
+            "the organization '{org}' is being moved to another cluster, and accepts no changes; try again after the move";
+        OrganizationMoved { org } => "the organization '{org}' has moved to another cluster; send the request there";
+        MoveNotStopped { org } => "the organization '{org}' hasn't stopped for a move; run `org move start` first";
+        OrganizationHandedOver { org } =>
+            "the organization '{org}' has been handed over, so another cluster may be running it; finish the move there";
+        MoveTargetsThisCluster { org } =>
+            "this cluster is the target of the move of '{org}', and can only accept it; send the request to the source";
+        MoveLeavesThisCluster { org } =>
+            "this cluster is the source of the move of '{org}'; accept the organization on the target";
+        WrongReceipt =>
+            "the receipt is mistyped, or is for the snapshot of another move; `org move status` on the target shows it";
+        WrongReleaseCode =>
+            "the release code is mistyped, or is for another move or cluster; `org move hand-over` on the source shows it";
         AuditAgeTooShort { age_ms } =>
             "audit entries must be kept for at least {} ms, not {age_ms}", crate::command::AUDIT_AGE_MS_MIN;
         StagedRowMalformed { id } => "could not decode staged payload {id} as a journal row";

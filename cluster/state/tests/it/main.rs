@@ -26,6 +26,7 @@ mod membership;
 mod overlay;
 mod queries;
 mod rejections;
+mod relocation;
 mod repairs;
 mod requests;
 mod restore;

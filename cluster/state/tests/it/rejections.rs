@@ -284,6 +284,10 @@ const COVERED_ELSEWHERE: &[&str] = &[
     code::NODE_REMOVED,
     // here
     code::NOT_INITIALIZED,
+    // relocation.rs
+    code::INVALID_MOVE_CODE,
+    code::MOVE_CONFLICT,
+    code::ORGANIZATION_MOVING,
     // sealing.rs
     code::STALE_REWRAP,
     // callers.rs, enrollment/admission_rules.rs and versions.rs

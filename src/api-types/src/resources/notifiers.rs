@@ -14,7 +14,8 @@ pub struct OpenProblem {
     pub org_id: String,
     /// The formation's ID, if the problem is a formation's.
     pub app_id: Option<String>,
-    /// `silent_devices`, `formation_lost`, `quota`, `completeness`, `sinks`, `history` or `notifiers`. More may be added.
+    /// `silent_devices`, `formation_lost`, `quota`, `completeness`, `sinks`, `history`, `notifiers` or `moving_organizations`.
+    /// More may be added.
     pub kind: String,
     /// Distinguishes an organization's problems of one kind.
     pub subject: String,

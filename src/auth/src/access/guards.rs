@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use peat_gateway_state::command::{
     ChangeAccess, ChangeDirectory, ChangeIngress, ChangeLifecycle, DirectoryChange, Extension,
-    Guard, IngressChange, PutProvider, SeekSink, SeekTarget, SetForwarding, TrustChange,
+    Guard, IngressChange, MoveStep, PutProvider, SeekSink, SeekTarget, SetForwarding, TrustChange,
 };
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::record::{
@@ -148,6 +148,10 @@ async fn of_extension(store: &Store, extension: &Extension) -> Result<Option<Str
             let shorter =
                 c.max_age_ms.filter(|age_ms| stored.is_none_or(|stored| *age_ms < stored));
             shorter.map(|age_ms| format!("remove audit entries after {age_ms} ms"))
+        }
+        Extension::MoveOrganization(c) if c.step == MoveStep::Begin => {
+            let has_begun = query::relocation(state().await?.reader(), &c.org_id)?.is_some();
+            (!has_begun).then(|| "move the organization to another cluster".to_owned())
         }
         Extension::ChangeDirectory(c) => directory(state().await?.reader(), c)?,
         Extension::ChangeTrust(c) => match &c.change {

@@ -18,7 +18,7 @@ use peat_gateway_state::command::{
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
-    Coverage, Cursor, DeadLetter, Decoding, JournalEvent, Sink, SinkHistory,
+    Coverage, Cursor, DeadLetter, Decoding, JournalEvent, Relocation, Sink, SinkHistory,
 };
 use peat_gateway_state::{ReadError, Reader, Rejection};
 use thiserror::Error;
@@ -110,8 +110,17 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// Subscribes to the counters that advance when log entries are applied.
     fn changes(&self) -> watch::Receiver<Changes>;
 
-    /// Returns the enabled sinks of all organizations.
+    /// Returns the enabled sinks of all organizations, including those that are moving.
     fn enabled_sinks(&self) -> Result<Vec<Sink>, ReadError>;
+
+    /// Returns the moves of all organizations.
+    fn moves(&self) -> Result<Vec<Relocation>, ReadError>;
+
+    /// Records that an organization that is moving has no worker anymore.
+    fn confirm_stop(
+        &self,
+        stopping: &Relocation,
+    ) -> impl Future<Output = Result<(), WorkError>> + Send;
 
     /// Returns an organization's enabled sinks, each with the sequence after which it needs the journal.
     fn sink_positions(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError>;

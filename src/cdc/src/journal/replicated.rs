@@ -4,16 +4,16 @@ use peat_gateway_cluster::{Changes, ProposeError};
 use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
-    COVERAGE_FROM, CommitCursors, CoverageUpdate, CursorAdvance, DELIVERY_FROM, DeadLetterReport,
-    Extension, IDENTITY_FROM, PART_BYTES_MAX, ReportCoverage, ReportSink, SettleDeadLetters,
-    SinkUpdate, StagePart, StagedDeadLetter, TrimJournal,
+    COVERAGE_FROM, CommitCursors, ConfirmStop, CoverageUpdate, CursorAdvance, DELIVERY_FROM,
+    DeadLetterReport, Extension, IDENTITY_FROM, PART_BYTES_MAX, ReportCoverage, ReportSink,
+    SettleDeadLetters, SinkUpdate, StagePart, StagedDeadLetter, TrimJournal,
 };
 use peat_gateway_state::ids::{AppId, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::keys;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
-    Coverage, Cursor, DeadLetter, JournalEvent, JournalRow, Sink, SinkHistory,
+    Coverage, Cursor, DeadLetter, JournalEvent, JournalRow, Relocation, Sink, SinkHistory,
 };
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, RejectionKind, codec};
 use sha2::{Digest, Sha256};
@@ -96,6 +96,15 @@ impl Journal for ReplicatedJournal {
     fn enabled_sinks(&self) -> Result<Vec<Sink>, ReadError> {
         let sinks = query::all_sinks(&self.work.handle.local_view())?;
         Ok(sinks.into_iter().filter(|sink| sink.enabled).collect())
+    }
+
+    fn moves(&self) -> Result<Vec<Relocation>, ReadError> {
+        query::relocations(&self.work.handle.local_view())
+    }
+
+    async fn confirm_stop(&self, stopping: &Relocation) -> Result<(), WorkError> {
+        let command = ConfirmStop::new(self.work.fence, stopping.org_id.clone(), stopping.index);
+        self.propose(Extension::ConfirmStop(command).into()).await
     }
 
     fn sink_positions(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError> {

@@ -13,7 +13,7 @@ use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
     CURSOR_RANGES_MAX, Coverage, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind,
-    JournalEvent, Sink, SinkFilter, SinkHistory, SinkKind, event_id,
+    JournalEvent, Relocation, Sink, SinkFilter, SinkHistory, SinkKind, event_id,
 };
 use peat_gateway_state::{ReadError, Reader, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};
@@ -258,6 +258,14 @@ impl Journal for MemoryJournal {
 
     fn changes(&self) -> watch::Receiver<Changes> {
         self.changes.subscribe()
+    }
+
+    fn moves(&self) -> Result<Vec<Relocation>, ReadError> {
+        Ok(Vec::new())
+    }
+
+    async fn confirm_stop(&self, _: &Relocation) -> Result<(), WorkError> {
+        unreachable!("no organization moves in these tests")
     }
 
     fn enabled_sinks(&self) -> Result<Vec<Sink>, ReadError> {

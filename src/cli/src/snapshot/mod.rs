@@ -13,14 +13,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use peat_gateway_client::requests;
 use peat_gateway_cluster::backup::{self, Backup, Operator};
 use peat_gateway_config::{Environment, Process, path_argument};
 use rustix::process::getuid;
 
 pub(super) use self::report::{render_inspection, render_outcome};
-use self::save::{STDOUT, save};
+pub(super) use self::save::Download;
+use self::save::STDOUT;
 use super::progress::ProgressMeter;
-use super::{Connection, Failure, output};
+use super::{Connection, Failure, Format, output};
 
 /// Arguments of `snapshot`.
 #[derive(Args, Debug)]
@@ -50,7 +52,7 @@ enum Verb {
     },
     /// Create the data directory of a new cluster from a snapshot; runs offline
     Restore {
-        /// File written by `snapshot save` or by a scheduled backup, or the s3:// URL of a backup. A prefix selects its
+        /// File written by `snapshot save`, `org move start` or a scheduled backup, or the s3:// URL of a backup. A prefix selects its
         /// newest backup
         #[arg(value_parser = path_argument())]
         file: PathBuf,
@@ -85,7 +87,10 @@ impl Arguments {
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let format = arguments.connection.format();
     match arguments.verb {
-        Verb::Save { file, overwrite } => save(arguments.connection, &file, overwrite).await,
+        Verb::Save { file, overwrite } => {
+            let download = Download::to(&file, overwrite)?;
+            download.save(&arguments.connection.connect(&Process)?, requests::get_snapshot()).await
+        }
         Verb::Inspect { file } => {
             let mut meter = ProgressMeter::new("inspecting");
             let inspection = match file.as_path() == Path::new(STDOUT) {
@@ -99,7 +104,20 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let mut meter = ProgressMeter::new("restoring");
             let outcome =
                 backup::restore(&file, &data_dir, options, &operator(), &mut |p| meter.show(p))?;
-            Ok(output::write(&render_outcome(format, &outcome, &data_dir, Some(options)))?)
+            let carried = backup::carried_move(&file);
+            let mut text = render_outcome(
+                format,
+                &outcome,
+                &data_dir,
+                Some(options).filter(|_| carried.is_none()),
+            );
+            if let Some(carried) = carried.filter(|_| format == Format::Table) {
+                let org = carried.org_id;
+                text += &format!(
+                    "'{org}' stays stopped. On the new cluster, `org move status {org}` shows the next step.\n"
+                );
+            }
+            Ok(output::write(&text)?)
         }
     }
 }

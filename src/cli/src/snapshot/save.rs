@@ -11,15 +11,14 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use bytes::{Buf, Bytes};
-use peat_gateway_client::{Stream, requests};
+use peat_gateway_client::{Request, Stream};
 use peat_gateway_cluster::backup::{self, Inspection, SnapshotError};
-use peat_gateway_config::Process;
 use peat_gateway_host::private_file::{create, publish};
 use tokio::sync::mpsc;
 
 use super::report::render_inspection;
 use crate::progress::ProgressMeter;
-use crate::{Connection, Exit, Failure, output};
+use crate::{Context, Exit, Failure, output};
 
 /// The file name that means stdout or stdin.
 pub(super) const STDOUT: &str = "-";
@@ -51,34 +50,49 @@ impl Destination {
     }
 }
 
-/// Saves a snapshot.
-///
-/// # Errors
-/// The gateway rejects a request or is unreachable, or the destination can't be written.
-pub(super) async fn save(
-    connection: Connection,
-    path: &Path,
-    overwrite: bool,
-) -> Result<(), Failure> {
-    let destination = Destination::of(path);
-    check_destination(&destination, overwrite)?;
-    let context = connection.connect(&Process)?;
-    let stream = context.client.stream(requests::get_snapshot()).await?;
-    let failed = |error: io::Error| {
-        Failure::new(Exit::Failed, format!("could not write {}: {error}", path.display()))
-    };
-    let to = match destination {
-        Destination::File(file) => {
-            let inspection = save_as(stream, &file).await?;
-            return Ok(output::write(&render_inspection(context.format, &inspection))?);
-        }
-        Destination::Stdout => io::stdout().as_fd().try_clone_to_owned().map(File::from),
-        Destination::Stream(path) => File::options().write(true).open(path),
-    };
-    let inspection = receive(stream, to.map_err(failed)?).await?;
-    // Stdout may carry the snapshot, so use stderr. A failure to write there can't be reported anywhere.
-    drop(io::stderr().write_all(render_inspection(context.format, &inspection).as_bytes()));
-    Ok(())
+/// The download of a snapshot to a destination that has been checked.
+pub(crate) struct Download<'p> {
+    path: &'p Path,
+    destination: Destination,
+}
+
+impl<'p> Download<'p> {
+    /// Checks the destination.
+    ///
+    /// # Errors
+    /// It is a terminal, or a file that may not be replaced.
+    pub(crate) fn to(path: &'p Path, overwrite: bool) -> Result<Self, Failure> {
+        let destination = Destination::of(path);
+        check_destination(&destination, overwrite)?;
+        Ok(Self { path, destination })
+    }
+
+    /// Saves the response to a request.
+    ///
+    /// # Errors
+    /// The gateway rejects the request or is unreachable, or the destination can't be written.
+    pub(crate) async fn save(
+        self,
+        context: &Context,
+        request: Request<Stream>,
+    ) -> Result<(), Failure> {
+        let stream = context.client.stream(request).await?;
+        let failed = |error: io::Error| {
+            Failure::new(Exit::Failed, format!("could not write {}: {error}", self.path.display()))
+        };
+        let to = match self.destination {
+            Destination::File(file) => {
+                let inspection = save_as(stream, &file).await?;
+                return Ok(output::write(&render_inspection(context.format, &inspection))?);
+            }
+            Destination::Stdout => io::stdout().as_fd().try_clone_to_owned().map(File::from),
+            Destination::Stream(path) => File::options().write(true).open(path),
+        };
+        let inspection = receive(stream, to.map_err(failed)?).await?;
+        // Stdout may carry the snapshot, so use stderr. A failure to write there can't be reported anywhere.
+        drop(io::stderr().write_all(render_inspection(context.format, &inspection).as_bytes()));
+        Ok(())
+    }
 }
 
 fn check_destination(destination: &Destination, overwrite: bool) -> Result<(), Failure> {

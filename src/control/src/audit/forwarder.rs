@@ -23,6 +23,7 @@ use serde_json::json;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::forwarding::AuditForwarding;
+use crate::moves::is_moving;
 
 /// Minimum interval between polls for new entries, and the initial retry delay.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -223,6 +224,9 @@ fn backlogs(view: &dyn Reader, forwarding: &Forwarding) -> Result<Vec<Backlog>, 
     let owner = forwarding.org_id.as_ref();
     // The task briefly outlives its configuration, and the organization ID may be reused in that time.
     if query::forwarding(view, owner)?.is_none_or(|now| now.revision != forwarding.revision) {
+        return Ok(Vec::new());
+    }
+    if is_moving(view, owner)? {
         return Ok(Vec::new());
     }
     let mut chains = vec![owner.cloned()];

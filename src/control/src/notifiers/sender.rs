@@ -19,6 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::tracker::Tracker;
 use super::{Notifiers, message};
+use crate::moves::is_moving;
 
 /// The query to which a member responds with its [`NodeProblem`]s, as a JSON string.
 pub const PROBLEMS_QUERY: &str = "Problems";
@@ -165,6 +166,9 @@ impl Sender {
     }
 
     async fn step(&mut self, collected: &Collected) -> Activation {
+        if is_moving(&self.work.handle.local_view(), self.notifier.org_id.as_ref())? {
+            return Ok(());
+        }
         let owner = self.notifier.org_id.as_ref().map(ToString::to_string);
         let current: Vec<&NotifiedProblem> = match owner {
             Some(_) => collected.get(&owner).into_iter().flatten().collect(),

@@ -6,6 +6,7 @@ mod disk;
 mod documents;
 mod expiry;
 mod history;
+mod moves;
 mod notifiers;
 mod presence;
 mod providers;
@@ -45,6 +46,7 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(history::watch(context.clone()));
     tasks.spawn(providers::watch(context.clone()));
     tasks.spawn(disk::watch(context.clone()));
+    tasks.spawn(moves::watch(context.clone()));
     tasks.spawn(notifiers::watch(context.clone()));
     tasks.spawn(presence::watch(context.clone()));
     tasks.spawn(quotas::watch(context.clone()));

@@ -73,6 +73,8 @@ impl ProblemKind {
     pub const DUPLICATE_DEVICE_KEYS: Self = Self::cluster("mesh keys");
     /// A formation's UDP port isn't exposed.
     pub const MESH_PORTS: Self = Self::cluster("mesh_ports");
+    /// A move to another cluster has stopped an organization.
+    pub const MOVING_ORGANIZATIONS: Self = Self::cluster("moving_organizations");
     /// A member doesn't respond to the leader.
     pub const NODE_DOWN: Self = Self::node("node_down");
     /// Notifiers fail to deliver their messages.
@@ -101,6 +103,7 @@ impl ProblemKind {
             Self::COMPLETENESS
                 | Self::DOCUMENT_QUOTA
                 | Self::HISTORY
+                | Self::MOVING_ORGANIZATIONS
                 | Self::NOTIFIERS
                 | Self::SILENT_DEVICES
                 | Self::SINKS

@@ -2605,6 +2605,82 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/orgs/{org_id}/move": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns how far the organization's move to another cluster has come. */
+        get: operations["get_move"];
+        put?: never;
+        /**
+         * Stops the organization, so that it can be moved to a new cluster. It then accepts no changes, from clients or
+         *     devices, and delivers nothing. Falls under the two-person rule.
+         */
+        post: operations["begin_move"];
+        /** Cancels a move before its handover, and resumes the organization. The move's snapshot becomes useless. */
+        delete: operations["cancel_move"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/move/acceptance": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Starts an organization that has arrived in this cluster. */
+        post: operations["accept_organization"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/move/handover": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Permanently gives a stopped organization to the cluster that issued the receipt, and returns that cluster's release
+         *     code. Repeating the request returns the same code.
+         */
+        post: operations["hand_over_organization"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/move/snapshot": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Streams the snapshot from which `peat-gateway snapshot restore` creates a stopped organization's new cluster. */
+        get: operations["get_move_snapshot"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/orgs/{org_id}/notifiers": {
         parameters: {
             query?: never;
@@ -3561,6 +3637,11 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        /** @description The acceptance of an organization that has arrived. */
+        AcceptanceBody: {
+            /** @description The `release_code` from the source's response to the handover. */
+            release_code: string;
+        };
         /**
          * @description The devices from which the gateway accepts changes. A key with a revoked certificate is always rejected.
          * @enum {string}
@@ -5791,6 +5872,13 @@ export interface components {
             /** @description The role name, as listed by `GET /access/roles`. */
             role: string | ("platform-admin" | "platform-auditor" | "monitor" | "backup-operator" | "key-officer" | "node-operator" | "org-admin" | "org-operator" | "integrator" | "enrollment-officer" | "org-auditor" | "document-reader" | "org-viewer");
         };
+        /** @description The handover of an organization. */
+        HandoverBody: {
+            /** @description The target's `receipt`. */
+            receipt: string;
+            /** @description Confirms that the target of an earlier handover is permanently gone, and never ran the organization. */
+            replace?: boolean;
+        };
         /**
          * @description Whether the node is healthy or degraded.
          * @enum {string}
@@ -6474,6 +6562,29 @@ export interface components {
             /** @description The addresses at which devices reach the gateway, as `host:port`; empty if unknown. */
             mesh_addresses: string[];
         };
+        /**
+         * @description How far the move of an organization has come in this cluster.
+         * @enum {string}
+         */
+        MoveState: "running" | "stopping" | "stopped" | "handed_over" | "arrived";
+        /** @description The move of an organization. */
+        MoveView: {
+            /**
+             * Format: int64
+             * @description When the organization stopped accepting changes, in Unix ms.
+             */
+            began_at?: number | null;
+            /** @description Shows that the target has this move's snapshot. The source needs it for the handover. */
+            receipt?: string | null;
+            /** @description Shows that the source has given the organization up. Only in the response to a handover. */
+            release_code?: string | null;
+            /** @description The ID of the cluster that the organization leaves. */
+            source?: string | null;
+            /** @description How far the move has come in this cluster. */
+            state: components["schemas"]["MoveState"];
+            /** @description The ID of the cluster that takes it over, once that is known. */
+            target?: string | null;
+        };
         /** @description Further settings of a NATS sink. */
         NatsOptions: {
             /** @description The JetStream domain that has the stream, if the sink connects through a leaf node. */
@@ -6771,7 +6882,10 @@ export interface components {
         OpenProblem: {
             /** @description The formation's ID, if the problem is a formation's. */
             app_id?: string | null;
-            /** @description `silent_devices`, `formation_lost`, `quota`, `completeness`, `sinks`, `history` or `notifiers`. More may be added. */
+            /**
+             * @description `silent_devices`, `formation_lost`, `quota`, `completeness`, `sinks`, `history`, `notifiers` or `moving_organizations`.
+             *     More may be added.
+             */
             kind: string;
             /** @description What is wrong and what to do. */
             message: string;
@@ -20365,6 +20479,351 @@ export interface operations {
                 };
                 content: {
                     "text/event-stream": string;
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_move: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MoveView"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    begin_move: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MoveView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    cancel_move: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MoveView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    accept_organization: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["AcceptanceBody"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MoveView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    hand_over_organization: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["HandoverBody"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MoveView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_move_snapshot: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/octet-stream": number[];
                 };
             };
             /** @description Error */

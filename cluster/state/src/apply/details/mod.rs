@@ -15,7 +15,7 @@ use super::version;
 use super::work::truncated;
 use crate::command::{
     ChangeAccess, ChangeLifecycle, Command, Entitlement, Extension, IDENTITY_FROM, LinkChange,
-    Origin, StartJob,
+    MoveStep, Origin, StartJob,
 };
 use crate::outcome::Outcome;
 use crate::record::{AuditDetail, AuditMark, DocumentAction};
@@ -211,7 +211,20 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
         Extension::Relearn(c) => recovery::of_relearned(&c.signed),
         Extension::ChangePresence(c) => monitoring::of_presence(c),
         Extension::SetNotifier(c) => monitoring::of_notifier(c),
+        Extension::MoveOrganization(c) => match &c.step {
+            MoveStep::Begin => vec![detail("move", "begun".to_owned())],
+            MoveStep::Cancel => vec![detail("move", "canceled".to_owned())],
+            MoveStep::HandOver { receipt, replaces } => vec![
+                detail(
+                    "move",
+                    if *replaces { "handed over again" } else { "handed over" }.to_owned(),
+                ),
+                detail("receipt", receipt.clone()),
+            ],
+            MoveStep::Accept(_) => vec![detail("move", "accepted".to_owned())],
+        },
         Extension::ChangeLinks(_)
+        | Extension::ConfirmStop(_)
         | Extension::ReportPresence(_)
         | Extension::ReportNotifier(_)
         | Extension::TrimPastVersions(_)

@@ -22,6 +22,7 @@ mod monitoring;
 mod peat_node;
 mod recovery;
 mod rejections;
+mod relocation;
 mod repairs;
 mod samples;
 mod sealing;
@@ -257,6 +258,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
     content::add(samples, fence);
     skips::add(samples, fence);
     recovery::add(samples);
+    relocation::add(samples, fence);
     samples.add("full", &change());
     let bodies = [
         change(),

@@ -247,5 +247,13 @@ fn messages() -> Vec<Message> {
         InvalidPresenceSettings,
         NotifierNotFound { name: "ops".into() },
         TooManyNotifiers,
+        OrganizationMoving { org: org("acme") },
+        OrganizationMoved { org: org("acme") },
+        MoveNotStopped { org: org("acme") },
+        OrganizationHandedOver { org: org("acme") },
+        MoveTargetsThisCluster { org: org("acme") },
+        MoveLeavesThisCluster { org: org("acme") },
+        WrongReceipt,
+        WrongReleaseCode,
     ]
 }

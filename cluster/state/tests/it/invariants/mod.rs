@@ -4,7 +4,7 @@ mod checks;
 mod content;
 mod enrolling;
 mod sealing;
-mod steps;
+pub(crate) mod steps;
 
 use std::collections::BTreeSet;
 

@@ -1,0 +1,190 @@
+//! The rows that carry an organization to a new cluster, and their arrival (ADR 0007).
+//!
+//! They are a valid state of their own: the organization, the cluster's settings and keys, and the platform's providers,
+//! roles and tokens, on which the organization's access may depend. Nothing is lost on the way, so unlike a
+//! [restore](super::restore), an arrival changes no sequence, cursor or token.
+
+use super::audit::{self, DONE, NewEntry};
+use super::overlay::Overlay;
+use super::restore::{Facts, Visit};
+use super::work::Entry;
+use crate::codec::{self, take_text};
+use crate::ids::OrgId;
+use crate::keys::{self, KeyRange, OwnedRow};
+use crate::query;
+use crate::record::{
+    AuditAction, ClusterKey, MeshIdOwner, Relocation, RelocationPhase, RoleBinding, Successor,
+};
+use crate::space::{Family, ReadError, Reader, Space};
+
+/// Visits the rows that carry an organization, in the order that a store expects.
+///
+/// # Errors
+/// The rows can't be read, the organization hasn't stopped for a move, or `visit` returned an error.
+pub fn each_row<E: From<ReadError>>(
+    reader: &dyn Reader,
+    org: &OrgId,
+    visit: &mut Visit<'_, E>,
+) -> Result<(), E> {
+    let Some(stopped) = query::relocation(reader, org)?.filter(Relocation::is_exportable) else {
+        return Err(ReadError::Store {
+            space: "relocation",
+            source: "the move was canceled".into(),
+        }
+        .into());
+    };
+    let (record_key, record) = (
+        OwnedRow::Relocation.key(Some(org)),
+        codec::encode(&Relocation { phase: RelocationPhase::InTransit, ..stopped }),
+    );
+    let spaces = Family::ALL
+        .into_iter()
+        .flat_map(|family| Space::ALL.iter().filter(move |space| space.family() == family));
+    for &space in spaces {
+        for (start, end) in ranges(space, org) {
+            let mut result = Ok(());
+            reader.scan(space, &start, &end, false, &mut |key, value| {
+                let value =
+                    if space == Space::Cluster && key == record_key { &record } else { value };
+                result = match is_carried(space, org, key, value) {
+                    Ok(true) => visit(space, key, value),
+                    other => other.map(drop).map_err(E::from),
+                };
+                result.is_ok()
+            })?;
+            result?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the ranges of a key space that may have rows to carry, in order. Every space is listed, so that a new one
+/// needs a decision.
+fn ranges(space: Space, org: &OrgId) -> Vec<KeyRange> {
+    use Space::*;
+    let (own, of_platform) = (keys::organization_range(org), keys::audit_range(None));
+    match space {
+        // Stored responses belong to callers, and may describe other organizations.
+        RemovedNode | NodeKeys | Idempotency | IdempotencyExpiry | Session | SessionSecret
+        | Approval => Vec::new(),
+        Cluster | MeshId | MeshSlot | OrganizationName | UsedProof | Expiry => {
+            vec![keys::full_range()]
+        }
+        SharedPortKey | AuditKey => vec![of_platform],
+        Provider | ProviderSecret | RoleBinding | GranteeRole | ApiToken | Sponsors | Account
+        | Directory | DirectoryEntry | DirectoryIndex => vec![of_platform, own],
+        Organization
+        | OrganizationCounters
+        | Formation
+        | Genesis
+        | Peer
+        | Certificate
+        | CertificateSubject
+        | Revocation
+        | DelegatedCertificate
+        | EnrollmentToken
+        | FormationToken
+        | EnrollmentRequest
+        | EnrollmentDue
+        | EnrollmentCounters
+        | EnrollmentWindow
+        | EnrollmentSource
+        | RevokedNode
+        | Sink
+        | SinkCredentials
+        | Cursor
+        | Letter
+        | LetterEvent
+        | SinkHistory
+        | TwoPersonRule
+        | AdmissionRule
+        | RulesRevision
+        | Audit
+        | AuditHead
+        | AuditMark
+        | Forwarding
+        | ForwardingCredentials
+        | Job
+        | HistoryUsage
+        | Imported
+        | Journal
+        | IngressCursor
+        | IngressQueue
+        | IngressLetter
+        | IngressHealth
+        | Document
+        | DocumentChange
+        | DocumentBase
+        | ChangeIndex
+        | EventIndex
+        | ChangePart
+        | DocumentCheckpoint => vec![own],
+    }
+}
+
+/// Whether a row in one of the [`ranges`] is carried.
+fn is_carried(space: Space, org: &OrgId, key: &[u8], value: &[u8]) -> Result<bool, ReadError> {
+    let corrupt = |error| query::corrupt(space, error);
+    Ok(match space {
+        Space::Cluster => match take_text(key) {
+            Some((_, owned @ [_, ..])) => keys::organization_id(owned).as_ref() == Some(org),
+            _ => true,
+        },
+        Space::MeshId | Space::MeshSlot => {
+            codec::decode_exact::<MeshIdOwner>(value).map_err(corrupt)?.org_id == *org
+        }
+        Space::OrganizationName => value == org.as_str().as_bytes(),
+        Space::Expiry => {
+            key.get(size_of::<u64>()).is_none_or(|byte| *byte == Space::UsedProof.byte())
+        }
+        Space::GranteeRole => codec::decode_exact::<RoleBinding>(value)
+            .map_err(corrupt)?
+            .grant
+            .org_id
+            .is_none_or(|own| own == *org),
+        _ => true,
+    })
+}
+
+/// Returns the move that a row announces. It precedes every row that a restore would change.
+pub fn announced(space: Space, key: &[u8], value: &[u8]) -> Option<Relocation> {
+    let is_record = space == Space::Cluster && key.starts_with(&OwnedRow::Relocation.range().0);
+    let record = is_record.then(|| codec::decode_exact::<Relocation>(value).ok()).flatten();
+    record.filter(|record| record.phase == RelocationPhase::InTransit)
+}
+
+/// Makes the carried rows the state of a new cluster, whose log starts at `index`.
+///
+/// # Errors
+/// The rows can't be read.
+pub fn arrive(
+    overlay: &mut Overlay<'_>,
+    carried: Relocation,
+    facts: &Facts,
+    index: u64,
+) -> Result<(), ReadError> {
+    let org = carried.org_id.clone();
+    if let Some(mut settings) = query::settings(overlay)? {
+        let mut successors = query::successors(overlay, &org)?;
+        successors.push(Successor::new(
+            facts.cluster_id,
+            query::known_as(overlay, &org, settings.cluster_id)?,
+        ));
+        overlay.put_record(Space::Cluster, OwnedRow::Successors.key(Some(&org)), &successors)?;
+        settings.cluster_id = facts.cluster_id;
+        overlay.put_record(Space::Cluster, keys::cluster(ClusterKey::Settings), &settings)?;
+    }
+    let arrived = Relocation { phase: RelocationPhase::Arrived, ..carried };
+    overlay.put_record(Space::Cluster, OwnedRow::Relocation.key(Some(&org)), &arrived)?;
+    let entry =
+        Entry { index, term: facts.term, now: query::clock(overlay)?.now.max(facts.time_ms) };
+    let target = &format!("organization/{org} of {}", facts.describe());
+    let new = NewEntry {
+        actor: &facts.actor,
+        action: AuditAction::RestoreCluster,
+        target,
+        result: DONE,
+        count: 1,
+    };
+    audit::append(overlay, &entry, None, new)
+}
