@@ -160,6 +160,19 @@ fn a_quick_fleet_loses_no_change_in_a_failover_and_meets_no_target_without_its_b
 }
 
 #[test]
+fn a_quick_benchmark_of_a_field_fleet_measures_every_row_and_loses_nothing() {
+    let _exclusive = exclusive();
+    let only = ["sustained", "highest-rate", "large-formation", "relays", "hot-documents"]
+        .map(|row| ["--only", row]);
+    let rows = rows_of(command(), "fleet", only.as_flattened());
+    assert_eq!(rows.len(), 9, "{rows:?}");
+    for row in rows {
+        assert!(row["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{row}");
+        assert_eq!(row["sides"][0]["failed"], 0, "{row}");
+    }
+}
+
+#[test]
 fn a_quick_benchmark_of_disk_space_finds_every_change_in_the_sst_files() {
     let _exclusive = exclusive();
     let rows = rows_of(command(), "fleet", &["--alone", "--only", "fleet/disk"]);

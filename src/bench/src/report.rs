@@ -272,6 +272,9 @@ impl Check {
             }
             Check::MedianBelowTheirs => (both(|side| side.median), |value, limit| value < limit),
             Check::P99BelowTheirs => (both(|side| side.p99), |value, limit| value < limit),
+            Check::MedianAtLeast(_) => {
+                (of(ours, |side| side.median), |value, limit| value >= limit)
+            }
             Check::MedianAtMost(..) => {
                 (of(ours, |side| side.median), |value, limit| value <= limit)
             }

@@ -13,6 +13,8 @@ pub(super) enum Baseline {
     JetStream,
     /// One automerge-repo sync server.
     AutomergeRepo,
+    /// One samod sync server.
+    Samod,
     /// The same gateway with a smaller state.
     Smaller,
 }
@@ -32,6 +34,8 @@ pub(super) enum Check {
     MedianBelowTheirs,
     /// The gateway's 99th percentile of the row's values is lower than the baseline's.
     P99BelowTheirs,
+    /// Lower limit for the gateway's median, in the row's unit.
+    MedianAtLeast(f64),
     /// Upper limit for the gateway's median, in the row's unit.
     MedianAtMost(f64, &'static str),
     /// Upper limit for the gateway's 99th percentile of the row's values.
@@ -55,6 +59,7 @@ impl Check {
             Check::LatencyRatioAtMost(limit) => format!("p99 ≤ {limit}×"),
             Check::MedianBelowTheirs => "p50 below baseline".to_owned(),
             Check::P99BelowTheirs => "p99 below baseline".to_owned(),
+            Check::MedianAtLeast(limit) => format!("≥ {limit}"),
             Check::MedianAtMost(limit, unit) => format!("p50 ≤ {limit} {unit}"),
             Check::P99AtMost(limit, unit) => format!("p99 ≤ {limit} {unit}"),
             Check::MaxAtMost(limit, unit) => format!("max ≤ {limit} {unit}"),
@@ -67,6 +72,7 @@ impl Check {
         match self {
             Check::RatioAtLeast(limit)
             | Check::RatioAtMost(limit)
+            | Check::MedianAtLeast(limit)
             | Check::LatencyAtMost(limit)
             | Check::LatencyRatioAtMost(limit) => *limit,
             Check::MedianAtMost(limit, _)

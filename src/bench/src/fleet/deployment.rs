@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, ensure};
+use peat_gateway_mesh::endpoint::PeerAddress;
 use peat_gateway_mesh::formation_key::FormationKey;
 use serde_json::{Value, json};
 
@@ -75,6 +76,46 @@ impl Deployment {
         Ok(Self { cluster, devices, arrivals })
     }
 
+    /// Adds a formation to the first organization. Its devices dial the gateway, so there can be any number of them.
+    ///
+    /// # Errors
+    /// A request is rejected, the gateway has no mesh address, or a device can't connect.
+    pub(super) async fn add_dialing_formation(
+        &mut self,
+        number: usize,
+        devices: usize,
+    ) -> anyhow::Result<()> {
+        let path = create_formation(&mut self.cluster, 0, number, &[]).await?;
+        let credentials = pipeline::credentials(&mut self.cluster, &path).await?;
+        let key =
+            FormationKey::from_secret(credentials.mesh_name(), credentials.formation_secret())?;
+        let view = self.read(&format!("{path}/credentials")).await?.unwrap_or_default();
+        let (id, socket) = view["gateway_id"]
+            .as_str()
+            .zip(view["mesh_addresses"][0].as_str())
+            .context("the formation has no mesh address")?;
+        let gateway = PeerAddress { id: id.parse()?, sockets: vec![socket.parse()?] };
+        let behavior = Behavior { style: SyncStyle::ResetsState, arrives_on_ack: false };
+        for _ in 0..devices {
+            let device = Device::new(behavior, self.arrivals.ledger.clone());
+            self.devices.add_dialing(device, quic::bind().await?, (gateway.clone(), key.clone()));
+        }
+        load::wait_for_peers(&mut self.cluster.servers, &self.devices.all).await
+    }
+
+    /// Returns the value of a series in the leader's metrics.
+    ///
+    /// # Errors
+    /// The request fails, or there is no such series.
+    pub(super) async fn metric(&mut self, series: &str) -> anyhow::Result<f64> {
+        let leader = self.cluster.leader().await?;
+        let mut connection = Connection::open(&self.cluster.hosts[leader]).await?;
+        connection.send("GET", "/metrics", "").await?;
+        let text = String::from_utf8_lossy(connection.body());
+        let value = text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok());
+        value.with_context(|| format!("the leader has no metric {series}"))
+    }
+
     /// Returns the details of the gaps that the gateway reports for the first formation.
     ///
     /// # Errors
@@ -137,7 +178,7 @@ pub(super) async fn create_organization(
     number: usize,
 ) -> anyhow::Result<()> {
     let id = format!("org-{number}");
-    let quotas = json!({ "max_formations": QUOTA, "max_documents_per_formation": QUOTA });
+    let quotas = json!({ "max_formations": QUOTA, "max_documents_per_formation": QUOTA, "max_peers_per_formation": QUOTA });
     let organization = json!({ "org_id": id, "display_name": id, "quotas": quotas });
     cluster.create("/orgs", &organization.to_string()).await?;
     let sink = json!({ "sink_type": { "File": { "name": "fleet" } }, "payload": "patches" });

@@ -1,9 +1,11 @@
 //! The disk space that a change takes on each node, in the journal and in its document's history.
 
+use std::ffi::OsStr;
 use std::path::Path;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
+use peat_gateway_cli::tool::gateway_command;
 use serde_json::json;
 
 use super::Shape;
@@ -15,7 +17,8 @@ use crate::sample::Sample;
 /// Interval between reads of the history's size while waiting for the leader to measure it.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Has every device of one organization write `updates` changes. Returns a node's SST bytes per change, and a note.
+/// Has every device of one organization write `updates` changes. Returns a node's SST bytes per change once
+/// they are fully compacted, and a note.
 ///
 /// # Errors
 /// A node fails, or a change doesn't arrive.
@@ -39,17 +42,39 @@ pub(super) async fn measure(
 
     // A node flushes its memtables when it shuts down.
     let leader = deployment.cluster.leader().await?;
+    let (snapshot, restored) = (directory.join("saved.snapshot"), directory.join("restored"));
+    let url = format!("http://{}", deployment.cluster.hosts[leader]);
+    run_snapshot(&["save".as_ref(), snapshot.as_ref(), "--url".as_ref(), url.as_ref()])?;
     deployment.cluster.servers.stop(leader).await?;
-    let stored = sst_bytes(&directory.join(format!("node-{leader}/db")))? as f64;
+    let live = sst_bytes(&directory.join(format!("node-{leader}/db")))? as f64;
+    // A restore writes every row to the last level, where compactions eventually move it.
+    run_snapshot(&[
+        "restore".as_ref(),
+        snapshot.as_ref(),
+        "--data-dir".as_ref(),
+        restored.as_ref(),
+    ])?;
+    let stored = sst_bytes(&restored.join("db"))? as f64;
     let changes = deployment.arrivals.ledger.arrived() as f64;
     let note = format!(
         "{} documents × {updates} changes; before compression, a change takes {:.0} bytes of history and \
-         {:.0} bytes of journal",
+         {:.0} bytes of journal; the leader's files, which aren't compacted yet, have {:.0} bytes per change",
         shape.devices,
         history / changes,
         journal / changes,
+        live / changes,
     );
     Ok((Sample::of(stored / changes), note))
+}
+
+fn run_snapshot(arguments: &[&OsStr]) -> anyhow::Result<()> {
+    let output = gateway_command(|_| false)?.arg("snapshot").args(arguments).output()?;
+    ensure!(
+        output.status.success(),
+        "`snapshot` failed: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(())
 }
 
 /// Returns the history's size from a measurement that began at or after the Unix time `since_ms`.

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use anyhow::ensure;
 use tokio::time::sleep;
 
 use super::Shape;
@@ -17,6 +18,8 @@ use crate::sample::Sample;
 const IN_FLIGHT_MAX: usize = 5_000;
 /// Number of documents that a device creates at a time.
 const STEP_DOCUMENTS: usize = 50;
+/// Number of changes that a frequently updated document gets between two reads of the budget.
+const STEP_UPDATES: usize = 5;
 /// Loading stops at this much memory on the leader, so that a miss doesn't exhaust the machine.
 const ABORT_MIB: f64 = 3.0 * MEMORY_MIB_MAX;
 
@@ -57,6 +60,44 @@ pub(super) async fn with_documents(
         started.elapsed().as_secs_f64(),
     );
     Ok((Sample { failed: ledger.in_flight() as u64, ..Sample::of(peak) }, note))
+}
+
+/// Has every device write `updates` changes to its document. Returns how many such documents fit in a GiB of the
+/// memory budget, and a note.
+///
+/// # Errors
+/// A node fails, a change doesn't arrive, or the documents don't stay loaded.
+pub(super) async fn hot_documents(
+    directory: &Path,
+    shape: Shape,
+    updates: usize,
+) -> anyhow::Result<(Sample, String)> {
+    let mut deployment = Deployment::start(directory, shape, SyncStyle::ResetsState).await?;
+    let mut peak = 0.0_f64;
+    for _ in 0..updates.div_ceil(STEP_UPDATES) {
+        deployment
+            .devices
+            .all
+            .iter()
+            .for_each(|device| device.write_many(0, STEP_UPDATES, Instant::now()));
+        ensure!(deployment.arrivals.drain_to(0).await?, "changes stopped arriving");
+        let replicas = deployment.metric(r#"peat_mesh_memory_used_bytes{kind="replicas"}"#).await?;
+        peak = peak.max(
+            replicas
+                + deployment.metric(r#"peat_mesh_memory_used_bytes{kind="sync_state"}"#).await?,
+        );
+    }
+    ensure!(
+        deployment.metric("peat_mesh_replica_evictions_total").await? == 0.0,
+        "documents were evicted"
+    );
+    let each = peak / shape.devices as f64;
+    let note = format!(
+        "{} documents × {updates} changes; at the peak, each took {each:.0} bytes of the budget; the leader ended with {:.0} MiB resident",
+        shape.devices,
+        largest_mib(&mut deployment.cluster)?
+    );
+    Ok((Sample::of(f64::from(1 << 30) / each), note))
 }
 
 /// Returns the memory of the largest node, which is the leader even if leadership has moved.

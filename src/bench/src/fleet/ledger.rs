@@ -10,6 +10,7 @@ use anyhow::Context;
 use automerge::ChangeHash;
 
 use crate::pipeline::Tail;
+use crate::sample::percentile;
 
 /// Interval between polls of the sinks' files. Measured latencies are too high by up to this much.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -35,6 +36,16 @@ struct Writes {
 pub(super) struct Write {
     pub(super) due: Instant,
     pub(super) arrived: Option<Instant>,
+}
+
+/// Returns the 99th percentile of the writes' latencies in ms. That of a write which hasn't arrived is infinite.
+pub(super) fn p99_ms(writes: impl IntoIterator<Item = Write>) -> f64 {
+    let latency = |write: Write| {
+        write.arrived.map_or(f64::INFINITY, |at| (at - write.due).as_secs_f64() * 1e3)
+    };
+    let mut latencies: Vec<f64> = writes.into_iter().map(latency).collect();
+    latencies.sort_unstable_by(f64::total_cmp);
+    percentile(&latencies, 99.0)
 }
 
 impl Ledger {

@@ -3,16 +3,16 @@
 //! ```text
 //!   load ─► devices ─┬─ QUIC ──────► three gateway nodes ─► file sinks ─┐
 //!                    ├─ QUIC ──────► the floor ─────────────── acks ────┼─► ledger ─► report
-//!                    └─ WebSocket ─► automerge-repo ────────── acks ────┘
+//!                    └─ WebSocket ─► a sync server ─────────── acks ────┘
 //! ```
 //!
 //! * [`document`], [`saved`], [`device`], [`quic`], [`websocket`]: devices. * [`load`], [`ledger`]: writes and arrivals.
-//! * [`deployment`]: the gateway's side. * [`automerge_repo`], [`floor`]: the baselines.
-//! * [`steady`], [`footprint`], [`disk`], [`age`], [`resend`]: measurements. * [`rows`]: targets.
-//! * [`soak`]: a simulated month, which runs instead of the rows.
+//! * [`deployment`]: the gateway's side. * [`sync_server`], [`floor`]: the baselines.
+//! * [`steady`], [`sustained`], [`large_formation`], [`relays`], [`footprint`], [`disk`], [`age`], [`resend`]: measurements.
+//! * [`rows`] has the targets.
+//! * [`soak`] is a simulated month, which runs instead of the rows.
 
 mod age;
-mod automerge_repo;
 mod deployment;
 mod device;
 mod disk;
@@ -20,39 +20,47 @@ mod document;
 mod fields;
 pub(super) mod floor;
 mod footprint;
+mod large_formation;
 mod ledger;
 mod load;
 mod quic;
+mod relays;
 mod resend;
 mod rows;
 mod saved;
 mod soak;
 mod steady;
+mod sustained;
+mod sync_server;
 mod websocket;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::ensure;
 use clap::Args;
 use clap::builder::RangedU64ValueParser;
+use peat_gateway_mesh::node::profile::PeatMesh;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use self::age::AgeSizes;
-use self::automerge_repo::Trial;
 use self::load::Schedule;
+use self::relays::Rings;
+use self::sustained::Minutes;
+use self::sync_server::{SyncServer, Trial};
 use crate::machine::Machine;
 use crate::report::{OURS, Report, Run, write_json};
 use crate::sample::Sample;
-use crate::suite::Baseline;
 use crate::{BenchArguments, REST, table};
 
-/// The rate at which CPU time is compared if automerge-repo can't keep up with the full load.
+/// The rate at which CPU time is compared if a sync server can't keep up with the full load.
 const FALLBACK_CHANGES_PER_SECOND: f64 = 500.0;
 /// Maximum number of devices in a formation, which is the gateway's limit for static peers.
 const FORMATION_DEVICES_MAX: usize = 64;
 /// How long the load runs before it is measured, so that caches are filled and Node.js has compiled its code.
 const WARM_UP: Duration = Duration::from_secs(5);
+
+const SYNC_SERVERS: [SyncServer; 2] = [sync_server::SAMOD, sync_server::AUTOMERGE_REPO];
 
 /// The options of the `fleet` suite.
 #[derive(Args, Clone, Debug)]
@@ -70,6 +78,9 @@ pub(super) struct FleetArguments {
     /// Changes per second that each device writes
     #[arg(long, default_value_t = 1.0)]
     rate: f64,
+    /// Duration of the rows fleet/sustained and fleet/highest-rate
+    #[arg(long, default_value_t = 15, value_parser = count())]
+    minutes: usize,
     /// Documents per formation in the row fleet/memory/documents
     #[arg(long, default_value_t = 10_000, value_parser = count())]
     documents: usize,
@@ -110,7 +121,9 @@ struct FleetParameters {
     schedule: Schedule,
     documents: usize,
     age: AgeSizes,
-    /// Changes per device in the row for disk space.
+    minutes: Minutes,
+    rings: Rings,
+    /// Changes per device in the rows for disk space and for frequently updated documents.
     disk_updates: usize,
     /// How long nodes are left idle before they are measured.
     rest: Duration,
@@ -126,6 +139,8 @@ impl FleetParameters {
                 schedule: Schedule { changes_per_second: 35.0, warm_up: rest, window: rest * 4 },
                 documents: 20,
                 age: AgeSizes { history: 100, measured: 10 },
+                minutes: Minutes { count: 2, each: rest * 2 },
+                rings: Rings { formations: 1, devices: 3 },
                 disk_updates: 10,
                 rest,
             });
@@ -149,6 +164,8 @@ impl FleetParameters {
             },
             documents,
             age: AgeSizes { history: updates, measured: 300 },
+            minutes: Minutes { count: arguments.fleet.minutes, each: Duration::from_secs(60) },
+            rings: Rings { formations: 3, devices: 20 },
             disk_updates: 300,
             rest: REST,
         })
@@ -171,14 +188,14 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
         arguments.remove_temporary_data();
         return verdict;
     }
-    let script = automerge_repo::find().filter(|_| !arguments.alone);
-    let mut missing = Vec::new();
-    if script.is_none() {
-        missing.push((Baseline::AutomergeRepo, automerge_repo::NAME.to_owned()));
-    }
-    let report = Report::new(missing);
+    let (installed, missing): (Vec<_>, Vec<_>) =
+        SYNC_SERVERS.into_iter().partition(|server| !arguments.alone && server.is_installed());
+    let report = Report::new(
+        missing.iter().map(|server| (server.baseline, server.name.to_owned())).collect(),
+    );
+    let installed = installed.iter().map(|server| server.name).collect();
     let mut fleet =
-        Fleet { arguments, parameters, directory, script, report, failures: Vec::new() };
+        Fleet { arguments, parameters, directory, installed, report, failures: Vec::new() };
     for round in 0..parameters.rounds {
         Box::pin(fleet.round(round)).await;
     }
@@ -197,8 +214,8 @@ struct Fleet<'a> {
     arguments: &'a BenchArguments,
     parameters: FleetParameters,
     directory: PathBuf,
-    /// The automerge-repo server, if it is installed.
-    script: Option<PathBuf>,
+    /// The names of the sync servers that are installed.
+    installed: Vec<&'static str>,
     report: Report,
     failures: Vec<String>,
 }
@@ -206,9 +223,9 @@ struct Fleet<'a> {
 impl Fleet<'_> {
     /// Puts the gateway and the baselines under the steady load, one after another.
     async fn round(&mut self, round: usize) {
-        use rows::{AUTOMERGE_REPO, FAILOVER, FLOOR, LEADER_CPU, LEADER_MEMORY, STEADY};
+        use rows::{AUTOMERGE_REPO, FAILOVER, FLOOR, LEADER_CPU, LEADER_MEMORY, SAMOD, STEADY};
         let arguments = self.arguments;
-        let loaded = [STEADY, LEADER_CPU, LEADER_MEMORY, FAILOVER, AUTOMERGE_REPO, FLOOR];
+        let loaded = [STEADY, LEADER_CPU, LEADER_MEMORY, FAILOVER, AUTOMERGE_REPO, SAMOD, FLOOR];
         if !loaded.iter().any(|row| arguments.wants(row)) {
             return;
         }
@@ -216,15 +233,13 @@ impl Fleet<'_> {
             Ok(ours) => ours,
             Err(error) => return self.record_failure(STEADY, Err(error)),
         };
-        if arguments.wants(AUTOMERGE_REPO) {
-            let measured = match self.script.clone() {
-                Some(script) => self.automerge_repo(&script, round, ours.clone()).await,
-                None => {
-                    self.report.add(AUTOMERGE_REPO, OURS, round, ours.clone());
-                    Ok(())
-                }
-            };
-            self.record_failure(AUTOMERGE_REPO, measured);
+        for server in SYNC_SERVERS.into_iter().filter(|server| arguments.wants(server.row)) {
+            if self.installed.contains(&server.name) {
+                let measured = self.sync_server(server, round, ours.clone()).await;
+                self.record_failure(server.row, measured);
+            } else {
+                self.report.add(server.row, OURS, round, ours.clone());
+            }
         }
         if arguments.wants(FLOOR) {
             self.print_progress(round, "the floor");
@@ -266,34 +281,35 @@ impl Fleet<'_> {
     }
 
     /// Measures the baseline. If it can't keep up, both sides are measured again at the fallback rate.
-    async fn automerge_repo(
+    async fn sync_server(
         &mut self,
-        script: &Path,
+        server: SyncServer,
         round: usize,
         mut ours: Sample,
     ) -> anyhow::Result<()> {
         let FleetParameters { shape, mut schedule, .. } = self.parameters;
-        self.print_progress(round, automerge_repo::NAME);
-        let mut trial = Trial::run(script, &self.directory, shape.devices, schedule).await?;
+        self.print_progress(round, server.name);
+        let mut trial = Trial::run(server, &self.directory, shape.devices, schedule).await?;
         let mut note = format!("round {}: {}", round + 1, trial.describe());
         if !trial.has_kept_up() && schedule.changes_per_second > FALLBACK_CHANGES_PER_SECOND {
             drop(trial);
             schedule.changes_per_second = FALLBACK_CHANGES_PER_SECOND;
             self.print_progress(round, "both sides again at the fallback rate");
             ours = steady::measure(&self.directory, shape, schedule, false).await?.cpu();
-            trial = Trial::run(script, &self.directory, shape.devices, schedule).await?;
+            trial = Trial::run(server, &self.directory, shape.devices, schedule).await?;
             note += &format!(", so both sides were measured at a lower rate: {}", trial.describe());
         }
-        self.report.note(rows::AUTOMERGE_REPO, note);
-        self.report.add(rows::AUTOMERGE_REPO, OURS, round, ours);
-        self.report.add(rows::AUTOMERGE_REPO, automerge_repo::NAME, round, trial.finish().await?);
+        self.report.note(server.row, note);
+        self.report.add(server.row, OURS, round, ours);
+        self.report.add(server.row, server.name, round, trial.finish().await?);
         Ok(())
     }
 
     /// Measures one of the rows that have no rounds.
     async fn measure_once(&mut self, row: &'static str) -> anyhow::Result<()> {
-        let FleetParameters { shape, schedule, documents, age, disk_updates, rest, .. } =
-            self.parameters;
+        let FleetParameters {
+            shape, schedule, documents, age, minutes, disk_updates, rest, ..
+        } = self.parameters;
         let directory = &self.directory;
         let (sample, note) = match row {
             rows::IDLE_CLUSTER => {
@@ -308,6 +324,33 @@ impl Fleet<'_> {
             rows::DOCUMENTS => {
                 let (sample, note) = footprint::with_documents(directory, shape, documents).await?;
                 (Some(sample), Some(note))
+            }
+            rows::HOT_DOCUMENTS => {
+                let (sample, note) =
+                    footprint::hot_documents(directory, shape, disk_updates).await?;
+                (Some(sample), Some(note))
+            }
+            rows::SUSTAINED => {
+                let (sample, note) =
+                    sustained::worst_minute(directory, shape, schedule, minutes).await?;
+                (Some(sample), Some(note))
+            }
+            rows::HIGHEST_RATE => {
+                let (sample, note) =
+                    sustained::highest_rate(directory, shape, schedule, minutes).await?;
+                (Some(sample), Some(note))
+            }
+            rows::LARGE_FORMATION => {
+                let halves = large_formation::measure(directory, shape, schedule).await?;
+                self.report.add(rows::OTHER_FORMATIONS, OURS, 0, halves.others);
+                (Some(halves.large), None)
+            }
+            rows::RELAYS => {
+                let polling = PeatMesh { pushes: true, ..PeatMesh::default() };
+                return self.relays([row, rows::RELAYS_EVENTS], polling).await;
+            }
+            rows::FLOODING => {
+                return self.relays([row, rows::FLOODING_EVENTS], PeatMesh::peat_node()).await;
             }
             rows::DISK => {
                 let (sample, note) = disk::measure(directory, shape, disk_updates).await?;
@@ -330,6 +373,20 @@ impl Fleet<'_> {
         Ok(())
     }
 
+    async fn relays(
+        &mut self,
+        [cost, events]: [&'static str; 2],
+        profile: PeatMesh,
+    ) -> anyhow::Result<()> {
+        let FleetParameters { rings, schedule, .. } = self.parameters;
+        let isolated = relays::measure(&self.directory, rings, schedule, profile, false).await?;
+        let relaying = relays::measure(&self.directory, rings, schedule, profile, true).await?;
+        self.report.add(cost, "isolated devices", 0, isolated.leader_us);
+        self.report.add(cost, OURS, 0, relaying.leader_us);
+        self.report.add(events, OURS, 0, Sample::of(relaying.events_per_write));
+        Ok(())
+    }
+
     fn print_progress(&self, round: usize, what: &str) {
         eprintln!("round {} of {}: {what}", round + 1, self.parameters.rounds);
     }
@@ -342,11 +399,11 @@ impl Fleet<'_> {
     }
 
     fn finish(self) -> anyhow::Result<()> {
-        let Self { arguments, parameters, script, report, failures, .. } = self;
+        let Self { arguments, parameters, installed, report, failures, .. } = self;
         let run = Run {
             commit: arguments.commit.clone(),
             machine: Machine::this(),
-            opponents: script.iter().map(|_| automerge_repo::NAME.to_owned()).collect(),
+            opponents: installed.into_iter().map(str::to_owned).collect(),
             rounds: parameters.rounds as u32,
             seconds: parameters.schedule.window.as_secs_f64(),
             quick: arguments.quick,

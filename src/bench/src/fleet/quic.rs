@@ -1,4 +1,4 @@
-//! Connects simulated devices to a mesh. Each has its own key and UDP socket, and is dialed by its peer.
+//! Connects simulated devices to a mesh. Each has its own key and UDP socket, and one peer.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::Context;
 use automerge::sync::Message;
 use peat_gateway_mesh::batch::{BATCH_TTL, SyncBatch};
-use peat_gateway_mesh::endpoint::{Acceptor, MeshEndpoint};
+use peat_gateway_mesh::dialect::Dialect;
+use peat_gateway_mesh::endpoint::{Acceptor, MeshEndpoint, PeerAddress};
 use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::identity::SecretKey;
@@ -57,10 +58,44 @@ pub(super) struct MeshDevices {
 impl MeshDevices {
     /// Has a device accept the members of a formation.
     pub(super) fn add(&mut self, device: Arc<Device>, endpoint: &MeshEndpoint, key: FormationKey) {
-        let collection = if device.sends_history() { "tracks" } else { "readings" };
-        let prefix = format!("{collection}:unit{}-", self.all.len());
-        self.tasks.spawn(accept(Arc::clone(&device), prefix, endpoint.acceptor(key)));
+        self.tasks.spawn(accept(Arc::clone(&device), self.prefix(&device), endpoint.acceptor(key)));
         self.all.push(device);
+    }
+
+    /// Has a device dial a member of a formation.
+    pub(super) fn add_dialing(
+        &mut self,
+        device: Arc<Device>,
+        endpoint: MeshEndpoint,
+        peer: (PeerAddress, FormationKey),
+    ) {
+        self.tasks.spawn(dial(Arc::clone(&device), self.prefix(&device), endpoint, peer));
+        self.all.push(device);
+    }
+
+    fn prefix(&self, next: &Device) -> String {
+        format!(
+            "{}:unit{}-",
+            if next.sends_history() { "tracks" } else { "readings" },
+            self.all.len()
+        )
+    }
+}
+
+async fn dial(
+    device: Arc<Device>,
+    prefix: String,
+    endpoint: MeshEndpoint,
+    (peer, key): (PeerAddress, FormationKey),
+) {
+    loop {
+        // A failure that persists shows up as a device without a peer, or as lost changes.
+        if let Ok(link) = Box::pin(endpoint.connect(&peer, &key, Dialect::Versioned)).await {
+            Session { device: Arc::clone(&device), prefix: prefix.clone(), list: Notify::new() }
+                .run(link)
+                .await;
+        }
+        sleep(POLL_INTERVAL).await;
     }
 }
 

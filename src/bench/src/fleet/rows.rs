@@ -12,6 +12,26 @@ pub(super) const LEADER_MEMORY: &str = "fleet/steady/leader-memory";
 pub(super) const FAILOVER: &str = "fleet/failover";
 /// The row that compares CPU time with automerge-repo.
 pub(super) const AUTOMERGE_REPO: &str = "fleet/automerge-repo";
+/// The row that compares CPU time with samod.
+pub(super) const SAMOD: &str = "fleet/samod";
+/// The row for the worst minute of a long run.
+pub(super) const SUSTAINED: &str = "fleet/sustained";
+/// The row for the highest rate that meets the latency target throughout a long run.
+pub(super) const HIGHEST_RATE: &str = "fleet/highest-rate";
+/// The row for the latency of one large formation.
+pub(super) const LARGE_FORMATION: &str = "fleet/large-formation";
+/// The row for the latency of the formations beside it.
+pub(super) const OTHER_FORMATIONS: &str = "fleet/large-formation/others";
+/// The row for the cost of devices that relay every 5 s.
+pub(super) const RELAYS: &str = "fleet/relays/polling";
+/// The row for their events.
+pub(super) const RELAYS_EVENTS: &str = "fleet/relays/polling/events";
+/// The row for the cost of devices that relay each change at once.
+pub(super) const FLOODING: &str = "fleet/relays/flooding";
+/// The row for their events.
+pub(super) const FLOODING_EVENTS: &str = "fleet/relays/flooding/events";
+/// The row for memory with frequently updated documents.
+pub(super) const HOT_DOCUMENTS: &str = "fleet/memory/hot-documents";
 /// The row that compares CPU time with the floor.
 pub(super) const FLOOR: &str = "fleet/floor";
 /// The row for memory with many documents.
@@ -28,8 +48,26 @@ pub(super) const AGE: &str = "fleet/age";
 pub(super) const RESEND: &str = "fleet/age/resend";
 
 /// The rows that have no rounds.
-pub(super) const MEASURED_ONCE: [&str; 6] =
-    [IDLE_CLUSTER, IDLE_FORMATION, DOCUMENTS, DISK, AGE, RESEND];
+pub(super) const MEASURED_ONCE: [&str; 12] = [
+    IDLE_CLUSTER,
+    IDLE_FORMATION,
+    DOCUMENTS,
+    HOT_DOCUMENTS,
+    DISK,
+    AGE,
+    RESEND,
+    RELAYS,
+    FLOODING,
+    LARGE_FORMATION,
+    SUSTAINED,
+    HIGHEST_RATE,
+];
+
+/// The target for the p99 latency.
+pub(super) const P99_MS_MAX: f64 = 250.0;
+const LATENCY: &[Check] = &[Check::MaxAtMost(P99_MS_MAX, "ms"), Check::NothingLost];
+const RELAYING: &[Check] = &[Check::RatioAtMost(1.25), Check::NothingLost];
+const EVENTS: &[Check] = &[Check::MaxAtMost(1.05, "events")];
 
 /// The target for the leader's memory with many documents.
 pub(super) const MEMORY_MIB_MAX: f64 = 1024.0;
@@ -44,14 +82,14 @@ const fn cost(
 }
 
 /// All rows, in the order of the table.
-pub(super) const ROWS: [Spec; 12] = [
+pub(super) const ROWS: [Spec; 22] = [
     Spec {
         name: STEADY,
         about: "devices that write at a fixed rate → line in a file sink",
         unit: "changes/s",
         higher_is_better: true,
         baseline: Baseline::None,
-        checks: &[Check::LatencyAtMost(250.0), Check::NothingLost],
+        checks: &[Check::LatencyAtMost(P99_MS_MAX), Check::NothingLost],
     },
     cost(LEADER_CPU, "the leader's CPU time per change at that load", "µs", &[]),
     cost(LEADER_MEMORY, "the leader's resident memory at that load", "MiB", &[]),
@@ -61,11 +99,46 @@ pub(super) const ROWS: [Spec; 12] = [
         "s",
         &[Check::MaxAtMost(10.0, "s"), Check::NothingLost],
     ),
+    cost(SUSTAINED, "the p99 of the worst minute of a long run at that load", "ms", LATENCY),
+    Spec {
+        higher_is_better: true,
+        ..cost(
+            HIGHEST_RATE,
+            "the highest rate at which every minute has a p99 of at most 250 ms",
+            "changes/s",
+            &[],
+        )
+    },
+    cost(LARGE_FORMATION, "the p99 of one formation that has half of the devices", "ms", LATENCY),
+    cost(OTHER_FORMATIONS, "the p99 of the other formations meanwhile", "ms", LATENCY),
+    cost(
+        RELAYS,
+        "the leader's CPU time per write, if devices relay for each other every 5 s, as peat-mesh does",
+        "µs",
+        RELAYING,
+    ),
+    cost(RELAYS_EVENTS, "events per write of those devices", "events", EVENTS),
+    cost(
+        FLOODING,
+        "the leader's CPU time per write, if devices relay each change at once, as peat-node does",
+        "µs",
+        RELAYING,
+    ),
+    cost(FLOODING_EVENTS, "events per write of those devices", "events", EVENTS),
+    Spec {
+        baseline: Baseline::Samod,
+        ..cost(
+            SAMOD,
+            "CPU time per change: three nodes compared with one unreplicated sync server in Rust",
+            "µs",
+            &[Check::RatioAtMost(1.0), Check::NothingLost],
+        )
+    },
     Spec {
         baseline: Baseline::AutomergeRepo,
         ..cost(
             AUTOMERGE_REPO,
-            "CPU time per change: three nodes compared with one unreplicated sync server",
+            "CPU time per change: three nodes compared with one unreplicated sync server on Node.js",
             "µs",
             &[Check::RatioAtMost(1.0 / 3.0), Check::NothingLost],
         )
@@ -74,7 +147,7 @@ pub(super) const ROWS: [Spec; 12] = [
         FLOOR,
         "CPU time per change: three nodes compared with only receiving over QUIC and applying to Automerge",
         "µs",
-        &[],
+        &[Check::RatioAtMost(1.25)],
     ),
     cost(
         DOCUMENTS,
@@ -82,6 +155,15 @@ pub(super) const ROWS: [Spec; 12] = [
         "MiB",
         &[Check::MaxAtMost(MEMORY_MIB_MAX, "MiB"), Check::NothingLost],
     ),
+    Spec {
+        higher_is_better: true,
+        ..cost(
+            HOT_DOCUMENTS,
+            "frequently updated small documents per GiB of the memory budget",
+            "documents",
+            &[Check::MedianAtLeast(50_000.0)],
+        )
+    },
     cost(
         IDLE_FORMATION,
         "the leader's resident memory per formation without devices",
@@ -94,7 +176,12 @@ pub(super) const ROWS: [Spec; 12] = [
         "% of a core",
         &[Check::MaxAtMost(2.0, "%")],
     ),
-    cost(DISK, "SST files per change on each node, for its history and the journal", "bytes", &[]),
+    cost(
+        DISK,
+        "compacted SST files per change on each node, for its history and the journal",
+        "bytes",
+        &[Check::MaxAtMost(250.0, "bytes")],
+    ),
     Spec {
         baseline: Baseline::Smaller,
         ..cost(

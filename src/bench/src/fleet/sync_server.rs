@@ -1,9 +1,10 @@
-//! The baseline: an automerge-repo sync server on Node.js, with one WebSocket client for each device.
+//! The baselines: sync servers that speak automerge-repo's protocol, with one WebSocket client for each device.
 //!
 //! The clients send CBOR messages as automerge-repo's own do, and keep their sync state between writes. They
 //! are ephemeral peers, for which the server doesn't store sync states. Both choices favor the server.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,15 +16,30 @@ use tokio::task::JoinSet;
 use super::device::{Behavior, Device, SyncStyle};
 use super::ledger::Arrivals;
 use super::load::{self, Load, Schedule, Window};
-use super::websocket;
+use super::{rows, websocket};
 use crate::cluster::reset_directory;
 use crate::sample::Sample;
 use crate::servers::{Servers, foreign, free_ports};
+use crate::suite::Baseline;
 use crate::{baselines, machine};
 
-/// The baseline's product and version.
-pub(super) const NAME: &str = "automerge-repo 2.5.6";
-/// The server's peer ID, as set in `automerge-repo.mjs`.
+/// The server on Node.js, which `tests/servers/automerge-repo` installs.
+pub(super) const AUTOMERGE_REPO: SyncServer = SyncServer {
+    name: "automerge-repo 2.5.6",
+    row: rows::AUTOMERGE_REPO,
+    baseline: Baseline::AutomergeRepo,
+    interpreter: Some("node"),
+    file: "server.mjs",
+};
+/// The server in Rust, which `tests/servers/samod` builds.
+pub(super) const SAMOD: SyncServer = SyncServer {
+    name: "samod 0.16.0",
+    row: rows::SAMOD,
+    baseline: Baseline::Samod,
+    interpreter: None,
+    file: "server",
+};
+/// The peer ID that both servers are given.
 const SERVER_ID: &str = "storage-server";
 /// The server keeps up if it acknowledges at least this share of the offered rate.
 const SUSTAINED_SHARE_MIN: f64 = 0.95;
@@ -31,14 +47,39 @@ const SUSTAINED_SHARE_MIN: f64 = 0.95;
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 const BASE58: &[u8; 58] = b"123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
 
-/// Returns the script that `tests/servers/automerge-repo` installs, if it and Node.js are present.
-pub(super) fn find() -> Option<PathBuf> {
-    let script = baselines::cache().join(NAME.replace(' ', "-")).join("server.mjs");
-    (script.is_file() && machine::version(Path::new("node")).is_some()).then_some(script)
+/// A sync server that the gateway is compared with.
+#[derive(Clone, Copy)]
+pub(super) struct SyncServer {
+    /// The product and version.
+    pub(super) name: &'static str,
+    pub(super) row: &'static str,
+    pub(super) baseline: Baseline,
+    interpreter: Option<&'static str>,
+    file: &'static str,
+}
+
+impl SyncServer {
+    /// Whether the server and its interpreter are present.
+    pub(super) fn is_installed(self) -> bool {
+        self.path().is_file()
+            && self.interpreter.is_none_or(|name| machine::version(Path::new(name)).is_some())
+    }
+
+    fn path(self) -> PathBuf {
+        baselines::cache().join(self.name.replace(' ', "-")).join(self.file)
+    }
+
+    fn command(self) -> Command {
+        let Some(interpreter) = self.interpreter else { return foreign(&self.path()) };
+        let mut command = foreign(Path::new(interpreter));
+        command.arg(self.path()).env("NODE_ENV", "production").env_remove("DEBUG");
+        command
+    }
 }
 
 /// A server whose load has been measured and stopped.
 pub(super) struct Trial {
+    name: &'static str,
     window: Window,
     offered: f64,
     arrivals: Arrivals,
@@ -52,16 +93,15 @@ impl Trial {
     /// # Errors
     /// The server fails, or doesn't accept every device and its document.
     pub(super) async fn run(
-        script: &Path,
+        server: SyncServer,
         directory: &Path,
         device_count: usize,
         schedule: Schedule,
     ) -> anyhow::Result<Self> {
         reset_directory(directory)?;
         let port = free_ports(1)?[0];
-        let mut command = foreign(Path::new("node"));
-        command.arg(script).arg(port.to_string()).arg(directory.join("documents"));
-        command.env("NODE_ENV", "production").env_remove("DEBUG");
+        let mut command = server.command();
+        command.arg(port.to_string()).arg(directory.join("documents"));
         let mut servers = Servers::default();
         servers.add(command, directory.join("server.log"));
         servers.start_all()?;
@@ -81,7 +121,7 @@ impl Trial {
         let window = Window::measure(&mut servers, &mut arrivals, schedule.window).await?;
         load.stop().await;
         let offered = schedule.changes_per_second;
-        Ok(Self { window, offered, arrivals, servers, _clients: clients })
+        Ok(Self { name: server.name, window, offered, arrivals, servers, _clients: clients })
     }
 
     /// Whether the server acknowledged changes as fast as they were written.
@@ -92,8 +132,8 @@ impl Trial {
     /// Describes the achieved rate.
     pub(super) fn describe(&self) -> String {
         let verdict = if self.has_kept_up() { "kept up" } else { "could not keep up" };
-        let (offered, rate) = (self.offered, self.window.rate());
-        format!("{NAME} {verdict} with {offered:.0} changes/s ({rate:.0} acknowledged per second)")
+        let (name, offered, rate) = (self.name, self.offered, self.window.rate());
+        format!("{name} {verdict} with {offered:.0} changes/s ({rate:.0} acknowledged per second)")
     }
 
     /// Waits until the server's heads cover every change, and returns its CPU time per change in µs.
