@@ -132,7 +132,7 @@ struct BenchArguments {
     /// The nats-server binary to compare with, instead of the one that .ci/bench installs
     #[arg(long, value_name = "PATH")]
     nats_server: Option<PathBuf>,
-    /// Measure only the gateway, without etcd, NATS and automerge-repo
+    /// Measure only the gateway, without etcd, NATS and the sync servers
     #[arg(long, conflicts_with_all = ["etcd", "nats_server"])]
     alone: bool,
     /// Data directory for the servers; defaults to a temporary directory
@@ -163,7 +163,7 @@ enum Suite {
     Delivery,
     /// The `state` payload beside `patches`, from a device to a file sink, by length of history; only the options `rounds`, `json` and `data` apply
     Payload,
-    /// Many devices that write at a fixed rate, compared with automerge-repo; also failover, memory, idle cost and old documents
+    /// Many devices that write at a fixed rate, compared with sync servers; also relays, failover, memory, idle cost and old documents
     Fleet,
     /// The traffic and latency of a device behind a slow link, compared with two devices; only the options `only`, `json` and `data` apply
     Links,

@@ -46,7 +46,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use self::age::AgeSizes;
 use self::load::Schedule;
 use self::relays::Rings;
-use self::sustained::Minutes;
+use self::sustained::{Latencies, Minutes};
 use self::sync_server::{SyncServer, Trial};
 use crate::machine::Machine;
 use crate::report::{OURS, Report, Run, write_json};
@@ -194,8 +194,9 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
         missing.iter().map(|server| (server.baseline, server.name.to_owned())).collect(),
     );
     let installed = installed.iter().map(|server| server.name).collect();
+    let (sustained, failures) = (None, Vec::new());
     let mut fleet =
-        Fleet { arguments, parameters, directory, installed, report, failures: Vec::new() };
+        Fleet { arguments, parameters, directory, installed, sustained, report, failures };
     for round in 0..parameters.rounds {
         Box::pin(fleet.round(round)).await;
     }
@@ -216,6 +217,8 @@ struct Fleet<'a> {
     directory: PathBuf,
     /// The names of the sync servers that are installed.
     installed: Vec<&'static str>,
+    /// The long run at the full load, from which the search for the highest rate starts.
+    sustained: Option<Latencies>,
     report: Report,
     failures: Vec<String>,
 }
@@ -331,13 +334,14 @@ impl Fleet<'_> {
                 (Some(sample), Some(note))
             }
             rows::SUSTAINED => {
-                let (sample, note) =
-                    sustained::worst_minute(directory, shape, schedule, minutes).await?;
+                let latencies = sustained::measure(directory, shape, schedule, minutes).await?;
+                let (sample, note) = self.sustained.insert(latencies).worst_minute(schedule);
                 (Some(sample), Some(note))
             }
             rows::HIGHEST_RATE => {
+                let measured = self.sustained.take();
                 let (sample, note) =
-                    sustained::highest_rate(directory, shape, schedule, minutes).await?;
+                    sustained::highest_rate(directory, shape, schedule, minutes, measured).await?;
                 (Some(sample), Some(note))
             }
             rows::LARGE_FORMATION => {

@@ -25,11 +25,16 @@ pub(super) struct Minutes {
 }
 
 /// The p99 of each minute in ms, and the number of changes that never arrived.
-struct Latencies(Vec<f64>, u64);
+pub(super) struct Latencies(Vec<f64>, u64);
 
 impl Latencies {
     fn worst(&self) -> f64 {
         self.0.iter().copied().fold(0.0, f64::max)
+    }
+
+    /// Returns the p99 of the worst minute, and a note.
+    pub(super) fn worst_minute(&self, schedule: Schedule) -> (Sample, String) {
+        (Sample { failed: self.1, ..Sample::of(self.worst()) }, self.describe(schedule))
     }
 
     fn holds(&self) -> bool {
@@ -46,24 +51,21 @@ impl Latencies {
     }
 }
 
-/// Returns the p99 of the worst minute, and a note.
+/// Runs the full load for all minutes, even if one misses the target.
 ///
 /// # Errors
 /// A node fails, or the fleet can't be set up.
-pub(super) async fn worst_minute(
+pub(super) async fn measure(
     directory: &Path,
     shape: Shape,
     schedule: Schedule,
     minutes: Minutes,
-) -> anyhow::Result<(Sample, String)> {
-    let latencies = run(directory, shape, schedule, minutes, |_| true).await?;
-    Ok((
-        Sample { failed: latencies.1, ..Sample::of(latencies.worst()) },
-        latencies.describe(schedule),
-    ))
+) -> anyhow::Result<Latencies> {
+    run(directory, shape, schedule, minutes, |_| true).await
 }
 
-/// Returns the highest rate at which every minute meets the target, or 0, and a note.
+/// Returns the highest rate at which every minute meets the target, or 0, and a note. The full load isn't repeated if
+/// its result is in `measured`.
 ///
 /// # Errors
 /// A node fails, or the fleet can't be set up.
@@ -72,6 +74,7 @@ pub(super) async fn highest_rate(
     shape: Shape,
     full: Schedule,
     minutes: Minutes,
+    mut measured: Option<Latencies>,
 ) -> anyhow::Result<(Sample, String)> {
     let (mut highest, mut notes) = (0.0_f64, Vec::new());
     let mut holds = async |percent: u32| -> anyhow::Result<bool> {
@@ -79,8 +82,10 @@ pub(super) async fn highest_rate(
             changes_per_second: full.changes_per_second * f64::from(percent) / 100.0,
             ..full
         };
-        let latencies =
-            Box::pin(run(directory, shape, schedule, minutes, Latencies::holds)).await?;
+        let latencies = match measured.take() {
+            Some(latencies) => latencies,
+            None => Box::pin(run(directory, shape, schedule, minutes, Latencies::holds)).await?,
+        };
         notes.push(latencies.describe(schedule));
         if latencies.holds() {
             highest = highest.max(schedule.changes_per_second);
