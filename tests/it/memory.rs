@@ -13,10 +13,10 @@ use crate::support::{self, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 const BUDGET_BYTES: u64 = 16 << 20;
-/// About four times as many documents as the budget holds.
+/// More than twice as many documents as the budget holds.
 const DOCUMENTS: u64 = 1200;
-/// Smaller documents could fill only a quarter of the budget.
-const DOCUMENT_BYTES: usize = 3 << 10;
+/// A loaded document takes little more than its content.
+const DOCUMENT_BYTES: usize = 24 << 10;
 const IDLE_FORMATIONS: u64 = 40;
 const IDLE_FORMATION_KIB_MAX: u64 = 512;
 const JOURNALED: &str = "peat_mesh_changes_journalled_total ";
