@@ -12,14 +12,19 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use super::canary::{self, Canary};
-use super::recorded_cluster::{DEVICE_LOG, LOG, RecordedCluster, SAVED, TIMEOUT};
+use super::recorded_cluster::{DEVICE_LOG, LOG, MOVED, RecordedCluster, SAVED, TIMEOUT};
 use crate::support::cli::text;
 use crate::support::cluster::{NodeProcess, command};
 use crate::support::device::Device;
 use crate::support::wait_for;
 
-/// Routes that are covered separately: the streams never end, and `snapshot save` requests the snapshot.
-const READ_ELSEWHERE: [&str; 3] = ["/watch", "/orgs/{org_id}/journal/stream", "/cluster/snapshot"];
+/// Routes that are covered separately: the streams never end, and the snapshots are scanned as files.
+const READ_ELSEWHERE: [&str; 4] = [
+    "/watch",
+    "/orgs/{org_id}/journal/stream",
+    "/cluster/snapshot",
+    "/orgs/{org_id}/move/snapshot",
+];
 /// The exit code of `enrollment request` for a denied device.
 const FORBIDDEN: i32 = 5;
 /// Options that select the formation.
@@ -300,6 +305,13 @@ impl RecordedCluster {
                 self.responses.push((format!("GET {route}"), response));
             }
         }
+    }
+
+    /// Saves the snapshot that would move the organization, and resumes the organization.
+    pub async fn begin_and_cancel_a_move(&mut self) {
+        let file = self.folder.path().join(MOVED);
+        self.run_ok(&format!("org move start acme {} --yes", text(&file))).await;
+        self.run_ok("org move cancel acme").await;
     }
 
     /// Saves a snapshot, and waits until every node has saved a scheduled snapshot of the current state.

@@ -34,6 +34,7 @@ fn no_secret_is_found_on_disk_in_logs_in_responses_or_between_nodes() {
         recorded.enroll_over_the_mesh().await;
         recorded.read_everything().await;
         recorded.finish_migrating_keys().await;
+        recorded.begin_and_cancel_a_move().await;
         recorded.back_up().await;
         let (plain, tls) = recorded.traffic_bytes();
         assert!(plain.min(tls) > TRAFFIC_BYTES_MIN, "the tap captured {plain} and {tls} bytes");
@@ -54,6 +55,7 @@ fn without_encryption_the_same_scan_finds_every_stored_secret_in_every_location(
         recorded.begin_migrating_keys().await;
         recorded.enroll_over_the_mesh().await;
         recorded.read_everything().await;
+        recorded.begin_and_cancel_a_move().await;
         recorded.back_up().await;
         let found = recorded.search();
         let missed: Vec<_> = recorded

@@ -22,6 +22,8 @@ pub const LOG: &str = "debug,openraft=info";
 pub const DEVICE_LOG: &str = "device.log";
 /// The name of the file that `snapshot save` writes.
 pub const SAVED: &str = "saved.snapshot";
+/// The name of the file that `org move start` writes.
+pub const MOVED: &str = "moved.snapshot";
 /// The peer TLS variables and the files that they point to.
 const TLS: [(&str, &str); 3] =
     [("PEAT_PEER_CA", CA), ("PEAT_PEER_CERT", CERT), ("PEAT_PEER_KEY", KEY)];
@@ -134,7 +136,7 @@ impl RecordedCluster {
             search.scan(&format!("log of {name}"), &fs::read(&node.log).expect("its log"));
         }
         search.scan_directory("file sinks", &self.cluster.sinks);
-        for file in [SAVED, DEVICE_LOG] {
+        for file in [SAVED, MOVED, DEVICE_LOG] {
             search.scan(file, &fs::read(self.folder.path().join(file)).expect("it was written"));
         }
         let (plain, tls) = self.tap.captured();
@@ -154,12 +156,14 @@ impl RecordedCluster {
     /// Returns where each normally encrypted secret must be found if encryption is off. Each location is a prefix,
     /// because file names vary.
     pub fn expected_unsealed(&self) -> Found {
-        let mut locations = vec![SAVED.to_owned(), "traffic between nodes".to_owned()];
+        let mut locations = [SAVED, MOVED, "traffic between nodes"].map(str::to_owned).to_vec();
         for node in &self.cluster.nodes {
             locations.extend(["data", "backups"].map(|what| format!("{what} of {}/", name(node))));
         }
         let sealed = self.canaries.iter().filter(|canary| canary.sealed);
-        sealed.flat_map(|canary| locations.iter().map(|at| (at.clone(), canary.name))).collect()
+        let all = sealed.flat_map(|canary| locations.iter().map(|at| (at.clone(), canary.name)));
+        // Sessions stay behind in a move.
+        all.filter(|(at, name)| (at.as_str(), *name) != (MOVED, "a refresh token")).collect()
     }
 
     fn stop(&mut self) {
