@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// How far the move of an organization has come in this cluster.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum MoveState {
@@ -19,13 +19,18 @@ pub enum MoveState {
     HandedOver,
     /// This cluster is the target, and waits for the release code.
     Arrived,
+    /// A state that a later release added.
+    #[serde(other)]
+    Unknown,
 }
 
 /// The move of an organization.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct MoveView {
-    /// How far the move has come in this cluster.
+    /// `running`, `stopping`, `stopped` or `handed_over`, and `arrived` in the target until it has the release code.
+    /// Later releases may add states.
+    #[schema(value_type = String)]
     pub state: MoveState,
     /// When the organization stopped accepting changes, in Unix ms.
     pub began_at: Option<u64>,

@@ -6562,11 +6562,6 @@ export interface components {
             /** @description The addresses at which devices reach the gateway, as `host:port`; empty if unknown. */
             mesh_addresses: string[];
         };
-        /**
-         * @description How far the move of an organization has come in this cluster.
-         * @enum {string}
-         */
-        MoveState: "running" | "stopping" | "stopped" | "handed_over" | "arrived";
         /** @description The move of an organization. */
         MoveView: {
             /**
@@ -6580,8 +6575,11 @@ export interface components {
             release_code?: string | null;
             /** @description The ID of the cluster that the organization leaves. */
             source?: string | null;
-            /** @description How far the move has come in this cluster. */
-            state: components["schemas"]["MoveState"];
+            /**
+             * @description `running`, `stopping`, `stopped` or `handed_over`, and `arrived` in the target until it has the release code.
+             *     Later releases may add states.
+             */
+            state: string;
             /** @description The ID of the cluster that takes it over, once that is known. */
             target?: string | null;
         };
