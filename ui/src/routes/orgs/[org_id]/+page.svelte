@@ -10,14 +10,18 @@
   import { orUnknown } from '$lib/components/tone';
   import { createFormation, formationPage } from '$lib/formations/acts';
   import DocumentHistory from '$lib/organizations/DocumentHistory.svelte';
+  import Move from '$lib/organizations/Move.svelte';
   import FlowCharts from '$lib/overview/FlowCharts.svelte';
   import { commandLine } from '$lib/text/shell';
   import { amount, byteSize } from '$lib/text/units';
 
   let { params } = $props();
   const usage = $derived(read('/orgs/{org_id}/usage', params));
+  const move = $derived(read('/orgs/{org_id}/move', params).data);
 </script>
 
+<!-- A move that has begun explains why nothing below it changes. -->
+{#if move && move.state !== 'running'}<Move org_id={params.org_id} {move} />{/if}
 <Part title="Formations" offers={[createFormation(params)]}>
   <Table
     label="Formations"
@@ -66,3 +70,4 @@
   </Loaded>
 </Part>
 <DocumentHistory org_id={params.org_id} />
+{#if move?.state === 'running'}<Move org_id={params.org_id} {move} />{/if}
