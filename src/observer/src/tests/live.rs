@@ -29,7 +29,15 @@ async fn five_hundred_documents_updates_and_deletions_arrive_and_a_failover_repe
     assert_eq!(observer.peers.connected(&org(), &app()).len(), 1);
 
     for number in 0..50 {
-        put(&node_a, format!("docs:{}", number * 10 + 1), 1000 + number);
+        // A poll uses up the device's rate limit, and only a precautionary check would find a write that it then drops.
+        for value in 1000.. {
+            let dropped = node_a.status().dropped;
+            put(&node_a, format!("docs:{}", number * 10 + 1), value);
+            if node_a.status().dropped == dropped {
+                break;
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
     }
     for number in 0..5 {
         let key = format!("docs:{}", number * 10 + 2);
