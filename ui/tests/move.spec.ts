@@ -11,7 +11,7 @@ test('an organization moves to a new cluster, after one canceled attempt', async
     await user.click('Move…');
     await user.fill(/to confirm/, 'acme');
     await user.submit();
-    await user.sees('Download the snapshot');
+    await expect(user.link('Download the snapshot')).toBeInViewport();
   };
   await user.enter(spare, '/orgs/acme');
   await stop();

@@ -1,5 +1,6 @@
 // The steps that move an organization to a new cluster.
 
+import { to } from '$lib/address';
 import { send } from '$lib/api/client';
 import type { Act } from '$lib/forms/acts.svelte';
 import { commandLine } from '$lib/text/shell';
@@ -31,7 +32,11 @@ function begin(org_id: string): Act {
       typed: org_id,
       command: () => commandLine('org move start', [org_id, `${org_id}.snapshot`]),
     },
-    run: async () => void (await send('post', '/orgs/{org_id}/move', { org_id })),
+    async run() {
+      await send('post', '/orgs/{org_id}/move', { org_id });
+      // The next steps are at the top of the page.
+      return { message: `Stopping ${org_id}.`, address: to`/orgs/${org_id}` };
+    },
   };
 }
 
