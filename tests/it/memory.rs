@@ -17,6 +17,9 @@ const BUDGET_BYTES: u64 = 16 << 20;
 const DOCUMENTS: u64 = 1200;
 /// A loaded document takes little more than its content.
 const DOCUMENT_BYTES: usize = 24 << 10;
+/// The last documents are written in steps, because the buffers of a backlog displace replicas.
+const STEPS: u64 = 10;
+const STEP_DOCUMENTS: u64 = 40;
 const IDLE_FORMATIONS: u64 = 40;
 const IDLE_FORMATION_KIB_MAX: u64 = 512;
 const JOURNALED: &str = "peat_mesh_changes_journalled_total ";
@@ -61,8 +64,12 @@ fn formations_share_one_budget_and_idle_ones_are_small() {
         quiet.put("sensors:one", 1);
         wait_metric(&api, JOURNALED, |changes| changes == 1).await;
         let text = "x".repeat(DOCUMENT_BYTES);
-        (0..DOCUMENTS).for_each(|number| busy.put(&format!("sensors:{number}"), text.as_str()));
-        wait_metric(&api, JOURNALED, |changes| changes == 1 + DOCUMENTS).await;
+        let mut written = 0;
+        for end in (0..=STEPS).rev().map(|left| DOCUMENTS - left * STEP_DOCUMENTS) {
+            (written..end).for_each(|number| busy.put(&format!("sensors:{number}"), text.as_str()));
+            wait_metric(&api, JOURNALED, |changes| changes == 1 + end).await;
+            written = end;
+        }
         wait_metric(&api, "peat_mesh_replica_evictions_total ", |count| count > 0).await;
         wait_metric(&api, USED, |bytes| (BUDGET_BYTES / 2..=BUDGET_BYTES).contains(&bytes)).await;
 
