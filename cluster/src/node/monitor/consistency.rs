@@ -40,7 +40,7 @@ enum Verdict {
     Undecided { index: u64 },
 }
 
-/// Compares every `interval` until `shutdown`.
+/// Compares every `interval` until `shutdown`, or until the node is out of service.
 pub(crate) async fn run(
     core: &SharedCore,
     checks: &Checks,
@@ -57,6 +57,11 @@ pub(crate) async fn run(
             () = tokio::time::sleep(interval) => {}
         }
         compare(core, checks, &scrub).await;
+        if core.health.has(AlarmCode::Damaged) {
+            // The faulty node is known now, so the advice to stop writing no longer applies.
+            core.health.clear(AlarmCode::StateDiffers);
+            return;
+        }
     }
 }
 

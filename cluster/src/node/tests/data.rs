@@ -60,7 +60,10 @@ async fn node_whose_state_differs_from_the_majority_takes_itself_out_of_service(
     is_out_of_service(&mut cluster, wrong, "the majority of the voters has").await;
     let leader = cluster.leader().await;
     write(&cluster.handle(leader), "after").await.unwrap();
-    assert!(cluster.running().iter().all(|handle| codes(handle).is_empty()));
+    // A comparison in which one node responded late had no majority. The next one clears that alarm.
+    for handle in cluster.running() {
+        alarms_are(&handle, &[]).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -77,7 +80,7 @@ async fn leader_whose_state_differs_stops_leading() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn without_a_majority_all_nodes_report_divergence_and_continue() {
+async fn all_nodes_report_divergence_until_a_majority_identifies_the_faulty_one() {
     let mut cluster = Cluster::of_three_with(compares_often).await;
     let wrong = cluster.follower().await;
     cluster.wait_agreement().await;
@@ -91,6 +94,11 @@ async fn without_a_majority_all_nodes_report_divergence_and_continue() {
     inject_row(&cluster.handle(wrong), true);
     for handle in cluster.running() {
         alarms_are(&handle, &["state_differs"]).await;
+    }
+    cluster.start(away).await;
+    for node_index in 0..3 {
+        let wanted: &[&str] = if node_index == wrong { &["damaged"] } else { &[] };
+        alarms_are(&cluster.handle(node_index), wanted).await;
     }
 }
 
