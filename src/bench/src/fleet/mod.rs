@@ -111,6 +111,12 @@ impl Shape {
     fn devices_in(self, formation: usize) -> usize {
         self.devices / self.formations + usize::from(formation < self.devices % self.formations)
     }
+
+    /// Returns a smaller fleet with formations of about the same size.
+    fn reduced_to(self, devices: usize) -> Self {
+        let formations = (self.formations * devices).div_ceil(self.devices);
+        Self { devices, formations, organizations: self.organizations.min(formations) }
+    }
 }
 
 /// The sizes and durations derived from the arguments.
@@ -283,14 +289,20 @@ impl Fleet<'_> {
         Ok(cpu)
     }
 
-    /// Measures the baseline. If it can't keep up, both sides are measured again at the fallback rate.
+    /// Measures the baseline. If it needs fewer devices or a lower rate, the gateway is measured again with those.
     async fn sync_server(
         &mut self,
         server: SyncServer,
         round: usize,
         mut ours: Sample,
     ) -> anyhow::Result<()> {
-        let FleetParameters { shape, mut schedule, .. } = self.parameters;
+        let FleetParameters { mut shape, mut schedule, .. } = self.parameters;
+        if shape.devices > server.devices_max {
+            schedule.changes_per_second *= server.devices_max as f64 / shape.devices as f64;
+            shape = shape.reduced_to(server.devices_max);
+            self.print_progress(round, &format!("{OURS} again with {} devices", shape.devices));
+            ours = steady::measure(&self.directory, shape, schedule, false).await?.cpu();
+        }
         self.print_progress(round, server.name);
         let mut trial = Trial::run(server, &self.directory, shape.devices, schedule).await?;
         let mut note = format!("round {}: {}", round + 1, trial.describe());

@@ -28,6 +28,7 @@ pub(super) const AUTOMERGE_REPO: SyncServer = SyncServer {
     name: "automerge-repo 2.5.6",
     row: rows::AUTOMERGE_REPO,
     baseline: Baseline::AutomergeRepo,
+    devices_max: usize::MAX,
     interpreter: Some("node"),
     file: "server.mjs",
 };
@@ -36,6 +37,8 @@ pub(super) const SAMOD: SyncServer = SyncServer {
     name: "samod 0.16.0",
     row: rows::SAMOD,
     baseline: Baseline::Samod,
+    // For each event, it visits every pair of a connection and a document. With 1,000 devices, it stops responding.
+    devices_max: 100,
     interpreter: None,
     file: "server",
 };
@@ -54,6 +57,8 @@ pub(super) struct SyncServer {
     pub(super) name: &'static str,
     pub(super) row: &'static str,
     pub(super) baseline: Baseline,
+    /// The largest fleet with which the server is measured.
+    pub(super) devices_max: usize,
     interpreter: Option<&'static str>,
     file: &'static str,
 }
