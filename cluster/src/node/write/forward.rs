@@ -6,6 +6,7 @@
 //! leader that is merely slow sends keepalives.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -40,6 +41,8 @@ const NO_SPACE: &str = "no_space";
 const OPEN_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long a deposed leader may be silent before its in-flight commands get an unknown outcome.
 const SILENCE_MAX: Duration = Duration::from_millis(500);
+/// Interval at which that silence is checked.
+const SILENCE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 struct Forwarded {
     envelope: Bytes,
@@ -134,12 +137,12 @@ async fn run(
         opened = open(&peer, outgoing) => opened,
     };
     let mut in_flight = HashMap::new();
-    let last_response = Mutex::new(Instant::now());
+    let has_responded = AtomicBool::new(false);
     let end = match opened {
         Ok(responses) => tokio::select! {
             () = shutdown.cancelled() => return,
-            end = pump(&mut waiting, &requests, responses, &mut in_flight, &last_response) => end,
-            () = replaced(&raft, peer.node_id(), &last_response) => {
+            end = pump(&mut waiting, &requests, responses, &mut in_flight, &has_responded) => end,
+            () = replaced(&raft, peer.node_id(), &has_responded) => {
                 "the leader has changed, and the old leader is not responding".to_owned().into()
             }
         },
@@ -163,7 +166,7 @@ async fn run(
 
 /// Resolves when a node other than `node_id` is the leader, and `node_id` has then been silent for
 /// [`SILENCE_MAX`].
-async fn replaced(raft: &Raft, node_id: u64, last_response: &Mutex<Instant>) {
+async fn replaced(raft: &Raft, node_id: u64, has_responded: &AtomicBool) {
     let mut metrics = raft.server_metrics();
     while metrics.borrow_and_update().current_leader.is_none_or(|leader| leader == node_id) {
         if metrics.changed().await.is_err() {
@@ -171,14 +174,23 @@ async fn replaced(raft: &Raft, node_id: u64, last_response: &Mutex<Instant>) {
             return std::future::pending().await;
         }
     }
-    let known = Instant::now();
-    loop {
-        let last_response = *last_response.lock().unwrap_or_else(PoisonError::into_inner);
-        let give_up_at = last_response.max(known) + SILENCE_MAX;
-        if Instant::now() >= give_up_at {
-            return;
+    silence(has_responded).await;
+}
+
+/// Resolves when `has_responded` has stayed unset for [`SILENCE_MAX`].
+///
+/// Counts checks instead of reading the clock. If this node is paused, the responses wait unread in its socket, and the
+/// pause must not count as the other node's silence.
+async fn silence(has_responded: &AtomicBool) {
+    let mut silent_for = Duration::ZERO;
+    while silent_for < SILENCE_MAX {
+        has_responded.store(false, Ordering::Relaxed);
+        tokio::time::sleep(SILENCE_CHECK_INTERVAL).await;
+        if has_responded.load(Ordering::Relaxed) {
+            silent_for = Duration::ZERO;
+        } else {
+            silent_for += SILENCE_CHECK_INTERVAL;
         }
-        tokio::time::sleep_until(give_up_at).await;
     }
 }
 
@@ -200,7 +212,7 @@ async fn pump(
     requests: &mpsc::Sender<proto::ProposeRequest>,
     mut responses: Streaming<proto::ProposeResponse>,
     in_flight: &mut HashMap<u64, oneshot::Sender<Attempt>>,
-    last_response: &Mutex<Instant>,
+    has_responded: &AtomicBool,
 ) -> End {
     let mut next_number = 0;
     let mut open = true;
@@ -212,7 +224,7 @@ async fn pump(
                     return End { reason, last_read: response.number };
                 }
                 Some(Ok(response)) => {
-                    *last_response.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+                    has_responded.store(true, Ordering::Relaxed);
                     // A keepalive has number 0, which matches no command.
                     if let Some(caller) = in_flight.remove(&response.number) {
                         caller.send(attempt(response)).ok();
@@ -315,4 +327,39 @@ pub(crate) fn closing(last_read: u64) -> proto::ProposeResponse {
 
 fn describe(peer: &Peer, status: &Status) -> String {
     format!("could not reach the leader {:016x}: {}", peer.node_id(), status.message())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use tokio::time::{advance, timeout};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn silence_is_measured_from_the_last_response() {
+        let has_responded = AtomicBool::new(false);
+        let mut silence = pin!(silence(&has_responded));
+        for _ in 0..5 {
+            timeout(SILENCE_MAX * 3 / 4, &mut silence).await.unwrap_err();
+            has_responded.store(true, Ordering::Relaxed);
+        }
+        let last_response = Instant::now();
+        silence.await;
+        let waited = last_response.elapsed();
+        assert!(
+            (SILENCE_MAX..=SILENCE_MAX + SILENCE_CHECK_INTERVAL).contains(&waited),
+            "{waited:?}"
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_of_this_node_is_not_silence() {
+        let has_responded = AtomicBool::new(false);
+        let mut silence = pin!(silence(&has_responded));
+        timeout(SILENCE_MAX / 4, &mut silence).await.unwrap_err();
+        advance(SILENCE_MAX * 20).await;
+        timeout(SILENCE_MAX / 2, &mut silence).await.unwrap_err();
+    }
 }
