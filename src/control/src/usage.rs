@@ -148,7 +148,8 @@ pub struct NearQuota {
 /// The state can't be read.
 pub fn near_quotas(reader: &dyn Reader) -> Result<Vec<NearQuota>, Error> {
     let mut near = Vec::new();
-    for organization in query::organizations(reader, None, usize::MAX)? {
+    // Every node calls this every few seconds, and an organization without formations and sinks uses no quota.
+    for organization in query::organizations_in_use(reader)? {
         let org = &organization.org_id;
         let mut usage = usage_of(
             reader,

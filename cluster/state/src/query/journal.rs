@@ -1,5 +1,6 @@
 //! Reads of the journal.
 
+use super::organization::organizations_in;
 use super::{counters, scan_records};
 use crate::command::COVERAGE_FROM;
 use crate::ids::OrgId;
@@ -40,24 +41,7 @@ pub fn journal_bounds(reader: &dyn Reader, org: &OrgId) -> Result<JournalBounds,
 /// Returns the organizations whose journals hold rows, by ID. Costs one seek for each organization
 /// returned.
 pub fn journal_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadError> {
-    let mut found = Vec::new();
-    let (mut start, end) = keys::full_range();
-    loop {
-        let mut first = None;
-        reader.scan(Space::Journal, &start, &end, false, &mut |key, _| {
-            first = Some(keys::organization_id(key).ok_or("its key has no organization ID"));
-            false
-        })?;
-        let Some(org) = first.transpose().map_err(|reason: &str| ReadError::Decode {
-            space: Space::Journal.name(),
-            reason: reason.to_owned(),
-        })?
-        else {
-            return Ok(found);
-        };
-        start = keys::organization_range(&org).1;
-        found.push(org);
-    }
+    organizations_in(reader, Space::Journal)
 }
 
 /// Returns the journal row that holds an event; `None` if the event was trimmed or never existed.

@@ -94,7 +94,7 @@ pub use membership::{removed_node, removed_nodes};
 pub use notification::{all_notifiers, notifier, notifier_secret, notifiers};
 pub use organization::{
     counters, has_organization, organization, organization_row, organizations,
-    organizations_with_events,
+    organizations_in_use, organizations_with_events,
 };
 pub use past_version::{
     next_with_past_versions, past_version_after, past_version_at, scan_past_versions,

@@ -1,5 +1,7 @@
 //! Reads of organizations.
 
+use std::collections::BTreeSet;
+
 use super::{record, records, scan_records};
 use crate::ids::OrgId;
 use crate::keys;
@@ -50,6 +52,35 @@ pub fn organizations_with_events(reader: &dyn Reader) -> Result<Vec<Organization
     scan_records(reader, Space::OrganizationCounters, &keys::full_range(), false, &mut visit)?;
     // A deleted organization keeps its counters.
     ids.iter().filter_map(|id| organization(reader, id).transpose()).collect()
+}
+
+/// Returns the organizations that have a formation or a sink, ordered by ID. The others add nothing to the cost.
+pub fn organizations_in_use(reader: &dyn Reader) -> Result<Vec<Organization>, ReadError> {
+    let mut ids = BTreeSet::from_iter(organizations_in(reader, Space::Formation)?);
+    ids.extend(organizations_in(reader, Space::Sink)?);
+    ids.iter().filter_map(|id| organization(reader, id).transpose()).collect()
+}
+
+/// Returns the organizations that have rows in a space whose keys start with an organization's ID. Costs one seek for each.
+pub(super) fn organizations_in(reader: &dyn Reader, space: Space) -> Result<Vec<OrgId>, ReadError> {
+    let mut found = Vec::new();
+    let (mut start, end) = keys::full_range();
+    loop {
+        let mut first = None;
+        reader.scan(space, &start, &end, false, &mut |key, _| {
+            first = Some(keys::organization_id(key).ok_or("its key has no organization ID"));
+            false
+        })?;
+        let Some(org) = first.transpose().map_err(|reason: &str| ReadError::Decode {
+            space: space.name(),
+            reason: reason.to_owned(),
+        })?
+        else {
+            return Ok(found);
+        };
+        start = keys::organization_range(&org).1;
+        found.push(org);
+    }
 }
 
 /// Returns an organization's running totals, or zeros if it never existed.

@@ -10,7 +10,7 @@ use peat_gateway_state::record::{AuditAction, EnrollmentPolicy, FormationStatus}
 use super::super::formations::{FormationChanges, NewFormation};
 use super::*;
 
-fn new(app: &str) -> NewFormation {
+pub(super) fn new(app: &str) -> NewFormation {
     NewFormation {
         app_id: app.to_owned(),
         enrollment_policy: EnrollmentPolicy::Controlled,

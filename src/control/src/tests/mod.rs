@@ -5,6 +5,7 @@ mod enrollment;
 mod events;
 mod formations;
 mod keys;
+mod quotas;
 mod sinks;
 
 use std::sync::Arc;

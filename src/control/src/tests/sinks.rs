@@ -12,7 +12,7 @@ const URL: &str = "https://example.com/hook";
 const CREDS: &str = "-----BEGIN NATS USER JWT-----\\neyJ0\\n------END NATS USER JWT------\\n\\n-----BEGIN USER NKEY \
                      SEED-----\\nSUAAAB\\n------END USER NKEY SEED------\\n";
 
-fn webhook(url: &str, credentials: Option<SinkCredentials>) -> NewSink {
+pub(super) fn webhook(url: &str, credentials: Option<SinkCredentials>) -> NewSink {
     NewSink {
         sink_type: SinkKind::Webhook { url: url.to_owned() },
         filter: SinkFilter::default(),
