@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::Finding;
 use super::repairs::Repairs;
-use crate::history::{Delivery, DocumentSeen, Event, Payload, TableSeen};
+use crate::history::{Delivery, DocumentSeen, Event, Payload, RepairSeen, TableSeen};
 
 /// A sink's events by document, each with its index in the history.
 type Logs<'h> = BTreeMap<&'h str, Vec<(&'h Delivery, u64)>>;
@@ -33,7 +33,9 @@ pub(crate) fn check(events: &[Event]) -> Finding {
             Payload::Repair(repair) => {
                 repairs += 1;
                 by_snapshot += u64::from(repair.by_snapshot);
-                if !rolled_back.contains(repair.sink.as_str()) {
+                if !rolled_back.contains(repair.sink.as_str())
+                    && !had_late_duplicate(repair, events)
+                {
                     let (sink, reason) = (&repair.sink, &repair.reason);
                     let message = format!("{sink}: repaired without a rollback: {reason}");
                     finding.violation(message, &[event.index]);
@@ -65,6 +67,18 @@ pub(crate) fn check(events: &[Event]) -> Finding {
         documents.len()
     ));
     finding
+}
+
+/// Whether a repair names a late duplicate, and the destination's log confirms it.
+fn had_late_duplicate(repair: &RepairSeen, events: &[Event]) -> bool {
+    let named = repair.reason.split_once("late duplicate of event ");
+    let sequence = named.and_then(|(_, rest)| rest.split(',').next()?.parse::<u64>().ok());
+    let is_copy = |event: &&Event| match &event.what {
+        Payload::Delivery(one) => one.sink == repair.sink && Some(one.sequence) == sequence,
+        _ => false,
+    };
+    // The original, the duplicate, and the repair's copy unless a snapshot replaced it.
+    events.iter().filter(is_copy).count() >= if repair.by_snapshot { 2 } else { 3 }
 }
 
 /// Checks that a destination has each of a document's events, or a later snapshot from a repair.

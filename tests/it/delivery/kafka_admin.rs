@@ -132,9 +132,15 @@ fn string(text: &str) -> Vec<u8> {
 
 /// Writes `key|value` lines to a topic as another producer. An empty value is a tombstone.
 pub(super) fn produce(kafka: &Server, topic: &str, lines: &str) {
+    produce_with_headers(kafka, topic, lines, &[]);
+}
+
+/// Like [`produce`], with headers that are given as `name=value`.
+pub(super) fn produce_with_headers(kafka: &Server, topic: &str, lines: &str, headers: &[&str]) {
     let address = kafka.kind.address(kafka.port);
     let mut kcat = Command::new("kcat")
         .args(["-P", "-b", &address, "-t", topic, "-K|", "-Z", "-Xpartitioner=murmur2_random"])
+        .args(headers.iter().flat_map(|header| ["-H", header]))
         .stdin(Stdio::piped())
         .spawn()
         .expect(NOT_INSTALLED);

@@ -1,13 +1,15 @@
 //! A Kafka sink notices when the brokers lose what they acknowledged, and delivers it again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use reqwest::Method;
 use serde_json::Value;
 
 use super::consumer::wait_delivered;
-use super::kafka_admin::{create_topic, delete_records, delete_topic, produce, records, sink_to};
+use super::kafka_admin::{
+    create_topic, delete_records, delete_topic, produce, produce_with_headers, records, sink_to,
+};
 use super::{Fixture, run_in_bursts};
 use crate::support::deliveries::text;
 use crate::support::sink_servers::{Kind, Server};
@@ -107,5 +109,74 @@ fn kafka_sinks_repair_recreated_and_restored_topics_even_if_other_records_hide_t
         let deleted = fixture.any.send(Method::DELETE, "/orgs/acme/formations/field", None, &[]);
         deleted.await.expect("a response");
         fixture.until(&own, "status", |status| !is_warned(status)).await;
+    });
+}
+
+/// Stores a topic's first record with this sequence again, like a request of a deposed leader.
+fn store_again(kafka: &Server, topic: &str, sequence: u64) {
+    let all = kafka.query(&["-t", topic, "-f", "%h %k|%s\n", "-Xfetch.wait.max.ms=10"]);
+    let line = all.lines().find(|line| line.contains(&format!(",sequence={sequence},")));
+    let (headers, record) = line.and_then(|line| line.split_once(' ')).expect("the record");
+    produce_with_headers(
+        kafka,
+        topic,
+        &format!("{record}\n"),
+        &headers.split(',').collect::<Vec<_>>(),
+    );
+}
+
+/// Returns the last value of each key.
+fn table(kafka: &Server, topic: &str) -> BTreeMap<String, String> {
+    let pair = |line: &String| line.split_once('|').map(|(key, value)| (key.into(), value.into()));
+    records(kafka, topic).iter().filter_map(pair).collect()
+}
+
+#[test]
+fn a_late_duplicate_never_stays_the_last_value_of_its_key() {
+    run_in_bursts(1, async |mut fixture| {
+        let Some(kafka) = Server::prepare(Kind::Kafka).started("").await else { return };
+        for (topic, partitions) in [("late", 2), ("twins", 1), ("expected", 1)] {
+            create_topic(&kafka, topic, (partitions, 1), &[]).await;
+        }
+        let [late, expected, twin, other_twin] = ["late", "expected", "twins", "twins"]
+            .map(|topic| sink_to(&fixture, kafka.port, topic, "--payload state"));
+        let sinks = [&late, &expected, &twin, &other_twin];
+        let assert_repaired = async |fixture: &Fixture, count: usize, sequence: u64| {
+            let status =
+                fixture.until(&late, "status", |status| repairs(status).len() >= count).await;
+            let (found, reason) =
+                (repairs(&status), format!("late duplicate of event {sequence},"));
+            assert!(
+                found.len() == count && found.iter().any(|one| one.contains(&reason)),
+                "{found:?}"
+            );
+            wait_delivered(fixture, &late).await;
+            wait_delivered(fixture, &expected).await;
+            assert_eq!(table(&kafka, "late"), table(&kafka, "expected"));
+        };
+        write_round(&fixture, &sinks, 1).await;
+        write_round(&fixture, &sinks, 2).await;
+
+        // No write follows the duplicate, and only the checkpoint knows what was delivered before it.
+        fixture.cluster.nodes[0].stop();
+        store_again(&kafka, "late", 2);
+        assert_ne!(table(&kafka, "late"), table(&kafka, "expected"));
+        fixture.cluster.start_all();
+        fixture.cluster.wait_ready().await;
+        assert_repaired(&fixture, 1, 2).await;
+
+        // The first thing that the sink does is to write past the duplicate.
+        fixture.pause(&late).await;
+        store_again(&kafka, "late", 4);
+        write_round(&fixture, &[&expected], 3).await;
+        fixture.sink(&format!("resume {late}")).json();
+        assert_repaired(&fixture, 2, 4).await;
+
+        // Neither a replay nor another sink's copies of the same events are late.
+        fixture.sink(&format!("seek {late} --to beginning")).json();
+        write_round(&fixture, &sinks, 4).await;
+        let counts =
+            sinks.map(|sink| repairs(&fixture.sink(&format!("status {sink}")).json()).len());
+        assert_eq!(counts, [2, 0, 0, 0]);
     });
 }

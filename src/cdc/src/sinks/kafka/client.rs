@@ -60,12 +60,16 @@ pub(in crate::sinks) fn open(
     let (connection, template) =
         (settings::connection(sink, options, context)?, Template(sink.topic.clone()));
     let kafka = options.kafka.clone().unwrap_or_default();
-    let producer = Producer::new(&connection, sink.compression.unwrap_or_default(), &kafka);
+    let format = Format::of(sink, kafka.omit_schema, context.payload);
+    // A late duplicate is harmful only if the records form a table. It may be from an earlier round of the sink.
+    let sink_id = context.writer.split('/').next().filter(|_| format != Format::Patches);
+    let producer =
+        Producer::new(&connection, sink.compression.unwrap_or_default(), &kafka, sink_id);
     Ok(Arc::new(Brokers {
         org: context.org.clone(),
-        format: Format::of(sink, kafka.omit_schema, context.payload),
+        format,
         writer: Mutex::new((Availability::default(), producer)),
-        monitor: Monitor::new(&connection, &template, context),
+        monitor: Monitor::new(&connection, &template, context, sink_id),
         compaction: Mutex::new(Compaction::new(&connection)),
         outbound: PeriodicCheck::new(context, sink.hosts())
             .map(|check| (check, Inspector::new(&connection))),
@@ -125,6 +129,7 @@ impl Brokers {
         self.monitor.check()?;
         let records = self.format.encode(&self.org, &self.template, batch)?;
         let records = self.with_stale_removed(records).await;
+        self.monitor.announce(&records);
         availability.admit(&self.monitor, &records).await?;
         let stored = producer.produce(&records).await.map_err(|error| match error {
             ProduceError::Rejected { record, is_alone, code } => {
@@ -183,7 +188,9 @@ impl Brokers {
             // Nothing was written yet, so the topic need not exist.
             existing.extend(self.template.shared());
         }
-        for (topic, partitions) in self.monitor.survey(topics).await? {
+        let found = self.monitor.survey(topics).await?;
+        self.monitor.read_tails(&found).await?;
+        for (topic, partitions) in found {
             match partitions {
                 Ok(_) => existing.push(topic),
                 Err(code) if errors::is_missing(code) => warnings.push(format!(

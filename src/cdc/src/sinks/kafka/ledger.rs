@@ -8,6 +8,7 @@ use peat_gateway_state::record::CHECKPOINT_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use super::late::Late;
 use super::topic::{Template, Topic};
 use crate::sinks::{Failure, Loss};
 
@@ -35,6 +36,8 @@ pub(super) struct Ledger {
     /// A digest of the Kafka cluster's ID, once it is known.
     cluster: Option<String>,
     pub(super) marks: BTreeMap<Partition, Mark>,
+    /// The sequence after which delivery continues. It stays 0 unless the sink looks for late records.
+    pub(super) through: u64,
     /// The loss that was found. It is reported until the destination is reopened.
     lost: Option<Failure>,
 }
@@ -47,6 +50,8 @@ struct Checkpoint {
     cluster: Option<String>,
     /// By variant: the partition, `end`, `end - older_before` and `time_ms`.
     marks: BTreeMap<String, Vec<(i32, i64, i64, i64)>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    through: Option<u64>,
 }
 
 impl Ledger {
@@ -55,14 +60,14 @@ impl Ledger {
         let stored = checkpoint.and_then(|text| serde_json::from_str::<Checkpoint>(text).ok());
         let stored = stored.filter(|stored| stored.topic == template.0);
         let (lineage, marks) = (digest(lineage), BTreeMap::new());
-        let mut ledger = Self { template, lineage, cluster: None, marks, lost: None };
+        let mut ledger = Self { template, lineage, cluster: None, marks, through: 0, lost: None };
         let Some(stored) = stored.filter(|stored| !stored.marks.is_empty()) else { return ledger };
         if stored.lineage != ledger.lineage {
             let reason =
                 "the gateway was restored, so Kafka may hold events that the gateway no longer has";
             ledger.record_loss(reason, RepairFrom::Snapshot);
         }
-        ledger.cluster = stored.cluster;
+        (ledger.cluster, ledger.through) = (stored.cluster, stored.through.unwrap_or(0));
         for (variant, marks) in stored.marks {
             for (partition, end, gap, time_ms) in marks {
                 let mark = Mark { end, older_before: end.saturating_sub(gap), time_ms };
@@ -82,6 +87,24 @@ impl Ledger {
         // The repair rewrites every topic, so it starts without marks.
         let checkpoint = Some(json(&self.without_marks()));
         self.lost.get_or_insert_with(|| Failure::lost(reason, Loss { from, checkpoint }));
+    }
+
+    /// Records that late records may have replaced newer values, unless there are none or a loss was already found.
+    pub(super) fn record_late(&mut self, late: &[Late]) {
+        let first = late.iter().min_by_key(|(_, sequence)| sequence);
+        let Some((gap, sequence)) = first.filter(|_| self.lost.is_none()) else { return };
+        let (topic, number) = &gap.partition;
+        let reason = format!(
+            "partition {number} of {topic} stored a late duplicate of event {sequence}, which may hide a newer value"
+        );
+        // The marks stay, because the repair doesn't rewrite everything. They skip the gaps, so that it happens once.
+        for (gap, _) in late {
+            let mark = self.marks.entry(gap.partition.clone()).or_default();
+            mark.end = mark.end.max(gap.offsets.end);
+        }
+        self.through = sequence.saturating_sub(1);
+        let loss = Loss { from: RepairFrom::After(self.through), checkpoint: self.checkpoint() };
+        self.lost = Some(Failure::lost(reason, loss));
     }
 
     /// Records the ID of the cluster that responded. Another cluster doesn't have what this one acknowledged.
@@ -108,7 +131,8 @@ impl Ledger {
             .flat_map(|of_topic| of_topic.iter().enumerate())
             .collect();
         ranked.sort_by_key(|(rank, (_, mark))| (*rank > 0, Reverse(mark.time_ms)));
-        let mut checkpoint = self.without_marks();
+        let through = Some(self.through).filter(|sequence| *sequence > 0);
+        let mut checkpoint = Checkpoint { through, ..self.without_marks() };
         let mut bytes = json(&checkpoint).len();
         for (rank, ((topic, partition), mark)) in ranked {
             let entry = (*partition, mark.end, mark.end - mark.older_before, mark.time_ms);
@@ -130,6 +154,7 @@ impl Ledger {
             lineage: self.lineage.clone(),
             cluster: self.cluster.clone(),
             marks: BTreeMap::new(),
+            through: None,
         }
     }
 }

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! The broker deduplicates retries from the same producer. A new leader uses a new producer, so consumers must
-//! deduplicate by `event_id`.
+//! deduplicate by `event_id`. A duplicate that is stored after a newer record causes a repair (see `late`).
 
 #[cfg(feature = "kafka")]
 mod availability;
@@ -28,6 +28,8 @@ mod handle;
 mod ids;
 #[cfg(feature = "kafka")]
 mod inspector;
+#[cfg(feature = "kafka")]
+mod late;
 #[cfg(feature = "kafka")]
 mod ledger;
 #[cfg(feature = "kafka")]

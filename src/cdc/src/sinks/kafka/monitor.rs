@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::handle::on_thread;
 use super::inspector::{self, Client, Inspector, Partitions};
+use super::late::{Gap, GapReader};
 use super::ledger::{Ledger, Mark, Partition};
 use super::record::Record;
 use super::settings::Connection;
@@ -31,6 +32,10 @@ pub(super) struct Monitor {
     pub(super) inspector: Inspector,
     /// `None` if the destination can't be repaired.
     ledger: Option<Mutex<Ledger>>,
+    /// `None` if late records are harmless, or can't be repaired.
+    gaps: Option<GapReader>,
+    /// For each partition, its mark's end at the previous check, and the offset up to which its tail has been read.
+    tails: Mutex<BTreeMap<Partition, (i64, i64)>>,
     cluster_read_at: Mutex<Option<Instant>>,
     has_formation: Arc<dyn Fn(&AppId) -> bool + Send + Sync>,
 }
@@ -44,16 +49,19 @@ struct Written {
 }
 
 impl Monitor {
-    /// Builds the monitor without connecting.
+    /// Builds the monitor without connecting. It looks for late records if they name their `sink`.
     pub(super) fn new(
         connection: &Connection,
         template: &Template,
         context: &OpenContext<'_>,
+        sink: Option<&str>,
     ) -> Self {
         let open = |lineage| Ledger::open(template.clone(), lineage, context.checkpoint.as_deref());
         Self {
             inspector: Inspector::new(connection),
             ledger: context.lineage.as_deref().map(open).map(Mutex::new),
+            gaps: context.lineage.as_ref().and(sink).map(|sink| GapReader::new(connection, sink)),
+            tails: Mutex::default(),
             cluster_read_at: Mutex::default(),
             has_formation: Arc::clone(&context.has_formation),
         }
@@ -115,12 +123,106 @@ impl Monitor {
         self.report(loss).map(|()| found)
     }
 
-    /// Advances the marks past acknowledged records. Fails if their offsets reveal a loss.
+    /// Looks for late records after the marks of idle partitions. In the others, the next write finds them.
+    pub(super) async fn read_tails(
+        &self,
+        topics: &BTreeMap<Topic, Partitions>,
+    ) -> Result<(), Failure> {
+        let Some(reader) = &self.gaps else { return Ok(()) };
+        let tails = self.idle_tails(topics);
+        let requests = move |client: &Client| {
+            let queries =
+                tails.iter().map(|tail| (&tail.partition.0, tail.partition.1, Offset::End));
+            let ends = inspector::offsets(client, queries)?.unwrap_or_default();
+            let tails = tails
+                .into_iter()
+                .zip(ends)
+                .filter_map(|(tail, end)| Some(Gap { offsets: tail.offsets.start..end?, ..tail }));
+            Ok(tails.filter(|tail| !tail.offsets.is_empty()).collect::<Vec<_>>())
+        };
+        let gaps = self.inspector.run("look up offsets", requests).await?;
+        for gap in &gaps {
+            lock(&self.tails).entry(gap.partition.clone()).or_default().1 = gap.offsets.end;
+        }
+        self.report_late(reader, gaps).await
+    }
+
+    /// Returns an empty gap at the first unread offset of each available partition that had no write since the
+    /// previous call.
+    fn idle_tails(&self, topics: &BTreeMap<Topic, Partitions>) -> Vec<Gap> {
+        let Some(ledger) = self.ledger() else { return Vec::new() };
+        let (mut tails, mut idle) = (lock(&self.tails), Vec::new());
+        let previous = std::mem::take(&mut *tails);
+        for (partition, mark) in &ledger.marks {
+            let read =
+                previous.get(partition).filter(|(end, _)| *end == mark.end).map(|tail| tail.1);
+            tails.insert(partition.clone(), (mark.end, read.unwrap_or(mark.end)));
+            if let (Some(read), Some(Ok(leaders))) = (read, topics.get(&partition.0))
+                && leaders.get(&partition.1) == Some(&true)
+            {
+                idle.push(Gap {
+                    partition: partition.clone(),
+                    offsets: read..read,
+                    through: ledger.through,
+                });
+            }
+        }
+        idle
+    }
+
+    /// Notes that these records are about to be sent. A seek, or a cursor that wasn't committed, moves delivery back.
+    pub(super) fn announce(&self, records: &[Record<'_>]) {
+        let first = records.iter().filter_map(Record::position).min();
+        if let Some((mut ledger, first)) = self.ledger().zip(first) {
+            ledger.through = ledger.through.min(first.saturating_sub(1));
+        }
+    }
+
+    /// Returns the offsets between the marks and the last of these records that aren't theirs.
+    fn gaps_before(&self, records: &[Record<'_>], stored: &[Acknowledgment]) -> Vec<Gap> {
+        let Some(ledger) = self.ledger() else { return Vec::new() };
+        let (mut latest, mut gaps) = (BTreeMap::new(), Vec::new());
+        for (record, stored) in records.iter().zip(stored).filter(|(_, stored)| stored.offset >= 0)
+        {
+            let partition = || (record.topic.clone(), stored.partition);
+            let (end, through) =
+                latest.entry((&record.topic, stored.partition)).or_insert_with(|| {
+                    (
+                        ledger.marks.get(&partition()).map_or(stored.offset, |mark| mark.end),
+                        ledger.through,
+                    )
+                });
+            if *end < stored.offset {
+                gaps.push(Gap {
+                    partition: partition(),
+                    offsets: *end..stored.offset,
+                    through: *through,
+                });
+            }
+            (*end, *through) = (stored.offset + 1, record.position().unwrap_or(*through));
+        }
+        gaps
+    }
+
+    async fn report_late(&self, reader: &GapReader, gaps: Vec<Gap>) -> Result<(), Failure> {
+        let late = reader.find_late(gaps).await;
+        if let Some(mut ledger) = self.ledger() {
+            ledger.record_late(&late);
+        }
+        self.check()
+    }
+
+    /// Advances the marks past acknowledged records. Fails if their offsets reveal a loss or a late record.
     pub(super) async fn record(
         &self,
         records: &[Record<'_>],
         stored: &[Acknowledgment],
     ) -> Result<(), Failure> {
+        // The gaps are read first, because the next leader can't find those that a committed mark has passed.
+        let gaps = self.gaps.as_ref().map(|reader| (reader, self.gaps_before(records, stored)));
+        if let Some((reader, gaps)) = gaps.filter(|(_, gaps)| !gaps.is_empty()) {
+            self.report_late(reader, gaps).await?;
+        }
         let (old, mut new) = self.advance(records, stored);
         self.check()?;
         if new.is_empty() {
@@ -149,7 +251,13 @@ impl Monitor {
     /// returns the old marks and the proposed ones.
     fn advance(&self, records: &[Record<'_>], stored: &[Acknowledgment]) -> (Marks, Marks) {
         let (mut old, mut new) = (Vec::new(), Vec::new());
-        let Some(mut ledger) = self.ledger() else { return (old, new) };
+        let Some(mut ledger) = self.ledger().filter(|ledger| ledger.check().is_ok()) else {
+            return (old, new);
+        };
+        if self.gaps.is_some() {
+            ledger.through =
+                records.iter().filter_map(Record::position).max().unwrap_or(ledger.through);
+        }
         for ((topic, number), written) in summarize(records, stored) {
             let partition = (topic.clone(), number);
             let known = ledger.marks.get(&partition).copied().unwrap_or_default();

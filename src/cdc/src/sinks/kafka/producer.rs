@@ -9,7 +9,7 @@ use rdkafka::producer::{DeliveryFuture, FutureProducer, FutureRecord};
 
 use super::errors::{self, Listener};
 use super::handle::Handle;
-use super::record::Record;
+use super::record::{Record, SEQUENCE_HEADER, SINK_HEADER};
 use super::settings::Connection;
 use crate::sinks::Failure;
 use crate::sinks::destination::RESPONSE_TIMEOUT;
@@ -47,6 +47,8 @@ const SETTINGS: &[(&str, &str)] = &[
 /// A sink's producer, which is replaced after each failure.
 pub(super) struct Producer {
     settings: Connection,
+    /// The value of [`SINK_HEADER`], if the records have it.
+    sink: Option<String>,
     /// The limit for a record batch. A topic's `max.message.bytes` applies to whole batches, and the library doesn't
     /// split one that is too large. The limit is learned from rejections, which requires no privilege.
     batch_bytes: usize,
@@ -73,6 +75,7 @@ impl Producer {
         connection: &Connection,
         compression: KafkaCompression,
         options: &KafkaOptions,
+        sink: Option<&str>,
     ) -> Self {
         let codec = match compression {
             _ if options.zstd => "zstd",
@@ -87,12 +90,12 @@ impl Producer {
         if let Some(bytes) = options.request_bytes_max {
             settings.config.set("message.max.bytes", bytes.to_string());
         }
-        Self { settings, batch_bytes: BATCH_BYTES_MAX, client: None }
+        Self { settings, sink: sink.map(str::to_owned), batch_bytes: BATCH_BYTES_MAX, client: None }
     }
 
     /// Produces records in order, and returns where each one was stored.
     ///
-    /// A failure or cancellation drops the client, so that none of its records is sent later.
+    /// A failure or cancellation drops the client, so that it retries nothing. A request in flight may still arrive.
     pub(super) async fn produce(
         &mut self,
         records: &[Record<'_>],
@@ -121,7 +124,7 @@ impl Producer {
     ) -> Result<Vec<Acknowledgment>, ProduceError> {
         let (mut reports, mut not_queued) = (Vec::with_capacity(records.len()), None);
         for (index, record) in records.iter().enumerate() {
-            match enqueue(client, record) {
+            match enqueue(client, record, self.sink.as_deref()) {
                 Ok(report) => reports.push(report),
                 Err(error) => {
                     not_queued = Some((index, errors::code(&error)));
@@ -176,11 +179,15 @@ fn size(record: &Record<'_>) -> usize {
 fn enqueue(
     client: &FutureProducer<Listener>,
     record: &Record<'_>,
+    sink: Option<&str>,
 ) -> Result<DeliveryFuture, KafkaError> {
     let delivery = record.delivery;
-    let headers = OwnedHeaders::new_with_capacity(3)
+    let mut headers = OwnedHeaders::new_with_capacity(4)
         .insert(Header { key: "event_id", value: Some(&delivery.event_id.to_string()) })
-        .insert(Header { key: "sequence", value: Some(&delivery.sequence.to_string()) });
+        .insert(Header { key: SEQUENCE_HEADER, value: Some(&delivery.sequence.to_string()) });
+    if sink.is_some() && record.position().is_some() {
+        headers = headers.insert(Header { key: SINK_HEADER, value: sink });
+    }
     let message = FutureRecord::<str, [u8]>::to(&record.topic.name).key(record.key.as_str());
     let message = FutureRecord { partition: record.partition, ..message };
     let message = match &record.value {

@@ -24,7 +24,8 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// Interval at which a long read makes sure that its token is valid.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
 
-const SETTINGS: &[(&str, &str)] = &[
+/// The settings of a client that reads assigned partitions.
+pub(super) const SETTINGS: &[(&str, &str)] = &[
     // The library requires a group even for assigned partitions. The consumer never joins it or commits to it, so
     // it needs no privilege on it.
     ("group.id", "peat-gateway-verify"),

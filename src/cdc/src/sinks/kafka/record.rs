@@ -20,6 +20,11 @@ use crate::sinks::{
     AUDIT_KIND, Delivery, Failure, FailureClass, PRESENCE_KIND, Stored, StoredContent, TEST_KIND,
 };
 
+/// The header with the event's position in the journal.
+pub(super) const SEQUENCE_HEADER: &str = "sequence";
+/// The header by which a sink recognizes the records that it sent in journal order.
+pub(super) const SINK_HEADER: &str = "sink_id";
+
 /// A record to produce.
 pub(super) struct Record<'d> {
     pub(super) delivery: &'d Delivery,
@@ -29,6 +34,14 @@ pub(super) struct Record<'d> {
     pub(super) value: Option<Bytes>,
     /// `None` for the partition that the key maps to.
     pub(super) partition: Option<i32>,
+}
+
+impl Record<'_> {
+    /// Returns the event's sequence, if the event is sent in journal order.
+    pub(super) fn position(&self) -> Option<u64> {
+        let Delivery { sequence, is_letter, kind, .. } = self.delivery;
+        (!is_letter && *kind != AUDIT_KIND).then_some(*sequence)
+    }
 }
 
 /// The form of a sink's records.
