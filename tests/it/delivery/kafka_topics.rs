@@ -62,6 +62,7 @@ fn kafka_sinks_write_tables_and_explain_or_work_around_what_the_broker_rejects()
         state_is_a_table_that_can_be_verified(&fixture, &broker.kafka, &north).await;
         each_codec_is_used(&fixture, &broker.kafka).await;
         patches_in_a_compacted_topic_cause_a_warning(&fixture, &broker).await;
+        offsets_that_stay_unread_cause_a_warning(&fixture, &broker).await;
         errors_name_a_remedy(&fixture, &broker);
         unusable_topics_stall_no_other_formation(&fixture, &broker, &north).await;
         a_small_message_limit_does_not_slow_a_backlog(&fixture, &broker.kafka).await;
@@ -140,15 +141,47 @@ async fn patches_in_a_compacted_topic_cause_a_warning(fixture: &Fixture, broker:
     let denied = fixture.sink(&format!("verify {write_only}"));
     assert!(format!("{denied:?}").contains("allow the user to read the topic"), "{denied:?}");
     allow(kafka, "compacted", Operation::Read).await;
-    // The broker applies an ACL some time after the controller has confirmed it.
+    assert_intact_once_readable(fixture, &write_only).await;
+    for sink in [sink, write_only] {
+        fixture.sink(&format!("delete {sink}"));
+    }
+}
+
+/// The broker applies an ACL some time after the controller has confirmed it.
+async fn assert_intact_once_readable(fixture: &Fixture, sink: &str) {
     let job = wait_for("the permission to read", TIMEOUT, || async {
-        let output = fixture.sink(&format!("verify {write_only}"));
+        let output = fixture.sink(&format!("verify {sink}"));
         let is_denied = format!("{output:?}").contains("allow the user to read the topic");
         if is_denied { Err(output) } else { Ok(output.json()) }
     })
     .await;
     assert_eq!(job["comparison"]["different"], 0);
-    for sink in [sink, write_only] {
+}
+
+async fn offsets_that_stay_unread_cause_a_warning(fixture: &Fixture, broker: &Broker) {
+    let (kafka, user) = (&broker.kafka, format!("--sasl PLAIN {}", login(fixture, "right")));
+    let warned_sink = async |topic: &str, (port, options): (u16, &str), others, cause: &str| {
+        create_topic(kafka, topic, (1, 1), &[]).await;
+        allow(kafka, topic, Operation::Write).await;
+        let sink = sink_to(fixture, port, topic, &format!("--payload state {options}"));
+        wait_delivered(fixture, &sink).await;
+        assert!(is_empty(&fixture.sink(&format!("status {sink}")).json()["warnings"]));
+        produce(kafka, topic, &"key|from another producer\n".repeat(others));
+        let is_warned = |status: &Value| status["warnings"].to_string().contains(cause);
+        fixture.until(&sink, "status", is_warned).await;
+        sink
+    };
+    let (crowded, denied) = tokio::join!(
+        warned_sink("crowded", (kafka.port, ""), 10_000, "other producers write"),
+        warned_sink("denied", (broker.restricted, &user), 1, "may not read"),
+    );
+
+    allow(kafka, "denied", Operation::Read).await;
+    assert_intact_once_readable(fixture, &denied).await;
+    fixture.pause(&denied).await;
+    fixture.sink(&format!("resume {denied}")).json();
+    fixture.until(&denied, "status", |status| is_empty(&status["warnings"])).await;
+    for sink in [crowded, denied] {
         fixture.sink(&format!("delete {sink}"));
     }
 }

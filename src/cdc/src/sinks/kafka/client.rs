@@ -189,7 +189,7 @@ impl Brokers {
             existing.extend(self.template.shared());
         }
         let found = self.monitor.survey(topics).await?;
-        self.monitor.read_tails(&found).await?;
+        let unread = self.monitor.read_tails(&found).await?;
         for (topic, partitions) in found {
             match partitions {
                 Ok(_) => existing.push(topic),
@@ -200,6 +200,7 @@ impl Brokers {
             }
         }
         warnings.truncate(TOPIC_WARNINGS_MAX);
+        warnings.extend(unread);
         warnings.extend(self.compaction_warning(&existing).await);
         Ok(warnings)
     }

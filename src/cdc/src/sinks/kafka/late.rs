@@ -62,11 +62,20 @@ struct State {
     unread: Vec<Gap>,
     failures: u32,
     shared_reads: u32,
+    is_denied: bool,
 }
 
 impl State {
-    fn has_given_up(&self) -> bool {
-        self.failures >= FAILURES_MAX || self.shared_reads >= SHARED_READS_MAX
+    /// Returns the cause and its remedy, if the sink no longer reads gaps.
+    fn given_up(&self) -> Option<&'static str> {
+        if self.is_denied {
+            Some("the user may not read the topic; allow that")
+        } else if self.shared_reads >= SHARED_READS_MAX {
+            Some("other producers write to the topic; give the sink its own")
+        } else {
+            (self.failures >= FAILURES_MAX)
+                .then_some("reading the topic failed repeatedly; check the brokers")
+        }
     }
 }
 
@@ -74,7 +83,8 @@ impl State {
 #[derive(Default)]
 struct Found {
     late: Vec<Late>,
-    is_shared: bool,
+    /// The highest number of other producers' records in one gap.
+    foreign: usize,
 }
 
 impl GapReader {
@@ -89,7 +99,7 @@ impl GapReader {
     pub(super) async fn find_late(&self, mut gaps: Vec<Gap>) -> Vec<Late> {
         let mut state = self.state.lock().await;
         gaps.append(&mut state.unread);
-        if gaps.is_empty() || state.has_given_up() {
+        if gaps.is_empty() || state.given_up().is_some() {
             return Vec::new();
         }
         let (connection, sink, wanted) = (self.connection.clone(), self.sink.clone(), gaps.clone());
@@ -100,22 +110,30 @@ impl GapReader {
         let mut late = Vec::new();
         match found.await.ok().flatten() {
             Some(Ok(found)) => {
-                state.shared_reads += u32::from(found.is_shared);
+                state.shared_reads += match found.foreign {
+                    // The rest of that gap stays unread.
+                    FOREIGN_RECORDS_MAX.. => SHARED_READS_MAX,
+                    count => u32::from(count > 0),
+                };
                 (state.failures, late) = (0, found.late);
             }
             Some(Err(error)) if errors::code(&error) == Code::TopicAuthorizationFailed => {
-                state.failures = FAILURES_MAX;
+                state.is_denied = true;
             }
             Some(Err(_)) | None => (state.failures, state.unread) = (state.failures + 1, gaps),
         }
-        if state.has_given_up() {
-            tracing::warn!(
-                sink = self.sink,
-                "the Kafka topic is shared or can't be read, so late duplicates go unnoticed; \
-                 run `sink verify --repair` after a failover"
-            );
+        if let Some(cause) = state.given_up() {
+            tracing::warn!(sink = self.sink, cause, "stopped looking for late duplicates in Kafka");
         }
         late
+    }
+
+    /// Returns a warning if a gap will stay unread.
+    pub(super) async fn warning(&self) -> Option<String> {
+        let cause = self.state.lock().await.given_up()?;
+        Some(format!(
+            "a late duplicate may hide a newer value, because {cause}, pause and resume the sink, and run `sink verify --repair`"
+        ))
     }
 }
 
@@ -141,7 +159,7 @@ fn read(client: &Client, sink: &str, gaps: Vec<Gap>) -> KafkaResult<Found> {
                 Some(_) | None => foreign += 1,
             }
         }
-        found.is_shared |= foreign > 0;
+        found.foreign = found.foreign.max(foreign);
         found.late.extend((lowest <= gap.through).then_some((gap, lowest)));
     }
     Ok(found)

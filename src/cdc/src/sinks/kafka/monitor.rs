@@ -123,12 +123,13 @@ impl Monitor {
         self.report(loss).map(|()| found)
     }
 
-    /// Looks for late records after the marks of idle partitions. In the others, the next write finds them.
+    /// Looks for late records after the marks of idle partitions. In the others, the next write finds them. Returns a
+    /// warning if some may have gone unnoticed.
     pub(super) async fn read_tails(
         &self,
         topics: &BTreeMap<Topic, Partitions>,
-    ) -> Result<(), Failure> {
-        let Some(reader) = &self.gaps else { return Ok(()) };
+    ) -> Result<Option<String>, Failure> {
+        let Some(reader) = &self.gaps else { return Ok(None) };
         let tails = self.idle_tails(topics);
         let requests = move |client: &Client| {
             let queries =
@@ -144,7 +145,8 @@ impl Monitor {
         for gap in &gaps {
             lock(&self.tails).entry(gap.partition.clone()).or_default().1 = gap.offsets.end;
         }
-        self.report_late(reader, gaps).await
+        self.report_late(reader, gaps).await?;
+        Ok(reader.warning().await)
     }
 
     /// Returns an empty gap at the first unread offset of each available partition that had no write since the
