@@ -47,6 +47,8 @@ struct Pass {
     restarted_at: u64,
     /// Whether the device has yet to respond since that restart.
     is_new: bool,
+    /// Whether the check has to find writes that the device has probably dropped, whatever its cause is.
+    covers_loss: bool,
 }
 
 /// The request in flight.
@@ -132,6 +134,7 @@ impl Checker {
             started_at: unix_ms(),
             restarted_at: unix_ms(),
             is_new: false,
+            covers_loss: false,
         })
     }
 
@@ -151,8 +154,7 @@ impl Checker {
     /// Whether the device has probably dropped writes, and no check has found out which.
     pub(super) fn has_unknown_losses(&self) -> bool {
         self.schedule.need == Need::Owed
-            || self.cause() == Some(Cause::Loss)
-                && self.check().is_some_and(|check| !check.is_surveyed())
+            || self.pass.as_ref().is_some_and(|pass| pass.covers_loss && !pass.check.is_surveyed())
     }
 
     /// Starts over on a new link, on which `requests` have already ended.
@@ -189,7 +191,7 @@ impl Checker {
 
     /// Starts or restarts a full check. With `is_unlimited`, a device whose size is known lists everything at once.
     pub(super) fn start(&mut self, cause: Cause, is_unlimited: bool, now: Instant) {
-        self.schedule.start_check(cause == Cause::Connect, now);
+        self.pass().covers_loss |= self.schedule.start_check(cause == Cause::Connect, now);
         let (documents, ignores_fingerprints) =
             (self.schedule.documents, self.ignores_fingerprints);
         let pass = self.pass();
@@ -250,7 +252,7 @@ impl Checker {
         self.flight = None;
         if std::mem::take(&mut pass.is_new) {
             // The response has waited behind everything that the device sent before it.
-            self.schedule.forget_traffic();
+            pass.covers_loss |= self.schedule.forget_traffic();
         }
         if has_vanished {
             self.withheld = 0;
@@ -353,7 +355,7 @@ impl Checker {
         };
         let (frame, is_background, bytes) = pass.check.next_request(index, limits, now)?;
         if pass.check.is_listing_all() && std::mem::take(&mut pass.is_new) {
-            self.schedule.forget_traffic();
+            pass.covers_loss |= self.schedule.forget_traffic();
         }
         self.requests += 1;
         self.flight = Some(Flight {

@@ -47,7 +47,7 @@ pub(crate) use tracker::{DeviceSummary, OPENING_TIME};
 /// How long the index is kept after its last use. Devices tend to reconnect together.
 const INDEX_RETENTION: Duration = Duration::from_secs(300);
 /// How long a new leader waits for the devices of its predecessor, whose last summaries may not have been stored.
-const RECONNECT_TIME: Duration = Duration::from_secs(15);
+pub(crate) const RECONNECT_TIME: Duration = Duration::from_secs(15);
 /// The collections that Peat treats as critical, in both of the spellings that its releases use.
 const CRITICAL: [&str; 4] = ["alerts", "commands", "contact-reports", "contact_reports"];
 /// Collections whose documents expire on the devices, in both spellings.

@@ -176,10 +176,10 @@ impl Schedule {
         }
     }
 
-    /// Records the start of a check. `is_first` is set for the one that follows a connect.
-    pub(super) fn start_check(&mut self, is_first: bool, now: Instant) {
+    /// Records the start of a check. `is_first` is set for the one that follows a connect. Returns whether one was owed.
+    pub(super) fn start_check(&mut self, is_first: bool, now: Instant) -> bool {
         (self.checked_at, self.was_first) = (now, is_first);
-        self.forget_traffic();
+        self.forget_traffic()
     }
 
     /// Records the end of a full check, which found this many documents.
@@ -187,12 +187,14 @@ impl Schedule {
         (self.documents, self.reoffers_until) = (documents, self.ran_at + REOFFER_TIME);
     }
 
-    /// Records that a check covers everything that the device has sent so far.
-    pub(super) fn forget_traffic(&mut self) {
+    /// Records that a check covers everything that the device has sent so far. Returns whether one was owed.
+    pub(super) fn forget_traffic(&mut self) -> bool {
+        let was_owed = self.need == Need::Owed;
         (self.need, self.changes, self.run) = (Need::None, 0, (0, 0));
         (self.round.pushes, self.round.news) = (0, 0);
         self.responses_expected = self.responses_expected.saturating_sub(self.round.others);
         self.round.others = 0;
+        was_owed
     }
 
     /// Whether background work may start.

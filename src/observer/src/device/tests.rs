@@ -125,6 +125,26 @@ fn burst_that_ends_in_silence_is_cut_short() {
     }
 }
 
+/// The stored summary is all that the next leader knows, so every round counts, and not only the disconnect.
+#[test]
+fn burst_stays_outstanding_until_a_check_has_looked_for_the_rest() {
+    for (is_connect_check, rounds) in
+        [false, true].into_iter().flat_map(|one| (1..20).map(move |n| (one, n)))
+    {
+        let mut fixture = Fixture::new();
+        if is_connect_check {
+            fixture.devices.attach(LINK, LinkTraits::default(), fixture.sample, fixture.now);
+        }
+        (0..100).for_each(|number| _ = fixture.push(&format!("tracks:{number}"), None));
+        for round in 0..rounds {
+            fixture.round(60);
+            assert!(fixture.status().0 > 0, "round {round}, connect check: {is_connect_check}");
+        }
+        fixture.devices.disconnect(LINK, &fixture.sample, fixture.now);
+        assert!(fixture.status().0 > 0, "after {rounds} rounds, connect check: {is_connect_check}");
+    }
+}
+
 #[test]
 fn pushes_that_fill_the_link_yield_to_critical_ones_and_get_few_streams() {
     let mut fixture = Fixture::new();

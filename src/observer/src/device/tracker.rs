@@ -136,8 +136,9 @@ impl Tracker {
         let abandoned = sample.stats.frames_abandoned - connection.last.0.stats.frames_abandoned;
         let lost = self.checker.disconnect(sample.in_transit() + abandoned, &mut self.meter, now);
         // Nothing tells how much a device didn't get to announce.
-        let was_cut_short = u64::from(self.checker.schedule.has_lost_writes());
-        self.outstanding.unnamed = self.outstanding.unnamed.max(lost).max(was_cut_short);
+        let was_cut_short =
+            self.checker.schedule.has_lost_writes() || self.checker.has_unknown_losses();
+        self.outstanding.unnamed = self.outstanding.unnamed.max(lost).max(was_cut_short.into());
     }
 
     /// Records that another connection to the device has ended.

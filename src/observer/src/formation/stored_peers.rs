@@ -94,8 +94,8 @@ impl<J: Journal> PeerWriter<J> {
         written: &mut BTreeMap<PublicKey, Written>,
         is_periodic: bool,
     ) -> Result<(), String> {
-        let absent =
-            written.iter().map(|(key, (peer, _))| (*key, Peer { link: None, ..peer.clone() }));
+        let absent = (written.iter().filter(|(key, (peer, _))| !self.is_awaited(key, peer)))
+            .map(|(key, (peer, _))| (*key, Peer { link: None, ..peer.clone() }));
         let mut peers: BTreeMap<PublicKey, Peer> = absent.collect();
         let connected = self.connected().await?;
         let is_connected: BTreeSet<PublicKey> = connected.keys().copied().collect();
@@ -132,6 +132,13 @@ impl<J: Journal> PeerWriter<J> {
         written.retain(|_, (peer, _)| is_tracked(peer) || is_recent(peer));
         self.summaries.lock().retain(|key, one| written.contains_key(key) || one.outstanding > 0);
         Ok(())
+    }
+
+    /// Whether this leader still waits for a device of an earlier one. Its record must stay as it is, so that the next
+    /// leader waits too.
+    fn is_awaited(&self, key: &PublicKey, stored: &Peer) -> bool {
+        stored.link.is_some_and(|link| Some(link.epoch) != self.proposer.journal.fence().epoch)
+            && self.summaries.lock().get(key).is_none_or(|summary| summary.report.is_checking)
     }
 
     /// Returns the records of the connected devices.

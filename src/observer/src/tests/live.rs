@@ -10,11 +10,13 @@ use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::identity;
 use peat_gateway_mesh::node::Change;
-use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::ids::{DocumentKey, Epoch};
+use peat_gateway_state::record::{Peer, PeerLink};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::fake_journal::{FakeJournal, Mode, SECRET};
 use super::observer::{Observer, WAIT_TIMEOUT, app, node, org, put, static_peer};
+use crate::device::RECONNECT_TIME;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn five_hundred_documents_updates_and_deletions_arrive_and_a_failover_repeats_no_event() {
@@ -165,4 +167,26 @@ async fn device_that_never_redials_is_dialed_after_the_gateway_closes_its_link()
     assert_eq!(dialed.unwrap().unwrap().peer_id(), id);
     observer.stop().await;
     device.close().await;
+}
+
+/// A leader that fails soon after its election must leave the wait to its successor.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn device_of_an_earlier_leader_stays_recorded_as_its_device_until_the_wait_is_over() {
+    let (journal, started) = (FakeJournal::new(), Instant::now());
+    journal.stored.lock().unwrap().peers.push(Peer {
+        peer_id: identity::endpoint_id(&SECRET, "node-a").to_string(),
+        addresses: Vec::new(),
+        last_seen: 1,
+        dialect: None,
+        documents_behind: Some(0),
+        link: Some(PeerLink { since: 1, epoch: Epoch(1) }),
+        uncertified: None,
+    });
+    let observer = Observer::start(journal.clone(), Vec::new());
+    while journal.stored.lock().unwrap().peers.iter().all(|peer| peer.link.is_some()) {
+        assert!(started.elapsed() < WAIT_TIMEOUT, "the wait never ends");
+        sleep(Duration::from_millis(50)).await;
+    }
+    assert!(started.elapsed() >= RECONNECT_TIME, "it ended after {:?}", started.elapsed());
+    observer.stop().await;
 }
