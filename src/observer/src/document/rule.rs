@@ -116,8 +116,8 @@ pub(crate) fn decide(report: Report) -> Decision {
     let Report { relation, role, writer, .. } = report;
     match report.order {
         Some(Ordering::Greater) => return Decision::Replace,
-        // The device's clock or counter has been reset.
-        Some(Ordering::Less) if report.is_reset => return Decision::Diverge,
+        // The device's clock or counter has been reset, unless the writer has continued from the current version.
+        Some(Ordering::Less) if report.is_reset && !report.is_outdated => return Decision::Diverge,
         Some(Ordering::Less) => return Decision::Ignore,
         Some(Ordering::Equal) | None => {}
     }

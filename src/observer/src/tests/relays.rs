@@ -10,7 +10,7 @@ use rand_xoshiro::rand_core::SeedableRng as _;
 use super::fleet::Fleet;
 use super::random::Below as _;
 use crate::document::replica::Aging;
-use crate::observation::versions::Transport;
+use crate::observation::versions::{DOUBT_DELAY, Transport};
 
 const WRITER: usize = 0;
 const BASE: usize = 1;
@@ -168,7 +168,42 @@ fn stale_copy_on_the_only_relay_is_ignored_but_a_reset_clock_is_reported() {
     for version in 1..4 {
         write(&mut fleet, version);
         fleet.copy(WRITER, BASE);
+        fleet.pass(DOUBT_DELAY);
         assert_eq!(shown(&fleet), (Some(14), version == 3));
+    }
+}
+
+#[test]
+fn reset_clock_is_reported_although_the_writer_never_pauses() {
+    let mut fleet = fleet(true);
+    fleet.connect(WRITER);
+    write(&mut fleet, 100);
+    for version in 1..=3 + DOUBT_DELAY.as_secs() {
+        write(&mut fleet, version);
+        fleet.pass(Duration::from_secs(1));
+    }
+    assert_eq!(shown(&fleet), (Some(100), true));
+}
+
+#[test]
+fn relay_that_passes_on_missed_versions_is_not_taken_for_a_reset_clock() {
+    for (missed, catches_up) in (1..8).flat_map(|missed| [(missed, true), (missed, false)]) {
+        let mut fleet = fleet_of(COURIER + missed, true);
+        fleet.connect(BASE);
+        for version in 0..missed {
+            write(&mut fleet, version as u64);
+            fleet.copy(WRITER, COURIER + version);
+        }
+        write(&mut fleet, 10);
+        fleet.connect(WRITER);
+        write(&mut fleet, 11);
+        (0..missed).for_each(|version| fleet.copy(COURIER + version, BASE));
+        match catches_up {
+            true => fleet.copy(WRITER, BASE),
+            false => write(&mut fleet, 12),
+        }
+        fleet.pass(2 * DOUBT_DELAY);
+        assert_eq!(fleet.marked_events().0, 0, "{missed} versions, catches up: {catches_up}");
     }
 }
 

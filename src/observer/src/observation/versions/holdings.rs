@@ -91,6 +91,8 @@ pub(crate) struct Holdings {
     device_indexes: HashMap<PublicKey, u32>,
     /// The versions that await a second report, and when each was first reported.
     unconfirmed: HashMap<(Fingerprint, PublicKey), (Hash32, Instant)>,
+    /// Since when a device's versions have suggested that its clock or counter was reset.
+    resets: HashMap<(Fingerprint, PublicKey), Instant>,
     mentions: u64,
     started: Instant,
     charge: Charge,
@@ -104,6 +106,7 @@ impl Holdings {
             devices: Vec::new(),
             device_indexes: HashMap::new(),
             unconfirmed: HashMap::new(),
+            resets: HashMap::new(),
             mentions: 0,
             started: Instant::now(),
             charge: budget.charge(Usage::SyncState, 0),
@@ -201,6 +204,16 @@ impl Holdings {
         *count >= SOURCE_VERSIONS_MIN
     }
 
+    /// Returns for how long [`Holdings::record_regression`] has been true, counted from the first call of this.
+    pub(crate) fn reset_for(
+        &mut self,
+        document: &DocumentKey,
+        device: PublicKey,
+        now: Instant,
+    ) -> Duration {
+        now - *self.resets.entry((self.fingerprint(document), device)).or_insert(now)
+    }
+
     /// Records that a device's version has become current. `gap` is what its arrival implies. A relay that stands in
     /// for the writer doesn't take over its role.
     pub(crate) fn record_write(
@@ -290,8 +303,8 @@ impl Holdings {
     pub(crate) fn settle(&mut self, document: &DocumentKey, device: PublicKey, position: Position) {
         let holding = self.of(document, device);
         (holding.position, holding.is_live) = (position, true);
-        if position == Position::Current {
-            holding.regressions = 0;
+        if position == Position::Current && std::mem::take(&mut holding.regressions) > 0 {
+            self.resets.remove(&(self.fingerprint(document), device));
         }
         if !self.unconfirmed.is_empty() {
             self.unconfirmed.remove(&(self.fingerprint(document), device));
@@ -349,6 +362,7 @@ impl Holdings {
             evicted.map(|(_, one)| DOCUMENT_BYTES + one.holdings.len() * HOLDING_BYTES).sum(),
         );
         self.unconfirmed.retain(|(document, _), _| self.documents.contains_key(document));
+        self.resets.retain(|(document, _), _| self.documents.contains_key(document));
     }
 
     fn index_of(&mut self, device: PublicKey) -> u32 {

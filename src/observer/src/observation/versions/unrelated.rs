@@ -8,7 +8,7 @@ use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::record::{Alternative, Divergence};
 use peat_gateway_state::space::ReadError;
 
-use super::doubts::Doubt;
+use super::doubts::{DOUBT_DELAY, Doubt};
 use super::{Origin, Transport, VersionError, remove_holders};
 use crate::document::event;
 use crate::document::fields::Content;
@@ -138,12 +138,12 @@ impl<J: Journal> Observation<J> {
         // An absent writer brings no evidence, and its newest version mustn't be held back.
         let is_diverging = decision == Decision::Diverge
             || decision == Decision::ReplaceAndDiverge && report.writer != Writer::Absent;
-        if !may_wait
-            || !is_diverging
-            || report.role != Role::Relay
-            || report.is_source
-            || report.is_reset
-        {
+        let may_be_lagging = match report.is_reset {
+            // A relay that catches up passes on the versions that the gateway missed, which looks the same at first.
+            true => self.holdings.reset_for(document, device, now) < DOUBT_DELAY,
+            false => report.role == Role::Relay && !report.is_source,
+        };
+        if !may_wait || !is_diverging || !may_be_lagging {
             return false;
         }
         let (heads, saved) = (version.heads(), version.save().into());
