@@ -1,7 +1,8 @@
 //! Checks that a formation is `complete` only if that is true.
 //!
-//! A device writes its documents in bursts. Once part of a burst is stored, the gateway can know of the rest, so the
-//! formation mustn't be `complete` without it.
+//! A device writes its documents in bursts. Once it has pushed part of a burst and that is stored, the gateway can
+//! know of the rest, so the formation mustn't be `complete` without it. A device that is blocked on a dead leader's
+//! connection pushes nothing, and a check that runs meanwhile finds only what it has written so far.
 
 use super::Finding;
 use crate::history::{CompletenessSeen, Event, Extension, Payload};
@@ -27,7 +28,8 @@ pub(super) fn check(events: &[Event]) -> Option<Finding> {
         let Some((old, before)) = samples[..older].last() else { continue };
         let noticed = before.documents.saturating_sub(NOTICED_DOCUMENTS_MIN - 1);
         let written = noticed.next_multiple_of(seen.burst.max(1));
-        if seen.documents < written {
+        let is_announced = before.pushed.is_none_or(|frames| frames >= NOTICED_DOCUMENTS_MIN);
+        if is_announced && seen.documents < written {
             let message = format!(
                 "the formation was complete with {} of {written} documents",
                 seen.documents
@@ -45,11 +47,16 @@ mod tests {
     use crate::history::Kind;
 
     fn verdict(samples: &[(u64, &str, u64)]) -> Verdict {
+        verdict_with(None, samples)
+    }
+
+    fn verdict_with(pushed: Option<u64>, samples: &[(u64, &str, u64)]) -> Verdict {
         let events = (0..).zip(samples).map(|(index, (second, status, documents))| {
             let seen = CompletenessSeen {
                 status: (*status).to_owned(),
                 documents: *documents,
                 burst: 150,
+                pushed,
             };
             let what = Payload::Extension(Extension::Completeness(seen));
             let event = Event {
@@ -71,5 +78,12 @@ mod tests {
         assert_eq!(verdict(&[(0, "complete", 195), (2, "complete", 250)]), Verdict::True);
         assert_eq!(verdict(&[(0, "complete", 153), (9, "complete", 153)]), Verdict::True);
         assert_eq!(verdict(&[(0, "catching_up", 195)]), Verdict::Unknown);
+    }
+
+    #[test]
+    fn part_of_a_burst_announces_the_rest_only_if_the_device_pushed_it() {
+        let samples = [(0, "catching_up", 195), (9, "complete", 195)];
+        assert_eq!(verdict_with(Some(45), &samples), Verdict::False);
+        assert_eq!(verdict_with(Some(2), &samples), Verdict::True);
     }
 }

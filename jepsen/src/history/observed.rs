@@ -242,4 +242,7 @@ pub struct CompletenessSeen {
     pub documents: u64,
     /// The number of documents in each burst.
     pub burst: u64,
+    /// The frames that the device has pushed since it was given its latest burst, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pushed: Option<u64>,
 }

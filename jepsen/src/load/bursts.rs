@@ -52,12 +52,15 @@ impl Bursts {
         let (written, notes) = (Arc::new(AtomicU64::new(0)), recorder.clone());
         let (total, is_writing) = (Arc::clone(&written), Arc::clone(&writers.running));
         let (node_count, mut turn, mut written_at) = (cluster.node_count(), 0, None::<Instant>);
+        let (log, mut pushed_before) = (site.log(DEVICE.0), None);
         let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
         watchers.add("completeness", move || {
             std::thread::sleep(SAMPLE_PAUSE);
             turn += 1;
             client.switch_to(Cluster::address(turn % node_count));
-            let Some(seen) = sample(&mut client, &notes) else { return };
+            let pushed = pushed_frames(&log);
+            let since = pushed.zip(pushed_before).and_then(|(now, before)| now.checked_sub(before));
+            let Some(seen) = sample(&mut client, &notes, since) else { return };
             let first = total.load(Ordering::Relaxed);
             if seen.documents == first
                 && first < DOCUMENTS_MAX
@@ -65,7 +68,7 @@ impl Bursts {
                 && written_at.is_none_or(|at| at.elapsed() > BURST_PAUSE)
             {
                 total.fetch_add(BURST_DOCUMENTS, Ordering::Relaxed);
-                written_at = Some(Instant::now());
+                (written_at, pushed_before) = (Some(Instant::now()), pushed);
                 let line = |number| {
                     format!(
                         "{}\n",
@@ -84,7 +87,8 @@ impl Bursts {
     pub(crate) fn finish(&self) -> Result<()> {
         let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
         until(TIMEOUT, SAMPLE_PAUSE, || {
-            let seen = sample(&mut client, &self.recorder).context("the status can't be read")?;
+            let seen =
+                sample(&mut client, &self.recorder, None).context("the status can't be read")?;
             let written = self.written.load(Ordering::Relaxed);
             ensure!(
                 seen.status == "complete" && seen.documents == written,
@@ -97,12 +101,22 @@ impl Bursts {
     }
 }
 
+/// Returns the number of pushed frames that the device has last printed.
+fn pushed_frames(log: &Path) -> Option<u64> {
+    let text = std::fs::read_to_string(log).ok()?;
+    text.rsplit_once(" pushed ")?.1.split_once(' ')?.0.parse().ok()
+}
+
 /// Records the status, and then the number of documents, which can only have grown since.
-fn sample(client: &mut Client, recorder: &Recorder) -> Option<CompletenessSeen> {
+fn sample(
+    client: &mut Client,
+    recorder: &Recorder,
+    pushed: Option<u64>,
+) -> Option<CompletenessSeen> {
     let status =
         client.get("/completeness?org_id=outpost").ok()?.json()[0]["status"].as_str()?.to_owned();
     let documents = client.get(FORMATION).ok()?.json()["documents"].as_u64()?;
-    let seen = CompletenessSeen { status, documents, burst: BURST_DOCUMENTS };
+    let seen = CompletenessSeen { status, documents, burst: BURST_DOCUMENTS, pushed };
     recorder.record_observation(
         "completeness",
         Payload::Extension(Extension::Completeness(seen.clone())),

@@ -81,12 +81,14 @@ impl Site {
         format!("{name}@{}:{port}", self.host)
     }
 
+    /// Returns the file to which a device prints its counters every second.
+    pub(super) fn log(&self, name: &str) -> PathBuf {
+        self.logs.join(format!("{name}.log"))
+    }
+
     /// Starts a device.
     pub(super) fn start(&self, (name, port): Address<'_>, options: &[&str]) -> Result<Device> {
-        let log = std::fs::File::options()
-            .create(true)
-            .append(true)
-            .open(self.logs.join(format!("{name}.log")))?;
+        let log = std::fs::File::options().create(true).append(true).open(self.log(name))?;
         let child = Command::new(&self.command[0])
             .args(&self.command[1..])
             .args([
