@@ -8,7 +8,7 @@ use std::future::ready;
 use std::sync::OnceLock;
 
 use futures_util::{Stream, StreamExt};
-use openraft::raft::StreamAppendResult;
+use openraft::raft::AppendResult;
 use peat_gateway_state::apply::{ApplyError, Overlay};
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::hash::StateHash;
@@ -175,7 +175,7 @@ pub(crate) const SENT_MAX: usize = 65_536;
 pub(crate) fn ack_when_sent<T: Send + 'static>(
     sent: Receiver<Option<LogId>>,
     responses: impl Stream<Item = T> + Send + 'static,
-) -> impl Stream<Item = StreamAppendResult<TypeConfig>> {
+) -> impl Stream<Item = AppendResult<TypeConfig>> {
     tokio::spawn(responses.for_each(|_| ready(())));
     ReceiverStream::new(sent).map(Ok)
 }

@@ -1,4 +1,4 @@
-//! An idle cluster pauses Raft's ticks, and resumes them when its leader stops sending heartbeats.
+//! In an idle cluster, Raft wakes up only for the leader's heartbeats, and still notices when they stop.
 
 use std::time::{Duration, Instant};
 
@@ -7,17 +7,17 @@ use crate::support::cluster::{Cluster, NodeProcess};
 use crate::support::{self, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The interval between openraft's ticks at the default heartbeat interval.
-const TICK_INTERVAL: Duration = Duration::from_millis(20);
+/// Ticks must be at least this far apart on average. Heartbeats are 100 ms apart.
+const TICK_INTERVAL_MIN: Duration = Duration::from_millis(80);
 /// Number of the leader's ticks over which the rates are compared.
 const LEADER_TICKS: usize = 10;
 
 fn ticks(node: &NodeProcess) -> usize {
-    std::fs::read_to_string(&node.log).unwrap_or_default().matches("Tick sent").count()
+    std::fs::read_to_string(&node.log).unwrap_or_default().matches("received tick-").count()
 }
 
-/// Succeeds if the followers don't tick, and the leader ticks at no more than half the unpaused rate.
-async fn check_ticks_are_paused(cluster: &Cluster) -> Result<usize, String> {
+/// Succeeds if the followers don't tick, and the leader ticks only for its heartbeats.
+async fn check_ticks(cluster: &Cluster) -> Result<usize, String> {
     let leader = cluster.leader().await;
     let started = Instant::now();
     let before: Vec<usize> = cluster.nodes.iter().map(ticks).collect();
@@ -28,25 +28,25 @@ async fn check_ticks_are_paused(cluster: &Cluster) -> Result<usize, String> {
         if counts.iter().sum::<usize>() >= LEADER_TICKS { Ok(counts) } else { Err(counts) }
     })
     .await;
-    let unpaused = started.elapsed().div_duration_f64(TICK_INTERVAL);
-    if counts[leader] == counts.iter().sum::<usize>() && counts[leader] as f64 <= unpaused / 2.0 {
+    let allowed = started.elapsed().div_duration_f64(TICK_INTERVAL_MIN);
+    if counts[leader] == counts.iter().sum::<usize>() && counts[leader] as f64 <= allowed {
         return Ok(leader);
     }
-    Err(format!("{counts:?} ticks of {unpaused:.0}, with the leader at {leader}"))
+    Err(format!("{counts:?} ticks of {allowed:.0}, with the leader at {leader}"))
 }
 
 #[test]
-fn ticks_pause_between_heartbeats_and_resume_when_the_leader_is_silent() {
+fn only_heartbeats_wake_raft_and_a_silent_leader_is_replaced() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(3);
         cluster.relax_timeouts();
-        cluster.set("PEAT_LOG", "info,openraft=error,openraft::core::tick=debug");
+        cluster.set("PEAT_LOG", "info,openraft=error,openraft::core::raft_core=debug");
         cluster.start_all();
         cluster.wait_ready().await;
-        let leader = wait_for("paused ticks", TIMEOUT, || check_ticks_are_paused(&cluster)).await;
+        let leader = wait_for("only heartbeat ticks", TIMEOUT, || check_ticks(&cluster)).await;
 
-        // A frozen leader keeps its connections open, so only a tick can start an election.
+        // A frozen leader keeps its connections open, so only a timer can start an election.
         cluster.nodes[leader].freeze();
         let others = cluster.nodes.iter().enumerate().filter(|(node, _)| *node != leader);
         let others = Api::new(others.map(|(_, node)| node.url()).collect());

@@ -32,13 +32,13 @@ mod quorum_probe;
 mod raise;
 pub(crate) mod read;
 mod readiness;
+mod roles;
 mod serve;
 mod start;
 pub(crate) mod status;
 mod tasks;
 #[cfg(test)]
 mod tests;
-mod ticks;
 mod transfer;
 mod versions;
 pub(crate) mod write;
@@ -95,7 +95,7 @@ impl Node {
     pub async fn failed(&mut self) -> String {
         let mut storage = self.parts.core.store.failure();
         let consensus = self.parts.core.raft.metrics();
-        let mut server = self.parts.core.raft.server_metrics();
+        let mut server = roles::RoleWatch::new(&self.parts.core);
         let mut has_stopped = false;
         let mut departure = self.parts.exit.subscribe();
         loop {
@@ -115,12 +115,12 @@ impl Node {
             if has_stopped {
                 return "consensus stopped without reporting a reason".to_owned();
             }
-            // Raft's full metrics change several times per write. Its server metrics rarely change, and their
-            // channel closes when Raft stops. Any other closed channel disables only its own branch.
+            // Raft's full metrics change several times per write. Roles rarely change, and their
+            // watch ends when Raft stops. Any other closed channel disables only its own branch.
             tokio::select! {
                 Ok(()) = storage.changed() => {}
                 Ok(()) = self.bootstrap_failure.changed() => {}
-                changed = server.changed() => has_stopped = changed.is_err(),
+                changed = server.changed() => has_stopped = !changed,
                 Ok(()) = departure.changed() => {}
             }
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -72,6 +73,17 @@ impl Node {
     /// # Errors
     /// See [`StartError`]. Each message explains what to do.
     pub async fn start(config: ClusterConfig) -> Result<Node, StartError> {
+        Self::start_boxed(config).await
+    }
+
+    /// An `async fn` is compiled by each crate that awaits it, with that crate's optimizations. This one pulls in all of
+    /// openraft, so boxing it here compiles that once.
+    #[inline(never)]
+    fn start_boxed(config: ClusterConfig) -> BoxFuture<'static, Result<Node, StartError>> {
+        Box::pin(Self::start_parts(config))
+    }
+
+    async fn start_parts(config: ClusterConfig) -> Result<Node, StartError> {
         let bootstrap_mode = BootstrapMode::of(&config);
         let raft_config = raft_config(&config.timing)?;
         let data_dir = config.data_dir.clone();
@@ -240,17 +252,17 @@ fn raft_config(timing: &Timing) -> Result<Arc<Config>, StartError> {
         election_timeout_max: timing.election_timeout_max.as_millis() as u64,
         install_snapshot_timeout: SNAPSHOT_TIMEOUT.as_millis() as u64,
         max_payload_entries: APPEND_ENTRIES_MAX,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(timing.snapshot_entries),
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(timing.snapshot_entries.max(1)),
         max_in_snapshot_log_to_keep: timing.entries_kept,
         replication_lag_threshold: (timing.snapshot_entries + timing.entries_kept).max(2),
         purge_batch_size: PURGE_BATCH.min(timing.snapshot_entries.max(1)),
         enable_pre_vote: Some(true),
-        // A restarted leader must be reelected, because terms fence leader work.
+        // A restarted leader would otherwise campaign immediately, before its disk is confirmed.
         enable_leader_restore: Some(false),
         // A follower whose log went backward has lost acknowledged data; it must not be repaired.
         allow_log_reversion: None,
         removed_leader_step_down: StepDownPolicy::After(REMOVED_LEADER_MS),
-        backoff: BACKOFF.to_owned(),
+        backoff: Some(BACKOFF.to_owned()),
         ..Config::default()
     };
     let config = config.validate().map_err(|error| StartError::Consensus(error.to_string()))?;

@@ -16,7 +16,7 @@ use super::monitor::scrub::{self, ScrubTrigger};
 use super::monitor::{clock, consistency, corruption, log_bound, space, watchdog};
 use super::parts::Parts;
 use super::readiness::watch_recovery;
-use super::{leadership, quorum_probe, raise, ticks, versions};
+use super::{leadership, quorum_probe, raise, versions};
 use crate::config::StorageLimits;
 use crate::status::Leadership;
 use crate::store::PeerAcksFile;
@@ -66,12 +66,8 @@ impl Tasks<'_> {
         });
     }
 
-    /// Starts the tasks that pause needless ticks, trigger early elections, and claim an epoch after each
-    /// election win.
+    /// Starts the tasks that trigger early elections, and claim an epoch after each election win.
     pub(super) fn follow_leadership(&self, lost: LostLeaders, sender: watch::Sender<Leadership>) {
-        self.spawn(|parts, shutdown| async move {
-            ticks::run(&parts.core, shutdown).await;
-        });
         self.spawn(|parts, shutdown| async move {
             early_election::run(&parts.core, lost, shutdown).await;
         });

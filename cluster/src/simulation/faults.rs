@@ -1,9 +1,9 @@
 //! Injects faults and schedules their repair.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use openraft::ServerState;
+use openraft::{EntryPayload, Membership, ServerState};
 use peat_gateway_state::ids::NodeId;
 
 use super::host;
@@ -165,8 +165,18 @@ impl Run<'_> {
             wanted.remove(&self.random.choose(&candidates));
         }
         self.record(&format!("change voters from {voters:x?} to {wanted:x?}"));
+        // openraft changes a single voter directly, but leaders of earlier releases always use a joint membership.
+        let sets = self.random.chance(50).then(|| vec![voters.clone(), wanted.clone()]);
         self.on_node(leader, move |handle| async move {
-            let change = handle.parts.core.raft.change_membership(wanted, true);
+            let core = &handle.parts.core;
+            let nodes: BTreeMap<_, _> =
+                core.membership().nodes().map(|(id, node)| (*id, node.clone())).collect();
+            let change = async {
+                if let Some(joint) = sets.and_then(|sets| Membership::new(sets, nodes).ok()) {
+                    core.raft.append_membership(joint, EntryPayload::Blank, []).await?;
+                }
+                core.raft.change_membership(wanted, true).await
+            };
             tokio::time::timeout(MEMBERSHIP_TIMEOUT, change).await.ok();
         });
     }

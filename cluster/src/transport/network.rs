@@ -12,7 +12,7 @@ use openraft::network::{
     Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
 };
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
@@ -32,10 +32,6 @@ use crate::wire::rpc;
 
 /// Timeout for opening an append stream, including connecting.
 const STREAM_OPEN_TIMEOUT: Duration = Duration::from_millis(1500);
-/// Delay before reopening an append stream to a node that was unreachable.
-///
-/// Kept short, because a node that has come back needs entries before its election timeout expires.
-const REOPEN_DELAY: Duration = Duration::from_millis(50);
 /// How long to wait for a follower's response to an append before the stream is considered broken.
 ///
 /// Longer than a slow disk needs. Keepalives detect a dead connection sooner.
@@ -43,8 +39,7 @@ const APPEND_RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often an append stream checks for an overdue response.
 const APPEND_RESPONSE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-type StreamAppendStream<'s> =
-    BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type StreamAppendStream<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 /// Creates the clients through which openraft calls other nodes.
 pub(crate) struct Network {
@@ -69,18 +64,11 @@ impl Network {
     }
 
     fn client(&self, node_id: u64, node: &Member, heartbeats: bool) -> PeerClient {
-        self.peers.peer(node_id, &node.peer_address);
-        let address = node.peer_address.clone();
-        let (peers, sent_commit) = (self.peers.clone(), self.sent_commit.clone());
-        let follower = Arc::new(Follower::new(node_id, self.peer_acks.clone()));
         PeerClient {
-            peers,
-            sent_commit,
-            follower,
-            node_id,
-            address,
+            peer: self.peers.peer(node_id, &node.peer_address),
+            sent_commit: self.sent_commit.clone(),
+            follower: Arc::new(Follower::new(node_id, self.peer_acks.clone())),
             heartbeats,
-            open_failed: false,
         }
     }
 }
@@ -97,26 +85,16 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// A Raft client for one node.
+/// A Raft client for one node. openraft replaces it when the node's address changes.
 pub(crate) struct PeerClient {
-    peers: Arc<Peers>,
+    peer: Arc<Peer>,
     sent_commit: SentCommitIndex,
     follower: Arc<Follower>,
-    node_id: u64,
-    /// The node's address when this client was created. openraft keeps the client when the node moves,
-    /// so each call looks up the latest address.
-    address: String,
     /// openraft sends a heartbeat as a one-message stream. This client uses a unary call, which is cheaper.
     heartbeats: bool,
-    /// Whether the last attempt to open an append stream failed.
-    open_failed: bool,
 }
 
 impl PeerClient {
-    fn peer(&self) -> Arc<Peer> {
-        self.peers.current(self.node_id, &self.address)
-    }
-
     /// Opens a pipelined append stream: requests are sent as they arrive, and responses return in order.
     async fn open_append_stream<S>(&self, input: S) -> Result<StreamAppendStream<'static>, Status>
     where
@@ -137,7 +115,7 @@ impl PeerClient {
             sent.fetch_add(1, Ordering::Relaxed);
             rpc::append_to_wire(&request)
         });
-        let peer = self.peer();
+        let peer = &self.peer;
         let mut client = peer.raft(Lane::Log)?;
         let request = peer.request(messages)?;
         let responses = within(STREAM_OPEN_TIMEOUT, client.stream_append(request)).await?;
@@ -154,8 +132,8 @@ impl PeerClient {
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
         timeout: Duration,
-    ) -> Result<StreamAppendResult<TypeConfig>, Status> {
-        let peer = self.peer();
+    ) -> Result<AppendResult<TypeConfig>, Status> {
+        let peer = &self.peer;
         let mut client = peer.raft(Lane::Urgent)?;
         self.sent_commit.record(request);
         let call = peer.request(rpc::append_to_wire(request))?;
@@ -172,7 +150,7 @@ impl PeerClient {
         before_campaign: bool,
         option: &RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let peer = self.peer();
+        let peer = &self.peer;
         let send = async {
             let mut client = peer.raft(Lane::Urgent)?;
             let call = peer.request(rpc::vote_request_to_wire(request))?;
@@ -183,7 +161,7 @@ impl PeerClient {
             };
             rpc::vote_response_from_wire(&response).map_err(invalid)
         };
-        let response = send.await.map_err(|status: Status| unreachable(&peer, &status))?;
+        let response = send.await.map_err(|status: Status| unreachable(peer, &status))?;
         if response.vote_granted && !before_campaign {
             self.follower.record_vote(request.vote.leader_id.term);
         }
@@ -208,15 +186,8 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
     {
         Box::pin(async move {
             if !self.heartbeats {
-                // openraft backs off only when polled for a request, which needs an open stream.
-                // Without this delay, a node that refuses connections would be retried in a busy
-                // loop.
-                if self.open_failed {
-                    tokio::time::sleep(REOPEN_DELAY).await;
-                }
                 let opened = self.open_append_stream(input).await;
-                self.open_failed = opened.is_err();
-                return opened.map_err(|status| unreachable(&self.peer(), &status));
+                return opened.map_err(|status| unreachable(&self.peer, &status));
             }
             let Some(request) = input.next().await else {
                 return Ok(Box::pin(futures_util::stream::empty()) as StreamAppendStream<'s>);
@@ -224,7 +195,7 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
             let response = self
                 .heartbeat(&request, option.soft_ttl())
                 .await
-                .map_err(|status| unreachable(&self.peer(), &status));
+                .map_err(|status| unreachable(&self.peer, &status));
             Ok(Box::pin(futures_util::stream::once(ready(response))) as StreamAppendStream<'s>)
         })
     }
@@ -259,12 +230,12 @@ impl NetSnapshot<TypeConfig> for PeerClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let peer = self.peer();
-        let sending = snapshot::send(&peer, &vote, snapshot, option.hard_ttl());
+        let peer = &self.peer;
+        let sending = snapshot::send(peer, &vote, snapshot, option.hard_ttl());
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = sending => sent.map_err(|status| {
-                StreamingError::Unreachable(Unreachable::from_string(describe(&peer, &status)))
+                StreamingError::Unreachable(Unreachable::from_string(describe(peer, &status)))
             }),
         }
     }
@@ -276,13 +247,13 @@ impl NetTransferLeader<TypeConfig> for PeerClient {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let peer = self.peer();
+        let peer = &self.peer;
         let send = async {
             let mut client = peer.raft(Lane::Urgent)?;
             let call = peer.request(rpc::transfer_to_wire(&request))?;
             within(option.soft_ttl(), client.transfer_leader(call)).await
         };
-        let response = send.await.map_err(|status| unreachable(&peer, &status))?;
+        let response = send.await.map_err(|status| unreachable(peer, &status))?;
         if response.accepted {
             return Ok(Ok(()));
         }
@@ -296,7 +267,7 @@ fn append_responses(
     responses: Streaming<proto::AppendResponse>,
     in_flight: Arc<AtomicU64>,
     follower: Arc<Follower>,
-) -> impl Stream<Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>> {
+) -> impl Stream<Item = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>> {
     futures_util::stream::unfold(Some((responses, in_flight, follower)), |state| async move {
         let (mut responses, in_flight, follower) = state?;
         let mut waiting_since = Instant::now();
@@ -348,33 +319,4 @@ fn describe(peer: &Peer, status: &Status) -> String {
 fn unreachable(peer: &Peer, status: &Status) -> RPCError<TypeConfig> {
     peer.log_foreign_cluster(status);
     RPCError::Unreachable(Unreachable::from_string(describe(peer, status)))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-    use std::time::{Duration, Instant};
-
-    use openraft::RaftNetworkFactory;
-    use openraft::network::{NetStreamAppend, RPCOption};
-
-    use super::{Network, REOPEN_DELAY};
-    use crate::identity::Identity;
-    use crate::raft::Member;
-    use crate::transport::peers::Peers;
-
-    #[tokio::test]
-    async fn node_that_refuses_connections_is_retried_only_after_a_delay() {
-        let closed = crate::support::free_addresses(1).remove(0);
-        let peers = Peers::new(Arc::new(Identity::new(1, Some([7; 16]))), None);
-        let member = Member { peer_address: closed, ..Member::default() };
-        let mut client = Network::new(Arc::new(peers)).new_client(2, &member).await;
-        // openraft backs off inside the request stream. This one stays pending indefinitely and isn't polled.
-        let requests = futures_util::stream::pending;
-        let option = || RPCOption::new(Duration::from_millis(100));
-        assert!(client.stream_append(requests(), option()).await.is_err());
-        let begin = Instant::now();
-        assert!(client.stream_append(requests(), option()).await.is_err());
-        assert!(begin.elapsed() >= REOPEN_DELAY, "{:?}", begin.elapsed());
-    }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use openraft::raft::{StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendError, AppendResult};
 use peat_gateway_proto::stored as proto;
 use tonic::Status;
 
@@ -111,7 +111,7 @@ impl Follower {
     /// # Errors
     /// The follower is missing entries that it acknowledged as durable in this term. openraft must not see
     /// such a response, or it would shut this node down.
-    pub(super) fn check(&self, response: &StreamAppendResult<TypeConfig>) -> Result<(), Status> {
+    pub(super) fn check(&self, response: &AppendResult<TypeConfig>) -> Result<(), Status> {
         let term = self.term.load(Ordering::Relaxed);
         match response {
             Ok(acknowledged) => {
@@ -119,7 +119,7 @@ impl Follower {
                 self.peer_acks.record(self.node_id, ack);
                 Ok(())
             }
-            Err(StreamAppendError::Conflict(lacks)) => {
+            Err(AppendError::Conflict { log_id: lacks, .. }) => {
                 let known = self.peer_acks.of(self.node_id).filter(|ack| ack.term == term);
                 let had = known.and_then(|ack| ack.acknowledged);
                 match had {
@@ -129,7 +129,7 @@ impl Follower {
                     _ => Ok(()),
                 }
             }
-            Err(StreamAppendError::HigherVote(_)) => Ok(()),
+            Err(AppendError::HigherVote(_)) => Ok(()),
         }
     }
 
@@ -191,7 +191,7 @@ mod tests {
     fn response_from_a_follower_that_lost_acked_entries_is_withheld_from_raft() {
         let follower = Follower::new(7, PeerAcks::default());
         follower.record_term(2);
-        let lacks = |index| Err(StreamAppendError::Conflict(log_id(2, index)));
+        let lacks = |index| Err(AppendError::Conflict { log_id: log_id(2, index), hint: None });
         assert!(follower.check(&lacks(5)).is_ok(), "a leader probes for the last matching entry");
         assert!(follower.check(&Ok(Some(log_id(2, 9)))).is_ok());
         assert!(follower.check(&lacks(10)).is_ok());

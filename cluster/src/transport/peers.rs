@@ -75,16 +75,6 @@ impl Peers {
         }
     }
 
-    /// Returns the channels to a node's latest known address, which defaults to `address`.
-    ///
-    /// openraft's long-lived clients use this to find a node after its address has changed.
-    pub(crate) fn current(&self, node_id: u64, address: &str) -> Arc<Peer> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let current = known.get(&node_id).cloned();
-        drop(known);
-        current.unwrap_or_else(|| self.peer(node_id, address))
-    }
-
     /// Returns a client for an address whose node isn't known yet.
     ///
     /// # Errors

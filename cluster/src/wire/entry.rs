@@ -133,7 +133,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Entry, InvalidEntry> {
 fn decode_payload(
     kind: u8,
     payload: &Bytes,
-) -> Result<EntryPayload<LogCommand, u64, crate::raft::Member>, InvalidEntry> {
+) -> Result<EntryPayload<LogCommand, super::stored::MemberSet>, InvalidEntry> {
     match kind {
         BLANK if payload.is_empty() => Ok(EntryPayload::Blank),
         BLANK => Err(InvalidEntry::Payload("a blank entry has a payload".to_owned())),

@@ -1,8 +1,8 @@
 //! Raft RPCs as `cluster.v1` messages.
 
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use peat_gateway_proto::cluster as proto;
 
@@ -45,25 +45,15 @@ pub(crate) fn append_from_wire(
     })
 }
 
-/// Returns the log position that precedes an append, and the position of its last entry.
-pub(crate) fn append_range(
-    request: &AppendEntriesRequest<TypeConfig>,
-) -> (Option<LogId>, Option<LogId>) {
-    let last = request.entries.last().map(|entry| entry.log_id);
-    (request.prev_log_id, last.or(request.prev_log_id))
-}
-
 /// Encodes an append response.
-pub(crate) fn append_result_to_wire(
-    result: &StreamAppendResult<TypeConfig>,
-) -> proto::AppendResponse {
+pub(crate) fn append_result_to_wire(result: &AppendResult<TypeConfig>) -> proto::AppendResponse {
     use proto::append_response::Result as Wire;
     let wire = match result {
         Ok(matching) => Wire::Accepted(proto::Accepted { matching: position_to_wire(matching) }),
-        Err(StreamAppendError::Conflict(expected)) => {
+        Err(AppendError::Conflict { log_id: expected, .. }) => {
             Wire::Conflict(proto::Conflict { expected: Some(log_id_to_stored(expected)) })
         }
-        Err(StreamAppendError::HigherVote(vote)) => Wire::HigherVote(vote_to_stored(vote)),
+        Err(AppendError::HigherVote(vote)) => Wire::HigherVote(vote_to_stored(vote)),
     };
     proto::AppendResponse { result: Some(wire) }
 }
@@ -74,18 +64,17 @@ pub(crate) fn append_result_to_wire(
 /// The response has no result that this build knows.
 pub(crate) fn append_result_from_wire(
     response: &proto::AppendResponse,
-) -> Result<StreamAppendResult<TypeConfig>, InvalidMessage> {
+) -> Result<AppendResult<TypeConfig>, InvalidMessage> {
     use proto::append_response::Result as Wire;
     match &response.result {
         Some(Wire::Accepted(accepted)) => Ok(Ok(position_from_wire(accepted.matching.as_ref()))),
         Some(Wire::Conflict(conflict)) => {
             let expected = conflict.expected.as_ref().map(log_id_from_stored);
             let expected = expected.ok_or_else(|| missing("the conflicting position"))?;
-            Ok(Err(StreamAppendError::Conflict(expected)))
+            // Without a hint, the leader finds the common entry by bisection.
+            Ok(Err(AppendError::Conflict { log_id: expected, hint: None }))
         }
-        Some(Wire::HigherVote(vote)) => {
-            Ok(Err(StreamAppendError::HigherVote(vote_from_stored(vote))))
-        }
+        Some(Wire::HigherVote(vote)) => Ok(Err(AppendError::HigherVote(vote_from_stored(vote)))),
         None => Err(missing("the result of an append")),
     }
 }
@@ -95,20 +84,25 @@ pub(crate) fn vote_request_to_wire(request: &VoteRequest<TypeConfig>) -> proto::
     proto::VoteRequest {
         vote: Some(vote_to_stored(&request.vote)),
         last_log: position_to_wire(&request.last_log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
-/// Decodes a vote request.
+/// Decodes a vote request for a node whose own vote is `own`.
 ///
 /// # Errors
 /// The vote is missing.
 pub(crate) fn vote_request_from_wire(
     request: &proto::VoteRequest,
+    own: Option<Vote>,
 ) -> Result<VoteRequest<TypeConfig>, InvalidMessage> {
     let vote = required_vote(request.vote.as_ref())?;
     let mut decoded = VoteRequest::new(vote, position_from_wire(request.last_log.as_ref()));
-    decoded.leadership_transfer = request.leadership_transfer;
+    // A transfer overrides only the lease of the leader that requested it. The message doesn't have to name that
+    // leader: its successor campaigns in the next term, and a term has one leader.
+    let precedes = |own: &Vote| own.committed && own.leader_id.term + 1 == vote.leader_id.term;
+    decoded.leadership_transfer_from =
+        own.filter(|own| request.leadership_transfer && precedes(own));
     Ok(decoded)
 }
 
@@ -180,7 +174,7 @@ fn missing(what: &str) -> InvalidMessage {
 mod tests {
     use bytes::Bytes;
     use openraft::EntryPayload;
-    use openraft::raft::{AppendEntriesRequest, StreamAppendError, VoteRequest, VoteResponse};
+    use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse};
 
     use super::*;
     use crate::raft::{Entry, LogCommand};
@@ -207,16 +201,19 @@ mod tests {
         assert_eq!(back.vote, request.vote);
         assert_eq!(back.entries, request.entries);
         assert_eq!(back.leader_commit, request.leader_commit);
-        assert_eq!(append_range(&back), (Some(log_id(2, 7)), Some(log_id(3, 9))));
+        assert_eq!(
+            (back.prev_log_id, back.last_log_id()),
+            (Some(log_id(2, 7)), Some(log_id(3, 9)))
+        );
     }
 
     #[test]
     fn append_responses_survive_the_round_trip() {
-        let responses: [StreamAppendResult<TypeConfig>; 4] = [
+        let responses: [AppendResult<TypeConfig>; 4] = [
             Ok(None),
             Ok(Some(log_id(1, 2))),
-            Err(StreamAppendError::Conflict(log_id(1, 2))),
-            Err(StreamAppendError::HigherVote(vote(4))),
+            Err(AppendError::Conflict { log_id: log_id(1, 2), hint: None }),
+            Err(AppendError::HigherVote(vote(4))),
         ];
         for response in responses {
             let back = append_result_from_wire(&append_result_to_wire(&response));
@@ -227,8 +224,11 @@ mod tests {
     #[test]
     fn votes_survive_the_round_trip() {
         let mut request = VoteRequest::new(vote(4), Some(log_id(3, 9)));
-        request.leadership_transfer = true;
-        let back = vote_request_from_wire(&vote_request_to_wire(&request));
+        request.leadership_transfer_from = Some(Vote::new_committed(3, 1));
+        let back = vote_request_from_wire(
+            &vote_request_to_wire(&request),
+            request.leadership_transfer_from,
+        );
         assert_eq!(back.expect("decoded"), request);
         let response = VoteResponse::new(vote(4), None, true);
         let back = vote_response_from_wire(&vote_response_to_wire(&response));
@@ -239,10 +239,20 @@ mod tests {
     }
 
     #[test]
+    fn transfer_overrides_only_the_lease_of_the_preceding_term() {
+        let mut wire = vote_request_to_wire(&VoteRequest::new(Vote::new(4, 2), None));
+        for (is_transfer, term) in [(false, 3), (true, 2), (true, 4)] {
+            wire.leadership_transfer = is_transfer;
+            let decoded = vote_request_from_wire(&wire, Some(Vote::new_committed(term, 1)));
+            assert_eq!(decoded.expect("decoded").leadership_transfer_from, None);
+        }
+    }
+
+    #[test]
     fn empty_messages_are_rejected() {
         assert!(append_from_wire(&proto::AppendRequest::default()).is_err());
         assert!(append_result_from_wire(&proto::AppendResponse::default()).is_err());
-        assert!(vote_request_from_wire(&proto::VoteRequest::default()).is_err());
+        assert!(vote_request_from_wire(&proto::VoteRequest::default(), None).is_err());
         assert!(vote_response_from_wire(&proto::VoteResponse::default()).is_err());
         assert!(transfer_from_wire(&proto::TransferLeaderRequest::default()).is_err());
         let corrupt = proto::AppendRequest {

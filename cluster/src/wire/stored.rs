@@ -100,6 +100,9 @@ pub(crate) fn membership_from_stored(
         stored.voter_sets.into_iter().map(|set| set.node_ids.into_iter().collect()).collect();
     let members: BTreeMap<u64, Member> =
         stored.members.into_iter().map(|member| (member.node_id, member.into())).collect();
+    if voter_sets.iter().any(BTreeSet::is_empty) {
+        return Err(InvalidMessage("a membership has an empty voter set".to_owned()));
+    }
     Membership::new(voter_sets, members).map_err(|error| InvalidMessage(error.to_string()))
 }
 

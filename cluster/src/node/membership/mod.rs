@@ -1,7 +1,7 @@
 //! Membership changes. Any node accepts a request, and the leader executes requests one at a time.
 //!
 //! ```text
-//!  request ──► any node ──► leader: validate ─► record (audit, retired IDs) ─► Raft: joint ─► uniform
+//!  request ──► any node ──► leader: validate ─► record (audit, retired IDs) ─► Raft: (joint) ─► uniform
 //!                              │                                                 ▲
 //!                              └── reconcile: completes interrupted changes ─────┘
 //!                                             promotes learners that have caught up

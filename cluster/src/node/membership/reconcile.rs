@@ -20,6 +20,7 @@ use super::plan::removing;
 use super::quorum::check_quorum;
 use super::request::ChangeResult;
 use crate::membership::CAUGHT_UP_ENTRIES_MAX;
+use crate::node::roles::RoleWatch;
 use crate::status::Leadership;
 
 /// How often the leader checks for unfinished changes and for learners to promote, while there are any.
@@ -37,10 +38,9 @@ type CaughtUp = BTreeMap<u64, Instant>;
 /// Reconciles the membership whenever this node is the leader, until `shutdown`.
 pub(crate) async fn run(members: Members<'_>, shutdown: CancellationToken) {
     let mut caught_up = CaughtUp::new();
-    let mut metrics = members.core.raft.server_metrics();
+    let mut roles = RoleWatch::new(members.core);
     let mut applied = members.core.store.applied();
     loop {
-        metrics.borrow_and_update();
         applied.mark_unchanged();
         let delay = match members.reconcile(&mut caught_up).await {
             Ok(()) => INTERVAL,
@@ -53,7 +53,7 @@ pub(crate) async fn run(members: Members<'_>, shutdown: CancellationToken) {
             caught_up.clear();
             tokio::select! {
                 () = shutdown.cancelled() => return,
-                changed = metrics.changed() => if changed.is_err() { return },
+                changed = roles.changed() => if !changed { return },
                 changed = applied.changed() => if changed.is_err() { return },
             }
         }
@@ -74,7 +74,7 @@ impl Members<'_> {
         let membership = stored.membership();
         let is_member = |node: NodeId| membership.get_node(&node.0).is_some();
         membership.get_joint_config().len() == 1
-            && membership.learner_ids().next().is_none()
+            && membership.non_write_voter_ids().next().is_none()
             && query::removed_nodes(&self.core.store.view())
                 .is_ok_and(|removed| !removed.iter().any(|node| is_member(node.node)))
     }

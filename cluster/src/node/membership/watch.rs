@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use openraft::async_runtime::WatchReceiver;
 use peat_gateway_state::query;
 use tokio_util::sync::CancellationToken;
 
 use crate::node::core::Core;
+use crate::node::roles::RoleWatch;
 use crate::transport::admission::Retired;
 
 /// Minimum interval between checks of the applied state. A new membership is noticed immediately.
@@ -15,11 +15,10 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Tracks the membership and the removed nodes until `shutdown`.
 pub(crate) async fn run(core: &Core, retired: &Retired, shutdown: CancellationToken) {
-    let mut metrics = core.raft.server_metrics();
+    let mut roles = RoleWatch::new(core);
     let mut applied = core.store.applied();
     let mut seen = None;
     loop {
-        metrics.borrow_and_update();
         applied.mark_unchanged();
         let configuration = core.store.changes().borrow().configuration;
         let now =
@@ -34,17 +33,13 @@ pub(crate) async fn run(core: &Core, retired: &Retired, shutdown: CancellationTo
         };
         tokio::select! {
             () = shutdown.cancelled() => return,
-            changed = metrics.changed() => if changed.is_err() { return },
+            changed = roles.changed() => if !changed { return },
             () = state_changed => {}
         }
     }
 }
 
 fn follow_membership(core: &Core, retired: &Retired) {
-    for (node, member) in core.membership().nodes() {
-        // Registers the latest address, which openraft's long-lived clients look up for each call.
-        core.peers.peer(*node, &member.peer_address);
-    }
     let view = core.store.view();
     match query::removed_nodes(&view) {
         // A retired node that is still a member is in the process of being removed, and its calls are

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 
 use super::ReadRounds;
@@ -10,6 +9,7 @@ use super::ReadRounds;
 use crate::bugs::{Bug, is_injected};
 use crate::error::ReadIndexError;
 use crate::node::core::{Core, RETRY_DELAY, SHUTTING_DOWN};
+use crate::node::roles::RoleWatch;
 use crate::request::Consistency;
 use crate::store::View;
 
@@ -64,8 +64,8 @@ async fn newest_index(
         if retry_at >= deadline {
             return Err(ReadIndexError::Unavailable(reason));
         }
-        let changes = changes.get_or_insert_with(|| core.raft.server_metrics());
-        if let Ok(Err(_)) = tokio::time::timeout_at(retry_at, changes.changed()).await {
+        let changes = changes.get_or_insert_with(|| RoleWatch::new(core));
+        if let Ok(false) = tokio::time::timeout_at(retry_at, changes.changed()).await {
             return Err(ReadIndexError::Unavailable(SHUTTING_DOWN.to_owned()));
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures_util::{Stream, StreamExt, TryStreamExt};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::cluster::raft_server::Raft;
 use tonic::{Request, Response, Status, Streaming};
@@ -41,7 +41,6 @@ impl Raft for RaftService {
         let arrived = Instant::now();
         let append = rpc::append_from_wire(request.get_ref()).map_err(invalid)?;
         self.peer_acks.record_leader(&append.vote);
-        let (previous, last) = rpc::append_range(&append);
         // Heartbeats arrive through this RPC, so leader contact is recorded here.
         if self.store.latest_vote().is_none_or(|latest| append.vote >= latest) {
             self.contact.record(arrived);
@@ -50,10 +49,9 @@ impl Raft for RaftService {
         // committed.
         let term = append.vote.leader_id.term;
         let committed = append.leader_commit.filter(|id| id.leader_id.term == term);
-        let response = self.raft.append_entries(append).await.map_err(raft_stopped)?;
-        let result: StreamAppendResult<TypeConfig> = response.into_stream_result(previous, last);
+        let result = self.raft.append_entries(append).await.map_err(raft_stopped)?;
         if let Some(committed) = committed
-            && !matches!(result, Err(openraft::raft::StreamAppendError::HigherVote(_)))
+            && !matches!(result, Err(AppendError::HigherVote(_)))
         {
             self.contact.record_processed(arrived, committed.index);
         }
@@ -91,7 +89,8 @@ impl Raft for RaftService {
         request: Request<proto::VoteRequest>,
     ) -> Result<Response<proto::VoteResponse>, Status> {
         self.disk.confirmed().await?;
-        let vote = rpc::vote_request_from_wire(request.get_ref()).map_err(invalid)?;
+        let vote = rpc::vote_request_from_wire(request.get_ref(), self.store.latest_vote())
+            .map_err(invalid)?;
         let response = self.raft.vote(vote).await.map_err(raft_stopped)?;
         Ok(Response::new(rpc::vote_response_to_wire(&response)))
     }
@@ -101,7 +100,8 @@ impl Raft for RaftService {
         request: Request<proto::VoteRequest>,
     ) -> Result<Response<proto::VoteResponse>, Status> {
         self.disk.confirmed().await?;
-        let vote = rpc::vote_request_from_wire(request.get_ref()).map_err(invalid)?;
+        let vote = rpc::vote_request_from_wire(request.get_ref(), self.store.latest_vote())
+            .map_err(invalid)?;
         let response = self.raft.pre_vote(vote).await.map_err(raft_stopped)?;
         Ok(Response::new(rpc::vote_response_to_wire(&response)))
     }

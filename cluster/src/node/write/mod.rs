@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::async_runtime::WatchReceiver;
 use peat_gateway_state::command::ENVELOPE_BYTES_MAX;
 use peat_gateway_state::{Command, Envelope, codec};
 use tokio::sync::Semaphore;
@@ -29,6 +28,7 @@ use crate::bugs::{Bug, is_injected};
 use crate::config::WriteLimits;
 use crate::error::ProposeError;
 use crate::health::AlarmCode;
+use crate::node::roles::RoleWatch;
 use crate::request::Committed;
 use attempt::Attempt;
 use fairness::{FairPermits, WriteCounts, organization};
@@ -103,7 +103,7 @@ impl Proposals<'_> {
         let mut give_up_at = Instant::now() + timeout.min(LEADER_WAIT_MAX);
         let _permit =
             self.queues.permits.acquire(organization(&envelope.command), give_up_at).await?;
-        let mut changes = self.core.raft.server_metrics();
+        let mut changes = RoleWatch::new(self.core);
         // Why an earlier attempt may have been applied. A command with an idempotency key can be
         // retried, because a duplicate gets the stored result.
         let mut unknown = None;
@@ -111,7 +111,6 @@ impl Proposals<'_> {
         #[cfg(any(test, feature = "mutants"))]
         let is_idempotent = is_idempotent || is_injected(Bug::UnknownTriedAgain);
         loop {
-            changes.borrow_and_update();
             let failed = match self.attempt(bytes.clone(), deadline).await {
                 Attempt::Decided(committed) => return Ok(committed),
                 Attempt::NoSpace(reason) => ProposeError::NoSpace(reason),
@@ -136,7 +135,7 @@ impl Proposals<'_> {
             if !is_safe || retry_at >= give_up_at {
                 return Err(unknown.map_or(failed, ProposeError::Unknown));
             }
-            if let Ok(Err(_)) = tokio::time::timeout_at(retry_at, changes.changed()).await {
+            if let Ok(false) = tokio::time::timeout_at(retry_at, changes.changed()).await {
                 let shutting_down = ProposeError::Unavailable(SHUTTING_DOWN.to_owned());
                 return Err(unknown.map_or(shutting_down, ProposeError::Unknown));
             }
