@@ -10,10 +10,10 @@ use futures_util::{FutureExt, StreamExt};
 use peat_gateway_state::ReadError;
 use peat_gateway_state::command::DeadLetterReport;
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::{DeadLetter, EventKind, Sink, derived_event_id};
+use peat_gateway_state::query::JournaledEvent;
+use peat_gateway_state::record::{DeadLetter, EventKind, JournalEvent, Sink, derived_event_id};
 use tokio::time::Instant;
 
-use super::content;
 use super::dead_letters::DeadLetters;
 use super::feed::Source;
 use super::journal::{BlockingReadError, Journal, WorkError, read_blocking};
@@ -63,6 +63,7 @@ enum Completion {
     Reported(DeadLetterReport, Result<(), WorkError>),
     Read(Result<Vec<DeadLetter>, BlockingReadError>),
     Fetched(Vec<(u64, FetchResult)>),
+    Restated(u64, Result<Option<Delivery>, BlockingReadError>),
     BackoffElapsed,
 }
 
@@ -140,7 +141,7 @@ impl<J: Journal> DeadLetterSync<J> {
                     }
                 }
                 Ok(Some(Completion::Read(_) | Completion::BackoffElapsed)) => self.is_busy = false,
-                Ok(Some(Completion::Fetched(_))) => {}
+                Ok(Some(Completion::Fetched(_) | Completion::Restated(..))) => {}
                 // The next worker retries the events in a failed report.
                 Ok(Some(Completion::Reported(..)) | None) | Err(_) => return stored,
             }
@@ -191,40 +192,58 @@ impl<J: Journal> DeadLetterSync<J> {
             }
             Completion::Fetched(fetched) => {
                 self.is_fetching = false;
-                let (mut due, mut has_failed) = (Vec::new(), false);
+                let mut due = Vec::new();
                 for (sequence, event) in fetched {
                     match event {
-                        Ok(Some(delivery)) if self.is_obsolete(&delivery) => {
-                            self.queue.record_delivered(sequence)
-                        }
                         Ok(Some(delivery)) => due.push(delivery),
                         Ok(None) => self.queue.record_discarded(sequence),
-                        Err(reason) => {
-                            tracing::error!(sequence, %reason, "failed to read a dead letter");
-                            self.queue.record_fetch_failure(sequence);
-                            has_failed = true;
-                        }
-                    }
-                }
-                if has_failed {
-                    self.is_stale = true;
-                    if !self.is_busy {
-                        self.start_backoff();
+                        Err(reason) => self.retry_fetch(sequence, &reason),
                     }
                 }
                 Task::Redeliver(due)
             }
+            Completion::Restated(sequence, Ok(Some(current))) if !self.is_outdated(&current) => {
+                self.queue.record_restatement(sequence, &current);
+                Task::Redeliver(vec![current])
+            }
+            Completion::Restated(sequence, Ok(_)) => {
+                self.queue.record_delivered(sequence);
+                Task::Nothing
+            }
+            Completion::Restated(sequence, Err(reason)) => {
+                self.retry_fetch(sequence, &reason);
+                Task::Nothing
+            }
         }
     }
 
-    /// Whether a dead letter would overwrite a newer state, which may have been delivered under an earlier leader.
-    /// This read is the last step before the lanes, so any newer event that it misses is queued after the dead letter.
-    fn is_obsolete(&self, letter: &Delivery) -> bool {
-        let latest =
-            || self.journal.latest_sequence(&self.sink.org_id, &letter.app, &letter.document);
-        self.queue.supersedes()
-            && (!self.queue.contains(letter.sequence)
-                || latest().is_ok_and(|latest| latest > Some(letter.sequence)))
+    fn retry_fetch(&mut self, sequence: u64, reason: &BlockingReadError) {
+        tracing::error!(sequence, %reason, "failed to read a dead letter");
+        self.queue.record_fetch_failure(sequence);
+        self.is_stale = true;
+        if !self.is_busy {
+            self.start_backoff();
+        }
+    }
+
+    /// Starts reading the current state of a document whose dead letter has overwritten it in the destination.
+    pub(crate) fn restate(&mut self, late: &Delivery) {
+        let (source, sequence, late) = (Arc::clone(&self.source), late.sequence, late.clone());
+        let overwritten =
+            self.journal.latest_sequence(&self.sink.org_id, &late.app, &late.document);
+        let read = read_blocking(&self.journal, move |journal| {
+            restatement(journal, &source, &late, overwritten?)
+        });
+        self.operations.push(Box::pin(read.map(move |read| Completion::Restated(sequence, read))));
+    }
+
+    /// Whether a newer event makes a restatement unnecessary. This read is the last step before the lanes, so any event
+    /// that it misses is queued after the restatement.
+    fn is_outdated(&self, restatement: &Delivery) -> bool {
+        let Delivery { app, document, sequence, .. } = restatement;
+        self.journal
+            .latest_sequence(&self.sink.org_id, app, document)
+            .is_ok_and(|latest| latest > Some(*sequence))
     }
 
     /// Starts reporting new results to the cluster; returns whether there were any.
@@ -289,14 +308,46 @@ fn redelivery<J: Journal>(
     let event = &mut stored.event;
     if event.kind == EventKind::Change && source.renderer.lacks_images(event) {
         // The change was dead-lettered before the sink needed images, so the current document stands in for it.
-        match content::document(journal.view().as_ref(), org_id, &event.app_id, &event.document)? {
-            Some(current) => *event = current.event,
-            None => {
-                (event.kind, event.patches, event.wrapping) =
-                    (EventKind::Tombstone, b"[]".to_vec(), None)
-            }
-        }
+        *event = match journal.document(org_id, &event.app_id, &event.document)? {
+            Some(current) => current.event,
+            None => tombstone(event.clone()),
+        };
         event.event_id = derived_event_id(&event.event_id, &sequence.to_be_bytes());
     }
     Ok(Some(source.renderer.delivery(&stored, true)))
+}
+
+/// Encodes the current state of a late dead letter's document. Returns `None` if the sink no longer receives the
+/// document, or if it has changed since the event `overwritten`, so that a newer event follows anyway.
+fn restatement<J: Journal>(
+    journal: &J,
+    source: &Source,
+    late: &Delivery,
+    overwritten: Option<u64>,
+) -> Result<Option<Delivery>, ReadError> {
+    let Sink { org_id, sink_id, filter, .. } = &source.sink;
+    let current = match journal.document(org_id, &late.app, &late.document)? {
+        Some(current) => Some(current).filter(|current| Some(current.sequence) == overwritten),
+        None => journal.dead_letter_event(org_id, sink_id, late.sequence)?.map(|stored| {
+            JournaledEvent { sequence: stored.sequence, event: tombstone(stored.event) }
+        }),
+    };
+    let current =
+        current.filter(|current| filter.matches(&late.app, &late.document, current.event.kind));
+    Ok(current.map(|mut current| {
+        // A consumer would drop an ID that it has seen, and keep the older state.
+        current.event.event_id = derived_event_id(&current.event.event_id, &late.event_id.0);
+        source.renderer.delivery(&current, true)
+    }))
+}
+
+/// Turns an event into the deletion of its document.
+fn tombstone(event: JournalEvent) -> JournalEvent {
+    JournalEvent {
+        kind: EventKind::Tombstone,
+        patches: b"[]".to_vec(),
+        wrapping: None,
+        images: None,
+        ..event
+    }
 }

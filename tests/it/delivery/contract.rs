@@ -143,19 +143,11 @@ fn every_kind_of_sink_keeps_the_contract() {
             .map(|number| (format!("field/sensors:{number}"), json!({ "value": 4 })))
             .collect();
         let check = |sink: &str, payload: usize, events: &[Vec<u8>]| {
-            let (mut events, mut expected, mut table) =
-                (events.to_vec(), expected.clone(), table.clone());
             if PAYLOADS[payload].0 == "state" {
-                assert_eq!(last_afters(&parsed(&events)), table, "{sink}");
-                // Later states have superseded the rejected ones.
-                events.retain(|body| {
-                    parsed(std::slice::from_ref(body))[0]["document_id"] != POISONED
-                });
-                expected.retain(|_, document| document != POISONED);
-                table.remove(&format!("field/{POISONED}"));
-                assert_eq!(follow_chains(&parsed(&events)), table, "{sink}");
+                assert_eq!(last_afters(&parsed(events)), table, "{sink}");
+                assert_eq!(follow_chains(&parsed(events)), table, "{sink}");
             }
-            check_sink(sink, &events, &expected, &mut BTreeMap::new());
+            check_sink(sink, events, &expected, &mut BTreeMap::new());
         };
         for (payload, file) in files.iter().enumerate() {
             fixture.wait_cursor(file, 4 * DOCUMENTS + 1, 0).await;
@@ -237,18 +229,24 @@ async fn a_poison_event_blocks_only_its_document(fixture: &Fixture, sinks: &Sink
     let first = &sinks[0].0[0];
     fixture.until(first, "status", |status| status["behind_events"] == 1).await;
     fixture.write(DOCUMENTS, 2);
-    // The next state has the poison in `before`, so it takes the dead letter's place. The next patch waits behind it.
-    for (sink, (payload, _)) in sinks.iter().flat_map(|(ids, _)| ids.iter().zip(PAYLOADS)) {
-        fixture.wait_cursor(sink, 2 * DOCUMENTS + 1, if payload == "state" { 1 } else { 2 }).await;
-    }
+    wait_all_cursors(fixture, sinks, 2 * DOCUMENTS + 1, 2).await;
     for ((ids, _), reason) in sinks.iter().zip(reasons) {
-        for sink in ids {
+        for (sink, (payload, _)) in ids.iter().zip(PAYLOADS) {
+            // After 30 s, the next state is tried too, and rejected for the poison in its `before`.
+            let is_expected = |count: &Value| count == 1 || count == 2 && payload == "state";
             let status = fixture.wait_state(sink, "refusing").await;
             assert!(text(&status, "reason").contains(reason), "{status}");
-            assert_eq!([&status["refused_letters"], &status["documents_waiting"]], [1, 1]);
+            assert!(
+                is_expected(&status["refused_letters"]) && status["documents_waiting"] == 1,
+                "{status}"
+            );
             let redriven = fixture.sink(&format!("dead-letters redrive {sink} --all")).json();
-            assert_eq!(redriven["letters"], 1);
-            fixture.until(sink, "status", |status| status["refused_letters"] == 1).await;
+            assert!(is_expected(&redriven["letters"]), "{redriven}");
+            fixture
+                .until(sink, "status", |status| {
+                    status["refused_letters"].as_u64() >= redriven["letters"].as_u64()
+                })
+                .await;
         }
     }
 }
@@ -259,16 +257,13 @@ async fn an_outage_of_a_minute_is_shown_and_waited_for(fixture: &Fixture, sinks:
     for sink in ids(sinks) {
         fixture.sink(&format!("test {sink}")).failed(1);
     }
-    for (sink, (payload, _)) in sinks.iter().flat_map(|(ids, _)| ids.iter().zip(PAYLOADS)) {
+    for sink in ids(sinks) {
         let status = fixture
             .until(sink, "status", |status| status["behind_seconds"].as_u64() >= Some(60))
             .await;
         println!("during the outage: {}", status["reason"]);
         assert_eq!(status["state"], "waiting", "{status}");
-        // A rejected state isn't retried once the journal has a newer one.
-        let expected = if payload == "state" { 0..=1 } else { 1..=1 };
-        let waiting = status["documents_waiting"].as_u64().expect("a number");
-        assert!(expected.contains(&waiting), "an outage causes no dead letters: {status}");
+        assert_eq!(status["documents_waiting"], 1, "an outage causes no dead letters: {status}");
         assert!(status["since"].as_u64() < status["next_try_at"].as_u64(), "{status}");
         assert_eq!(fixture.sink(&format!("attempts {sink}")).json()[0]["delivered"], false);
     }

@@ -50,7 +50,8 @@ async fn options_shape_the_records(fixture: &Fixture, kafka: &Server) {
         fixture.wait_cursor(sink, sequence, u64::from(sequence == 4)).await;
     }
     fixture.field.put("sites:1", "d");
-    fixture.wait_cursor(sink, 5, 0).await;
+    // The new state overtakes the one that is too large, which stays a dead letter.
+    fixture.wait_cursor(sink, 5, 1).await;
     let stored = records(kafka, "by.units");
     assert_eq!((stored.len(), records(kafka, "by.sites").len()), (2, 2));
     let value: Value =

@@ -349,3 +349,36 @@ fn assert_debezium_records_are_valid(fixture: &Fixture, kafka: &Server) {
         records.map(|record| Message::new("debezium-event.json", record)).collect();
     validator.assert_valid(&messages);
 }
+
+#[test]
+fn an_overtaken_state_stays_a_dead_letter_and_its_redrive_ends_with_the_current_state() {
+    run_scenario(1, async |fixture| {
+        let receiver = Receiver::start().await;
+        receiver.reject(Some("poison"));
+        let sink = fixture.webhook(&receiver, "--payload state --omit-before --attempts-max 1");
+        fixture.write(1, "poison");
+        fixture.wait_cursor(&sink, 1, 1).await;
+        fixture.write(1, "good");
+        let status = fixture
+            .until(&sink, "status", |status| status["reason"].to_string().contains("overtaken"))
+            .await;
+        assert_eq!((&status["state"], &status["dead_letters"]), (&json!("refusing"), &json!(1)));
+
+        // A new worker has only the stored dead letter to go by.
+        fixture.pause(&sink).await;
+        receiver.reject(None);
+        fixture.sink(&format!("resume {sink}")).json();
+        fixture.write(1, "newest");
+        fixture.wait_cursor(&sink, 3, 1).await;
+        fixture.sink(&format!("dead-letters redrive {sink} --all")).json();
+        fixture.wait_cursor(&sink, 3, 0).await;
+
+        let (mut events, mut seen) = (receiver.events(), BTreeSet::new());
+        events.retain(|event| seen.insert(text(event, "event_id")));
+        let values: Vec<String> =
+            events.iter().map(|event| text(&event["after"], "value")).collect();
+        assert_eq!(values, ["good", "newest", "poison", "newest"]);
+        assert_eq!((&events[3]["op"], &events[3]["sequence"]), (&json!("snapshot"), &json!(3)));
+        fixture.wait_state(&sink, "running").await;
+    });
+}

@@ -221,6 +221,21 @@ pub(crate) trait Journal: Send + Sync + 'static {
         Ok(query::document(self.view().as_ref(), org, app, key)?.and_then(|head| head.sequence))
     }
 
+    /// Returns a document as a snapshot, or as a tombstone if it is deleted.
+    fn document(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        key: &DocumentKey,
+    ) -> Result<Option<JournaledEvent>, ReadError> {
+        crate::content::document(self.view().as_ref(), org, app, key)
+    }
+
+    /// Whether a sink was created before the cluster had version 9.
+    fn predates_version_9(&self, sink: &Sink) -> Result<bool, ReadError> {
+        Ok(sink.created_at < query::bound_ids_from(self.view().as_ref())?)
+    }
+
     /// Returns the record of what a sink lacks; `None` before cluster version 9.
     fn coverage(&self, sink: &Sink) -> Result<Option<Coverage>, ReadError>;
 

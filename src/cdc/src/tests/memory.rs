@@ -12,7 +12,7 @@ use peat_gateway_state::command::{
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
-    CURSOR_RANGES_MAX, Coverage, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind,
+    CURSOR_RANGES_MAX, Coverage, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind, Images,
     JournalEvent, Relocation, Sink, SinkFilter, SinkHistory, SinkKind, event_id,
 };
 use peat_gateway_state::{ReadError, Reader, Rejection, RejectionKind};
@@ -44,6 +44,8 @@ pub(crate) struct State {
     pub(crate) events: Vec<JournaledEvent>,
     pub(crate) last: u64,
     pub(crate) trimmed: u64,
+    /// The images of new events.
+    pub(crate) images: Option<Images>,
     document_sequences: BTreeMap<String, u64>,
     pub(crate) sinks: BTreeMap<SinkId, Sink>,
     pub(crate) cursors: BTreeMap<SinkId, Cursor>,
@@ -134,7 +136,7 @@ impl MemoryJournal {
                 patches: format!("[{{\n\t\"op\": \"set {sequence}\"}}]").into_bytes(),
                 provenance: None,
                 wrapping: None,
-                images: None,
+                images: state.images.clone(),
             };
             state.events.push(JournaledEvent { sequence, event });
         }
@@ -210,6 +212,7 @@ impl State {
             if let Some((dead_letter, _)) = self.dead_letters.get_mut(&entry.sequence) {
                 dead_letter.state = DeadLetterState::Refused;
                 dead_letter.attempts += entry.attempts;
+                dead_letter.answer = entry.answer;
             }
         }
     }
@@ -346,6 +349,26 @@ impl Journal for MemoryJournal {
     ) -> Result<Option<u64>, ReadError> {
         let state = self.state.lock().unwrap();
         Ok(state.events.iter().rfind(|one| one.event.document == *key).map(|one| one.sequence))
+    }
+
+    fn document(
+        &self,
+        _: &OrgId,
+        _: &AppId,
+        key: &DocumentKey,
+    ) -> Result<Option<JournaledEvent>, ReadError> {
+        Ok(self
+            .state
+            .lock()
+            .unwrap()
+            .events
+            .iter()
+            .rfind(|one| one.event.document == *key)
+            .cloned())
+    }
+
+    fn predates_version_9(&self, _: &Sink) -> Result<bool, ReadError> {
+        Ok(false)
     }
 
     fn coverage(&self, _: &Sink) -> Result<Option<Coverage>, ReadError> {

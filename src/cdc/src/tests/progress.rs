@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use peat_gateway_state::record::{Payload, Sink};
+use peat_gateway_state::command::SinkUpdate;
+use peat_gateway_state::record::{DEAD_LETTERS_MAX, Payload, Sink};
 use tokio::time::{Instant, sleep};
 
 use super::dead_letters::{documents, journal};
@@ -33,6 +34,9 @@ struct Picky {
     limits: DeliveryLimits,
     /// The sequences that it never accepts.
     bad: BTreeSet<u64>,
+    /// The sequences that it accepts only after `recovers_at`.
+    delayed: BTreeSet<u64>,
+    recovers_at: Instant,
     on_content: Fault,
     events_max: usize,
     on_size: Fault,
@@ -64,6 +68,8 @@ impl Picky {
                 batch_bytes: 1 << 20,
             },
             bad: BTreeSet::new(),
+            delayed: BTreeSet::new(),
+            recovers_at: Instant::now(),
             on_content: Fault::Rejects,
             events_max: usize::MAX,
             on_size: Fault::Hangs,
@@ -100,7 +106,11 @@ impl Destination for Picky {
                     ..Failure::new(FailureClass::Transient, "429")
                 });
             }
-            let has_bad = batch.iter().any(|one| self.bad.contains(&one.sequence));
+            let is_delayed =
+                |sequence| Instant::now() < self.recovers_at && self.delayed.contains(sequence);
+            let has_bad = batch
+                .iter()
+                .any(|one| self.bad.contains(&one.sequence) || is_delayed(&one.sequence));
             match (batch.len() > self.events_max)
                 .then_some(self.on_size)
                 .or_else(|| has_bad.then_some(self.on_content))
@@ -141,7 +151,10 @@ async fn deliver(
             "missing {missing:?} at {cursor:?}; {picky:?}"
         );
         // Only later traffic tells an event that causes a timeout from an outage.
-        if took.is_some() && started.elapsed().as_secs() % 10 == 0 {
+        let needs_traffic = took.is_some()
+            || sink.payload == Some(Payload::State)
+                && matches!(picky.on_content, Fault::Hangs | Fault::Disconnects);
+        if needs_traffic && started.elapsed().as_secs() % 10 == 0 {
             journal.append(&documents(&["later"]));
         }
         sleep(Duration::from_secs(1)).await;
@@ -172,6 +185,8 @@ async fn every_acceptable_event_is_delivered_in_order_whatever_else_fails() {
         let leading = 1..=random.u64(..4);
         let picky = Arc::new(Picky {
             bad: (0..random.u64(..4)).map(|_| random.u64(1..=count)).chain(leading).collect(),
+            delayed: (0..random.u64(..4)).map(|_| random.u64(1..=count)).collect(),
+            recovers_at: Instant::now() + Duration::from_secs(random.u64(..120)),
             on_content: FAULTS[random.usize(..4)],
             events_max: if random.bool() { random.usize(1..40) } else { usize::MAX },
             on_size: FAULTS[random.usize(..4)],
@@ -190,12 +205,18 @@ async fn every_acceptable_event_is_delivered_in_order_whatever_else_fails() {
         let others: Vec<u64> =
             (1..=count + 1).filter(|sequence| !wanted.contains(sequence)).collect();
         assert_eq!((picky.accepted(), dead_letters(&journal)), (wanted, others), "{picky:?}");
-        let mut newest = BTreeMap::new();
-        for sequence in &picky.log.lock().unwrap().accepted {
-            let previous = newest.insert(&names[*sequence as usize - 1], *sequence);
-            assert!(previous <= Some(*sequence), "{sequence} follows {previous:?}");
-        }
+        assert_ordered(&picky, &names);
     }
+}
+
+/// Checks that no document went back, and returns the last accepted sequence of each.
+fn assert_ordered<'n>(picky: &Picky, names: &'n [String]) -> BTreeMap<&'n String, u64> {
+    let mut newest = BTreeMap::new();
+    for sequence in &picky.log.lock().unwrap().accepted {
+        let previous = newest.insert(&names[*sequence as usize - 1], *sequence);
+        assert!(previous <= Some(*sequence), "{sequence} follows {previous:?}");
+    }
+    newest
 }
 
 fn append_distinct(journal: &MemoryJournal, count: u64) -> BTreeSet<u64> {
@@ -225,18 +246,101 @@ async fn a_rate_limit_is_used_but_rarely_exceeded() {
     );
 }
 
+/// Returns a journal with one event for each of the names, and its sink with the payload `state`.
+fn states(names: &[String]) -> (Arc<MemoryJournal>, Sink) {
+    let (journal, sink) = journal();
+    journal.state.lock().unwrap().images = Some(Default::default());
+    journal.append(names);
+    (journal, Sink { payload: Some(Payload::State), ..sink })
+}
+
+/// A newer state once deleted its document's dead letters, so that a rejection that ended lost valid events.
 #[tokio::test(start_paused = true)]
-async fn a_newer_state_supersedes_a_rejected_one() {
-    for (bad, left) in [(&[2][..], &[][..]), (&[2, 3], &[]), (&[2, 3, 4], &[4])] {
-        let (journal, sink) = journal();
-        let sink = Sink { payload: Some(Payload::State), ..sink };
-        journal.append(&documents(&["a", "b", "b", "b", "a"]));
-        for one in &mut journal.state.lock().unwrap().events {
-            one.event.images = Some(Default::default());
-        }
+async fn every_state_is_delivered_or_stays_a_dead_letter_and_the_newest_arrives_last() {
+    let mut random = seeded_rng("states");
+    for _ in 0..60 {
+        let count = random.u64(8..60);
+        let names = (0..count).map(|_| format!("units:{}", random.u8(..6)));
+        let names: Vec<String> = names.chain(documents(&["units:last"])).collect();
+        let (journal, sink) = states(&names);
+        let (lanes, batch_events) = [(1, 16), (4, 50), (256, 1)][random.usize(..3)];
+        let (share, seconds) = (random.f64(), [25, random.u64(..300)][random.usize(..2)]);
+        let picky = Arc::new(Picky {
+            bad: (0..random.u64(..3)).map(|_| random.u64(1..=count)).collect(),
+            delayed: (1..=count).filter(|_| random.f64() < share).collect(),
+            recovers_at: Instant::now() + Duration::from_secs(seconds),
+            on_content: FAULTS[random.usize(..4)],
+            ..Picky::new(lanes, batch_events)
+        });
+        let all: BTreeSet<u64> = (1..=count + 1).collect();
+        let latest: BTreeMap<&String, u64> = names.iter().zip(1..).collect();
+        // After a longer rejection, a newer state may have overtaken a delayed one.
+        let must_arrive = |sequence: &u64| {
+            seconds <= 25
+                || !picky.delayed.contains(sequence)
+                || latest.values().any(|one| one == sequence)
+        };
+        let wanted = all.difference(&picky.bad).copied().filter(must_arrive).collect();
+
+        deliver(&journal, &sink, &picky, &wanted).await;
+
+        let missing = &all - &picky.accepted();
+        assert_eq!(dead_letters(&journal), Vec::from_iter(missing.clone()), "{picky:?}");
+        let mut newest = assert_ordered(&picky, &names);
+
+        // The destination is fixed, and another worker handles the redrive.
+        let fixed = Arc::new(Picky::new(lanes, batch_events));
+        journal.redrive(&[]);
+        deliver(&journal, &sink, &fixed, &missing).await;
+        let log = fixed.log.lock().unwrap();
+        newest
+            .extend(log.accepted.iter().filter_map(|at| Some((names.get(*at as usize - 1)?, *at))));
+        assert_eq!((newest, dead_letters(&journal)), (latest, Vec::new()), "{picky:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_rejection_of_a_document_ends_with_all_of_its_states_in_order() {
+    let names = documents(&["a", "b"].repeat(50));
+    let (journal, sink) = states(&names);
+    let picky = Arc::new(Picky {
+        delayed: (1..=100).step_by(2).collect(),
+        recovers_at: Instant::now() + Duration::from_secs(200),
+        ..Picky::new(1, 16)
+    });
+    deliver(&journal, &sink, &picky, &(1..=100).collect()).await;
+    assert_ordered(&picky, &names);
+}
+
+#[tokio::test(start_paused = true)]
+async fn newer_states_overtake_a_bad_one_which_no_later_worker_retries() {
+    for bad in [&[2][..], &[2, 3]] {
+        let (journal, sink) = states(&documents(&["a", "b", "b", "b", "a"]));
         let picky = Arc::new(Picky { bad: bad.iter().copied().collect(), ..Picky::new(1, 16) });
         let wanted = (1..=5).filter(|sequence| !bad.contains(sequence)).collect();
-        deliver(&journal, &sink, &picky, &wanted).await;
-        assert_eq!(dead_letters(&journal), left, "{bad:?}");
+        let took = deliver(&journal, &sink, &picky, &wanted).await;
+        assert!(took < Duration::from_secs(45), "{took:?}");
+
+        let fixed = Arc::new(Picky::new(1, 16));
+        let run =
+            Run::with_policy(&journal, &sink, Arc::clone(&fixed) as _, RetryPolicy::default());
+        let next = journal.append(&documents(&["b"]));
+        sleep(Duration::from_secs(600)).await;
+        run.stop().await;
+        assert!(fixed.accepted().contains(&next));
+        assert_eq!(dead_letters(&journal), bad);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backlog_of_states_behind_a_bad_one_does_not_suspend_the_sink() {
+    let count = DEAD_LETTERS_MAX + 100;
+    let mut names = vec!["b".to_owned(); count as usize];
+    names[1] = "a".to_owned();
+    let (journal, sink) = states(&names);
+    let picky = Arc::new(Picky { bad: [1].into(), ..Picky::new(1, 16) });
+    deliver(&journal, &sink, &picky, &(2..=count).collect()).await;
+    assert_eq!(dead_letters(&journal), [1]);
+    let reports = &journal.state.lock().unwrap().reports;
+    assert!(!reports.iter().any(|report| matches!(report, SinkUpdate::Halted { .. })));
 }

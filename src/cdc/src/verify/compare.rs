@@ -18,6 +18,7 @@ use super::job::Verification;
 use super::replicas::{self, Replica, State};
 use super::{DocumentId, Error};
 use crate::content;
+use crate::dead_letters::overtaking::is_overtaken;
 
 /// Number of head records read per scan.
 const SCAN_DOCUMENTS_MAX: usize = 1000;
@@ -25,7 +26,7 @@ const SCAN_DOCUMENTS_MAX: usize = 1000;
 /// How far delivery had progressed in some view.
 pub(super) struct Delivered {
     pub(super) cursor: Cursor,
-    /// The documents that have dead letters.
+    /// The documents that have dead letters, other than overtaken ones.
     pub(super) blocked: BTreeSet<DocumentId>,
 }
 
@@ -77,7 +78,8 @@ impl Verification {
         if query::sink(view, org, id)?.ok_or(Error::Deleted)?.revision != self.sink.revision {
             return Err(Error::Changed);
         }
-        let letters = query::dead_letters(view, org, id, None, usize::MAX)?;
+        let mut letters = query::dead_letters(view, org, id, None, usize::MAX)?;
+        letters.retain(|letter| !is_overtaken(letter));
         Ok(Delivered {
             cursor: query::cursor(view, org, id)?.unwrap_or_default(),
             blocked: letters.into_iter().map(|letter| (letter.app_id, letter.document)).collect(),

@@ -226,13 +226,10 @@ impl<J: Journal> Worker<J> {
         // A dead letter is retried on its own schedule anyway.
         let returns = delivery.is_retried_letter()
             && (failure.class == FailureClass::Rejected
-                || self.dead_letters.queue.is_automatic(delivery.sequence));
+                || !failure.is_rate_limit()
+                    && self.dead_letters.queue.is_automatic(delivery.sequence));
         let is_bad = is_suspect && self.evidence.is_bad(lane);
-        // The verdict on a document's earlier state stands until a later one is accepted.
-        let replaces = failure.class == FailureClass::Rejected
-            && self.dead_letters.queue.is_superseded_by(delivery);
         returns
-            || replaces
             || match self.sink.attempts_max.filter(|_| !failure.is_rate_limit()) {
                 Some(attempts_max) => {
                     failures >= attempts_max || is_bad && failure.class == FailureClass::Rejected
@@ -266,10 +263,13 @@ impl<J: Journal> Worker<J> {
         let queue = &mut self.dead_letters.queue;
         let is_repeated = queue.is_automatic(delivery.sequence);
         if delivery.is_retried_letter() {
-            queue.record_rejected(delivery.sequence, attempts, failure);
+            let sequence = queue.take_restated(delivery).unwrap_or(delivery.sequence);
+            let may_be_outage = failure.class == FailureClass::Down
+                && self.failed_attempts > 1
+                && self.progress.oldest_observed_at().is_some();
+            queue.record_rejected(sequence, attempts, failure, may_be_outage);
         } else {
             queue.dead_letter(delivery, attempts, Some(failure));
-            queue.supersede(delivery, delivery.sequence.saturating_sub(1));
             if queue.blocks(delivery) {
                 let queued = self.lanes.remove_document(lane, delivery);
                 queued.iter().for_each(|waiting| queue.dead_letter(waiting, 0, None));
@@ -284,7 +284,7 @@ impl<J: Journal> Worker<J> {
             let (app, document) = (&delivery.app, &delivery.document);
             tracing::warn!(
                 %org, %sink, sequence, %app, %document, attempts, %failure,
-                "event moved to the dead-letter queue; it is retried until it is accepted or discarded"
+                "event moved to the dead-letter queue; it stays there until it is accepted or discarded"
             );
         }
     }

@@ -14,6 +14,7 @@ pub(super) mod failures;
 mod lookahead;
 mod monitoring;
 mod probes;
+mod restatement;
 mod spans;
 mod submission;
 
@@ -394,10 +395,9 @@ impl<J: Journal> Worker<J> {
             }
             match (delivery.is_backfill(), delivery.is_letter) {
                 (true, _) => self.backfill.settle(delivery.sequence),
-                (false, true) => self.dead_letters.queue.record_delivered(delivery.sequence),
+                (false, true) => self.settle_dead_letter(delivery),
                 (false, false) => self.progress.acknowledge(delivery.sequence),
             }
-            self.dead_letters.queue.supersede(delivery, delivery.sequence);
         }
         self.lanes.complete(lane, &batch);
         self.last_accepted = batch.pop().map(|last| (last, now));

@@ -16,8 +16,16 @@ impl<J: Journal> Worker<J> {
         if self.evidence.presume_bad(self.policy.overlap_wait) {
             self.release_held();
         }
-        self.dead_letters.queue.retry_due(unix_ms());
+        self.dead_letters.queue.retry_due();
+        if self.is_queue_full() {
+            self.dead_letters.queue.start_passes();
+        }
         self.measure();
+    }
+
+    fn is_queue_full(&self) -> bool {
+        let blocked = self.pending.front().filter(|next| self.dead_letters.queue.blocks(next));
+        self.dead_letters.is_full(blocked.map(|next| next.body.len()).or(self.blocked_event_bytes))
     }
 
     fn measure(&self) {
@@ -33,11 +41,7 @@ impl<J: Journal> Worker<J> {
             }
             Err(error) => tracing::error!(%error, "failed to read the journal bounds"),
         }
-        let blocked = self.pending.front().filter(|next| self.dead_letters.queue.blocks(next));
-        if self
-            .dead_letters
-            .is_full(blocked.map(|next| next.body.len()).or(self.blocked_event_bytes))
-        {
+        if self.is_queue_full() {
             self.attempt_log.halt(HaltCause::LettersFull);
         }
         let waiting = self.pending.front().map(|delivery| delivery.observed_at);

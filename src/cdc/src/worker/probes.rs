@@ -97,11 +97,11 @@ impl<J: Journal> Worker<J> {
     }
 
     /// Repeats the last accepted event, if a newer state waits behind a held one and nothing else can be tried. The
-    /// newer state can't be the probe, because its success would drop an event that only an outage had failed.
+    /// newer state can't be the probe, because its success would overtake an event that only an outage had failed.
     fn probe_behind(&mut self) {
         let has_newer = |lane: &usize| self.lanes.queued(*lane) > 1;
         let is_useful = self.probes.ahead.is_empty()
-            && self.dead_letters.queue.supersedes()
+            && self.dead_letters.queue.has_states()
             && self.probes.held.iter().any(has_newer);
         let is_due =
             |(_, at): &&(_, Instant)| is_useful && at.elapsed() >= self.policy.overlap_wait;

@@ -14,7 +14,8 @@ use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply, org_id};
 
 const DEAD_LETTER_ADVICE: &str = "fix the destination; dead letters are retried automatically, at least once \
-                                  an hour, or you can redrive them now or discard them";
+                                  an hour, unless a newer state has overtaken them; you can also redrive them \
+                                  now or discard them";
 
 /// A sink's delivery progress.
 #[derive(Clone, Debug, PartialEq, Eq)]

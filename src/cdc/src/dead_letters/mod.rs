@@ -10,18 +10,19 @@
 //! for redelivery, and which results haven't been reported. An event remains outstanding until the cluster
 //! has stored its dead letter. A rejected dead letter is also retried without a redrive, at growing intervals that
 //! follow from its stored times.
-//!
-//! With the payload `state`, a document's dead letter blocks nothing. Its next event supersedes it, once that event is
-//! delivered or is a dead letter itself.
+
+pub(crate) mod overtaking;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{DeadLetterReport, REPORT_ENTRIES_MAX, RejectedEvent};
+use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{
     DeadLetter, DeadLetterCount, DeadLetterState, DeliveryOrder, Payload, Sink,
 };
+use tokio::time::Instant;
 
 use super::attempt_log::truncate;
 use super::journal::UnjournaledEvents;
@@ -34,13 +35,17 @@ use super::sinks::{Delivery, Failure};
 #[derive(Default)]
 pub(crate) struct DeadLetters {
     order: DeliveryOrder,
-    /// Whether each event makes the earlier ones of its document obsolete.
-    supersedes: bool,
-    /// Dead letters that were superseded before the cluster had stored them.
-    obsolete: BTreeSet<u64>,
+    /// Whether each event has its whole document.
+    has_states: bool,
+    clock: Clock,
     policy: RetryPolicy,
     entries: BTreeMap<u64, DeadLetterEntry>,
+    /// Each document's dead letters, except for the overtaken ones.
     documents: HashMap<DocumentId, BTreeSet<u64>>,
+    /// The dead letter that each running [pass](overtaking) has reached.
+    turns: HashMap<DocumentId, u64>,
+    /// The dead letter that each restatement in flight belongs to, by event ID.
+    restatements: HashMap<Hash32, u64>,
     bytes: u64,
     /// The sequences of the dead letters that are ready for redelivery.
     ready: BTreeSet<u64>,
@@ -57,6 +62,28 @@ struct DeadLetterEntry {
     created_at: u64,
     /// When the event was last rejected, in Unix ms.
     rejected_at: u64,
+    /// The last rejection, as it is stored.
+    rejection: RejectedEvent,
+    /// Whether newer states may overtake it without the usual delay.
+    is_urgent: bool,
+}
+
+/// Unix time that advances with the runtime's clock, so that a step of the system's clock doesn't move retries.
+struct Clock {
+    started: Instant,
+    started_ms: u64,
+}
+
+impl Default for Clock {
+    fn default() -> Self {
+        Self { started: Instant::now(), started_ms: unix_ms() }
+    }
+}
+
+impl Clock {
+    fn now(&self) -> u64 {
+        self.started_ms + milliseconds(self.started.elapsed())
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,9 +103,9 @@ impl DeadLetters {
     /// Builds the set from the dead letters stored in the cluster.
     pub(crate) fn new(sink: &Sink, policy: RetryPolicy, stored: Vec<DeadLetter>) -> Self {
         // If the filter omits some kinds of events, the next one may never be delivered.
-        let supersedes = sink.payload == Some(Payload::State) && sink.filter.kinds.is_none();
+        let has_states = sink.payload == Some(Payload::State) && sink.filter.kinds.is_none();
         let mut queue =
-            Self { order: sink.order.unwrap_or_default(), supersedes, policy, ..Self::default() };
+            Self { order: sink.order.unwrap_or_default(), has_states, policy, ..Self::default() };
         queue.replace(stored);
         queue
     }
@@ -90,36 +117,16 @@ impl DeadLetters {
 
     /// Whether an event is blocked by a dead letter of the same document.
     pub(crate) fn blocks(&self, delivery: &Delivery) -> bool {
-        self.order == DeliveryOrder::Strict && !self.supersedes && self.has_document(delivery)
+        self.order == DeliveryOrder::Strict && self.has_document(delivery)
     }
 
-    /// Whether each event makes the earlier ones of its document obsolete.
-    pub(crate) fn supersedes(&self) -> bool {
-        self.supersedes
-    }
-
-    /// Whether an event takes the place of a dead letter.
-    pub(crate) fn is_superseded_by(&self, delivery: &Delivery) -> bool {
-        self.supersedes && self.has_document(delivery)
+    /// Whether each event has its whole document, so that the destination can apply it without the earlier ones.
+    pub(crate) fn has_states(&self) -> bool {
+        self.has_states
     }
 
     fn has_document(&self, delivery: &Delivery) -> bool {
         !self.documents.is_empty() && self.documents.contains_key(&document(delivery))
-    }
-
-    /// Removes the dead letters up to sequence `through` that a settled event has made obsolete.
-    pub(crate) fn supersede(&mut self, by: &Delivery, through: u64) {
-        if !self.is_superseded_by(by) {
-            return;
-        }
-        let earlier =
-            self.documents.get(&document(by)).into_iter().flat_map(|all| all.range(..=through));
-        for sequence in earlier.copied().collect::<Vec<_>>() {
-            match self.entries.get(&sequence).map(|entry| entry.stage) {
-                Some(Stage::Pending(_)) => drop(self.obsolete.insert(sequence)),
-                _ => self.record_delivered(sequence),
-            }
-        }
     }
 
     /// Whether the dead-letter queue has room for another event of this size.
@@ -137,8 +144,9 @@ impl DeadLetters {
     ) {
         let state = if attempts > 0 { DeadLetterState::Refused } else { DeadLetterState::Due };
         let (sequence, bytes) = (delivery.sequence, delivery.body.len() as u64);
-        let (stage, now) = (Stage::Pending(state), unix_ms());
-        self.report.set_aside.push(report_entry(sequence, attempts, failure));
+        let (stage, now) = (Stage::Pending(state), self.clock.now());
+        let rejection = report_entry(sequence, attempts, failure);
+        self.report.set_aside.push(rejection.clone());
         // A backfill's snapshot has the sequence of its document's latest event. The report only acknowledges it.
         if self.contains(sequence) {
             return;
@@ -151,23 +159,37 @@ impl DeadLetters {
                 stage,
                 created_at: now,
                 rejected_at: now,
+                rejection,
+                is_urgent: false,
             },
         );
         self.unjournaled.extend(delivery.unjournalled.clone().map(|event| (sequence, event)));
     }
 
-    /// Marks the rejected dead letters as ready whose automatic retry is due at `now`, in Unix ms.
-    pub(crate) fn retry_due(&mut self, now: u64) {
+    /// Marks the rejected dead letters as ready whose automatic retry is due.
+    pub(crate) fn retry_due(&mut self) {
+        let now = self.clock.now();
         for (sequence, entry) in &self.entries {
+            let may_retry = entry.stage == Stage::Stored(DeadLetterState::Refused)
+                && (self.order == DeliveryOrder::Relaxed
+                    || self.next_of(&entry.document) == Some(*sequence));
+            if !may_retry {
+                continue;
+            }
             let age = Duration::from_millis(entry.rejected_at.saturating_sub(entry.created_at));
-            let is_due = entry.stage == Stage::Stored(DeadLetterState::Refused)
-                && now >= entry.rejected_at + milliseconds(self.policy.dead_letter_delay(age));
-            let is_next =
-                || self.documents.get(&entry.document).and_then(BTreeSet::first) == Some(sequence);
-            if is_due && (self.order == DeliveryOrder::Relaxed || is_next()) {
+            let delay = match self.has_waiting_state(&entry.document) {
+                true => self.policy.dead_letter_min,
+                false => self.policy.dead_letter_delay(age),
+            };
+            if now >= entry.rejected_at + milliseconds(delay) {
                 self.ready.insert(*sequence);
             }
         }
+    }
+
+    /// Returns the only dead letter of a document that may be tried now, in strict order.
+    fn next_of(&self, document: &DocumentId) -> Option<u64> {
+        self.turns.get(document).or_else(|| self.documents.get(document)?.first()).copied()
     }
 
     /// Whether a dead letter is being retried automatically.
@@ -187,7 +209,12 @@ impl DeadLetters {
         for sequence in &taken {
             self.ready.remove(sequence);
             if let Some(entry) = self.entries.get_mut(sequence) {
-                let is_automatic = entry.stage == Stage::Stored(DeadLetterState::Refused);
+                // Retrying until a rejection ends would overtake dead letters that are acceptable by then.
+                let would_overtake = self.turns.get(&entry.document) == Some(sequence)
+                    && self.documents.get(&entry.document).and_then(BTreeSet::first)
+                        != Some(sequence);
+                let is_automatic =
+                    would_overtake || entry.stage == Stage::Stored(DeadLetterState::Refused);
                 entry.stage = Stage::InFlight { is_automatic };
             }
         }
@@ -204,7 +231,20 @@ impl DeadLetters {
     /// Records that the destination accepted a redriven event.
     pub(crate) fn record_delivered(&mut self, sequence: u64) {
         self.report.delivered.push(sequence);
+        if let Some(entry) = self.entries.get(&sequence).filter(|entry| !entry.is_overtaken()) {
+            self.pass_delivered(&entry.document.clone(), sequence);
+        }
         self.remove(sequence);
+    }
+
+    /// Records that a dead letter stays in flight until this restatement is settled.
+    pub(crate) fn record_restatement(&mut self, sequence: u64, restatement: &Delivery) {
+        self.restatements.insert(restatement.event_id, sequence);
+    }
+
+    /// Returns the dead letter that a settled event belongs to, if it is a restatement.
+    pub(crate) fn take_restated(&mut self, delivery: &Delivery) -> Option<u64> {
+        self.restatements.remove(&delivery.event_id)
     }
 
     /// Removes a dead letter that an operator discarded.
@@ -212,12 +252,25 @@ impl DeadLetters {
         self.remove(sequence);
     }
 
-    /// Records that the destination rejected a redriven event.
-    pub(crate) fn record_rejected(&mut self, sequence: u64, attempts: u32, failure: &Failure) {
-        self.report.refused.push(report_entry(sequence, attempts, Some(failure)));
-        if let Some(entry) = self.entries.get_mut(&sequence) {
-            entry.stage = Stage::Stored(DeadLetterState::Refused);
-            entry.rejected_at = unix_ms();
+    /// Records that the destination rejected a redriven event, or failed on it during what `may_be_outage`.
+    pub(crate) fn record_rejected(
+        &mut self,
+        sequence: u64,
+        attempts: u32,
+        failure: &Failure,
+        may_be_outage: bool,
+    ) {
+        let Some(entry) = self.entries.get_mut(&sequence) else { return };
+        let (document, is_overtaken) = (entry.document.clone(), entry.is_overtaken());
+        entry.stage = Stage::Stored(DeadLetterState::Refused);
+        entry.rejected_at = self.clock.now();
+        entry.rejection = report_entry(sequence, attempts, Some(failure));
+        if is_overtaken {
+            entry.mark_overtaken();
+        }
+        self.report.refused.push(entry.rejection.clone());
+        if !is_overtaken {
+            self.pass_rejected(&document, sequence, may_be_outage);
         }
     }
 
@@ -258,9 +311,6 @@ impl DeadLetters {
     pub(crate) fn record_committed(&mut self, report: &DeadLetterReport) {
         for RejectedEvent { sequence, .. } in &report.set_aside {
             self.unjournaled.remove(sequence);
-            if self.obsolete.remove(sequence) {
-                self.record_delivered(*sequence);
-            }
             let Some(entry) = self.entries.get_mut(sequence) else { continue };
             if let Stage::Pending(state) = entry.stage {
                 entry.stage = Stage::Stored(state);
@@ -287,34 +337,45 @@ impl DeadLetters {
         self.ready.clear();
         self.bytes = 0;
         for stored in stored.into_iter().filter(|entry| !delivered.contains(&entry.sequence)) {
-            let known = before.remove(&stored.sequence);
-            let (created_at, rejected_at) = match &known {
-                Some(entry) => (entry.created_at, entry.rejected_at),
-                None => (stored.set_aside_at, stored.refused_at.unwrap_or(stored.set_aside_at)),
-            };
-            let stage = match known.map(|entry| entry.stage) {
-                Some(stage @ Stage::InFlight { .. }) => stage,
-                _ if rejected.contains(&stored.sequence) => Stage::Stored(DeadLetterState::Refused),
-                _ => Stage::Stored(stored.state),
-            };
-            let document = (stored.app_id, stored.document);
-            self.insert(
-                stored.sequence,
-                DeadLetterEntry { document, bytes: stored.bytes, stage, created_at, rejected_at },
-            );
+            let sequence = stored.sequence;
+            let state =
+                if rejected.contains(&sequence) { DeadLetterState::Refused } else { stored.state };
+            let mut entry = before.remove(&sequence).unwrap_or_else(|| DeadLetterEntry {
+                document: (stored.app_id, stored.document),
+                bytes: stored.bytes,
+                stage: Stage::Stored(state),
+                created_at: stored.set_aside_at,
+                rejected_at: stored.refused_at.unwrap_or(stored.set_aside_at),
+                rejection: RejectedEvent {
+                    answer: stored.answer,
+                    answer_headers: stored.answer_headers,
+                    ..report_entry(sequence, stored.attempts, None)
+                },
+                is_urgent: false,
+            });
+            entry.bytes = stored.bytes;
+            if !matches!(entry.stage, Stage::InFlight { .. }) {
+                entry.stage = Stage::Stored(state);
+            }
+            self.insert(sequence, entry);
         }
         // A dead letter that the cluster doesn't have was discarded, unless it hasn't been reported yet.
         before.retain(|_, entry| matches!(entry.stage, Stage::Pending(_)));
         for (sequence, entry) in before {
             self.insert(sequence, entry);
         }
+        self.turns.retain(|_, sequence| self.entries.contains_key(sequence));
         let documents: Vec<DocumentId> = self.documents.keys().cloned().collect();
         documents.iter().for_each(|document| self.mark_ready(document));
     }
 
     fn insert(&mut self, sequence: u64, entry: DeadLetterEntry) {
         self.bytes += entry.bytes;
-        self.documents.entry(entry.document.clone()).or_default().insert(sequence);
+        if !entry.is_overtaken() {
+            self.documents.entry(entry.document.clone()).or_default().insert(sequence);
+        } else if entry.stage == Stage::Stored(DeadLetterState::Due) {
+            self.ready.insert(sequence);
+        }
         self.entries.insert(sequence, entry);
     }
 
@@ -322,6 +383,9 @@ impl DeadLetters {
         let Some(entry) = self.entries.remove(&sequence) else { return };
         self.bytes -= entry.bytes;
         self.ready.remove(&sequence);
+        if self.turns.get(&entry.document) == Some(&sequence) {
+            self.turns.remove(&entry.document);
+        }
         if let Some(sequences) = self.documents.get_mut(&entry.document) {
             sequences.remove(&sequence);
             if sequences.is_empty() {
@@ -331,8 +395,13 @@ impl DeadLetters {
         self.mark_ready(&entry.document);
     }
 
-    /// Marks a document's due dead letters as ready: only the first in strict order, otherwise all of them.
+    /// Marks a document's due dead letters as ready: only the next in strict order, otherwise all of them.
     fn mark_ready(&mut self, document: &DocumentId) {
+        if let Some(turn) = self.turns.get(document) {
+            let is_stored =
+                self.entries.get(turn).is_some_and(|entry| matches!(entry.stage, Stage::Stored(_)));
+            return self.ready.extend(is_stored.then_some(turn));
+        }
         let Some(sequences) = self.documents.get(document) else { return };
         let limit = match self.order {
             DeliveryOrder::Strict => 1,
