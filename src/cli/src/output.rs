@@ -83,49 +83,22 @@ fn table_of(columns: &[Column], rows: &[Value], render: fn(&Value, &str) -> Stri
     text
 }
 
-/// API fields that contain a timestamp in Unix milliseconds.
-const TIMESTAMP_FIELDS: &[&str] = &[
-    "admitted_at",
-    "began_at",
-    "clock_ms",
-    "contacted_at",
-    "created_at",
-    "expires_at",
-    "ended_at",
-    "failed_at",
-    "finished_at",
-    "last_modified",
-    "last_seen",
-    "connected_since",
-    "next_at",
-    "saved_at",
-    "set_at",
-    "api_certificate_expires_at",
-    "peer_certificate_expires_at",
-    "last_used_at",
-    "next_try_at",
-    "observed_at",
-    "off_at",
-    "refused_at",
-    "removed_at",
-    "requested_at",
-    "revoked_at",
-    "set_aside_at",
-    "signed_at",
-    "since",
-    "started_at",
-    "timestamp_ms",
-    "trusted_until",
-    "unsigned_until",
-    "updated_at",
-];
+/// Whether an API field contains a timestamp in Unix milliseconds.
+fn is_timestamp(field: &str) -> bool {
+    match field {
+        // An entry's number, and a count.
+        "broken_at" | "looked_at" => false,
+        "clock_ms" | "last_modified" | "last_seen" | "since" | "timestamp_ms" => true,
+        _ => ["_at", "_since", "_until"].iter().any(|suffix| field.ends_with(suffix)),
+    }
+}
 
 /// Renders a field for a table, formatting timestamps as dates and certificate lifetimes as durations.
 fn field_cell(record: &Value, pointer: &str) -> String {
     let value = record.pointer(pointer);
     let name = pointer.rsplit('/').next().unwrap_or_default();
     match value.and_then(Value::as_u64) {
-        Some(ms) if TIMESTAMP_FIELDS.contains(&name) => format_timestamp(ms),
+        Some(ms) if is_timestamp(name) => format_timestamp(ms),
         Some(ms) if matches!(name, "certificate_validity_ms" | "trust_ms") => format_duration(ms),
         Some(ms @ 1..) if name == "grace_ms" => format_duration(ms),
         _ => replace_invisible(&words::of_field(name, value.unwrap_or(&Value::Null))),
@@ -174,8 +147,8 @@ mod tests {
 
     #[test]
     fn tables_show_timestamps_as_dates_and_json_keeps_them_raw() {
-        let row = json!({"created_at": 1_767_225_600_000_u64, "looked_at": 7, "expires_at": 0});
-        let columns = [("MADE", "/created_at"), ("SEEN", "/looked_at"), ("ENDS", "/expires_at")];
+        let row = json!({"recorded_at": 1_767_225_600_000_u64, "looked_at": 7, "expires_at": 0});
+        let columns = [("MADE", "/recorded_at"), ("SEEN", "/looked_at"), ("ENDS", "/expires_at")];
         let text = table(&columns, std::slice::from_ref(&row));
         assert_eq!(text, "MADE                  SEEN  ENDS\n2026-01-01T00:00:00Z  7     never\n");
         assert!(rows(Format::Json, &columns, &[row]).contains("1767225600000"));
