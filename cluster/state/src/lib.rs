@@ -31,6 +31,7 @@ pub mod command;
 mod compat;
 pub mod hash;
 pub mod ids;
+pub mod internal;
 pub mod keys;
 pub mod outcome;
 pub mod query;
@@ -52,4 +53,4 @@ pub use crate::compat::root::*;
 ///
 /// A command newer than the cluster version is never proposed, and the cluster version never exceeds the
 /// lowest member's. A data directory from a newer cluster is rejected at startup. See [`command::version`].
-pub const VERSION: u16 = 9;
+pub const VERSION: u16 = 10;

@@ -7,6 +7,7 @@ pub mod audit;
 mod compat;
 pub mod derived_names;
 pub mod exact_json;
+pub mod internal;
 pub mod invisible_chars;
 pub mod join;
 pub mod query;

@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 
 use super::bearer::bearer;
 use super::client_certificate::ClientChain;
-use super::request::{Body, FromBody, OptionalBody, WriteRequest};
+use super::request::{Body, FromBody, TolerantBody, WriteRequest};
 use crate::convert::applicant::{evidence, signature};
 use crate::convert::certificates::public_key;
 
@@ -42,14 +42,17 @@ impl FromBody for EnrollRequest {
             Ok(Body(body)) => return Ok(Self::Signed(Box::new(body))),
             Err(error) => error,
         };
-        let fields = OptionalBody::<BTreeMap<String, IgnoredAny>>::read(headers, bytes);
-        let is_unsigned = fields.is_ok_and(|OptionalBody(fields)| {
+        if bytes.trim_ascii().is_empty() {
+            return Ok(Self::Unsigned(UnsignedBody::default()));
+        }
+        let fields = TolerantBody::<BTreeMap<String, IgnoredAny>>::read(headers, bytes);
+        let is_unsigned = fields.is_ok_and(|TolerantBody(fields)| {
             !fields.contains_key("signature") && !fields.contains_key("timestamp_ms")
         });
         if !is_unsigned {
             return Err(error);
         }
-        OptionalBody::read(headers, bytes).map(|OptionalBody(body)| Self::Unsigned(body))
+        TolerantBody::read(headers, bytes).map(|TolerantBody(body)| Self::Unsigned(body))
     }
 }
 

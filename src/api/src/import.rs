@@ -6,7 +6,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Body, WriteRequest};
+use super::request::{TolerantBody, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -26,9 +26,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 )]
 async fn import_records(
     State(api): State<Api>,
-    request: WriteRequest<Body<ImportBatch>>,
+    request: WriteRequest<TolerantBody<ImportBatch>>,
 ) -> HandlerResult<Vec<ImportResult>> {
-    let Body(batch) = request.body;
+    let TolerantBody(batch) = request.body;
     let reply = api.service.imports.import(&request.call, batch).await?;
     Ok(ApiResponse::of(reply, |results| results))
 }

@@ -9,6 +9,7 @@ use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, header};
 use http_body_util::LengthLimitError;
+use peat_gateway_api_types::internal::Strict;
 use peat_gateway_api_types::query::{ConsistencyQuery, MinIndexQuery, ReadConsistency};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::limits::BODY_BYTES_MAX;
@@ -151,10 +152,19 @@ impl FromBody for Empty {
     }
 }
 
-/// A JSON body.
+/// A JSON body without unknown fields.
 pub(super) struct Body<T>(pub(super) T);
 
 impl<T: DeserializeOwned> FromBody for Body<T> {
+    fn read(headers: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
+        TolerantBody::read(headers, bytes).map(|TolerantBody(Strict(value))| Self(value))
+    }
+}
+
+/// A JSON body that may have unknown fields where its type ignores them, for a route that was released that way.
+pub(super) struct TolerantBody<T>(pub(super) T);
+
+impl<T: DeserializeOwned> FromBody for TolerantBody<T> {
     fn read(headers: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
         if !is_json(headers) {
             return Err(Error::new(

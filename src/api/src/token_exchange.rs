@@ -19,7 +19,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::enrollment::check_not_denied;
 use super::problem::{Failed, Failure};
-use super::request::{Body, FromBody, Ids, WriteRequest, is_json};
+use super::request::{FromBody, Ids, TolerantBody, WriteRequest, is_json};
 use super::request_context::RequestContext;
 use super::response::{ApiResponse, HandlerResult};
 use crate::convert::token_exchange::{
@@ -37,7 +37,7 @@ struct Form<T>(T);
 impl<T: DeserializeOwned> FromBody for Form<T> {
     fn read(headers: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
         if is_json(headers) {
-            return Body::read(headers, bytes).map(|Body(value)| Self(value));
+            return TolerantBody::read(headers, bytes).map(|TolerantBody(value)| Self(value));
         }
         let pairs = form_urlencoded::parse(bytes).filter(|(_, value)| !value.is_empty());
         let read = T::deserialize(MapDeserializer::<_, FormError>::new(pairs));

@@ -63,7 +63,11 @@ struct ProvenanceFields<'a> {
 ///
 /// The patches are the journaled JSON text with line breaks removed. Invalid JSON is sent as a JSON string
 /// and empty text as `null`, so that one corrupt field can't block a sink.
-pub(crate) fn encode(org: &OrgId, stored: &JournaledEvent) -> Bytes {
+pub(crate) fn encode(
+    org: &OrgId,
+    stored: &JournaledEvent,
+    reason: Option<DeletionReason>,
+) -> Bytes {
     let JournaledEvent { sequence, event } = stored;
     let head = json(&Head {
         org_id: org.as_str(),
@@ -81,7 +85,7 @@ pub(crate) fn encode(org: &OrgId, stored: &JournaledEvent) -> Bytes {
         provenance: event.provenance.as_ref().map(|provenance| ProvenanceFields {
             received_from: provenance.received_from.as_deref(),
             diverged: provenance.diverged,
-            reason: event.deletion_reason().map(DeletionReason::word),
+            reason: reason.map(DeletionReason::word),
         }),
     });
     let versions = event.provenance.as_ref().and_then(|from| from.versions.as_ref());
@@ -121,6 +125,8 @@ pub(crate) struct State<'a> {
     pub(crate) after: Option<Cow<'a, [u8]>>,
     /// The document's versions, if the event changes them.
     pub(crate) versions: Option<String>,
+    /// Why the gateway deleted the document, unless the sink omits that.
+    pub(crate) reason: Option<DeletionReason>,
 }
 
 /// The fields of a `state` event that precede the documents.
@@ -175,7 +181,7 @@ pub(crate) fn encode_state(org: &OrgId, stored: &JournaledEvent, state: &State<'
             provenance: Some(ProvenanceFields {
                 received_from: provenance.and_then(|from| from.received_from.as_deref()),
                 diverged: provenance.is_some_and(|from| from.diverged),
-                reason: event.deletion_reason().map(DeletionReason::word),
+                reason: state.reason.map(DeletionReason::word),
             }),
         },
     });

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use peat_gateway_api_types::SinkOptions;
 use peat_gateway_mesh::decode::ApplicationKey;
 use peat_gateway_state::command::CoverageUpdate;
 use peat_gateway_state::record::{Cursor, Sink};
@@ -91,6 +92,8 @@ async fn open<J: Journal>(
         }
         renderer.reformatted_through = recorded.reformatted_through;
     }
+    renderer.predates_reasons =
+        settings.options == SinkOptions::default() && journal.predates_version_9(sink)?;
     let renderer = Arc::new(renderer);
     let (reader, preparer, org) = (Arc::clone(journal), Arc::clone(&renderer), sink.org_id.clone());
     let context = OpenContext {

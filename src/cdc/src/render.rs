@@ -7,7 +7,9 @@ use bytes::Bytes;
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::JournaledEvent;
-use peat_gateway_state::record::{EventKind, JournalEvent, Payload, Sink, derived_event_id};
+use peat_gateway_state::record::{
+    DeletionReason, EventKind, JournalEvent, Payload, Sink, derived_event_id,
+};
 
 use super::decoder::Decoder;
 use super::encoder::{self, State};
@@ -24,6 +26,8 @@ pub(crate) struct Renderer {
     redactor: Option<Redactor>,
     omits_before: bool,
     pub(crate) has_presence: bool,
+    /// Whether consumers may expect the schema of cluster version 8, which forbids `reason`.
+    pub(crate) predates_reasons: bool,
     /// Events up to this sequence may have been delivered with other settings, so their IDs depend on their bytes.
     pub(crate) reformatted_through: u64,
     pub(crate) decoder: Decoder,
@@ -51,6 +55,7 @@ impl Renderer {
             redactor,
             omits_before: options.omit_before,
             has_presence: options.presence,
+            predates_reasons: false,
             reformatted_through: 0,
             decoder,
         })
@@ -78,7 +83,9 @@ impl Renderer {
         let stored = &*self.decoder.event(stored, self.unwrap_value == Some(true));
         let (event, mut body) = (&stored.event, self.body(stored));
         let mut event_id = event.event_id;
-        if (1..=self.reformatted_through).contains(&stored.sequence) {
+        // Release 0.1.0 may have sent this event with its reason, and an ID always means the same bytes. (INV-3)
+        let omits_reason = self.reason(event) != event.deletion_reason();
+        if omits_reason || (1..=self.reformatted_through).contains(&stored.sequence) {
             event_id = derived_event_id(&event_id, &body);
             let event = JournalEvent { event_id, ..event.clone() };
             body = self.body(&JournaledEvent { sequence: stored.sequence, event });
@@ -99,7 +106,9 @@ impl Renderer {
     fn body(&self, stored: &JournaledEvent) -> Bytes {
         let event = &stored.event;
         match self.payload {
-            Payload::Patches => encoder::encode(&self.org, &self.prepared(stored)),
+            Payload::Patches => {
+                encoder::encode(&self.org, &self.prepared(stored), self.reason(event))
+            }
             Payload::State => {
                 let before = self.before(event);
                 let state = State {
@@ -109,10 +118,18 @@ impl Renderer {
                         .map(|content| self.redacted(content)),
                     after: self.after(event).map(|content| self.redacted(content)),
                     versions: self.versions(event),
+                    reason: self.reason(event),
                 };
                 encoder::encode_state(&self.org, stored, &state)
             }
         }
+    }
+
+    /// Returns the reason to send. An older sink gets only those that follow from the use of a newer feature.
+    fn reason(&self, event: &JournalEvent) -> Option<DeletionReason> {
+        event
+            .deletion_reason()
+            .filter(|reason| !self.predates_reasons || *reason != DeletionReason::FormationDeleted)
     }
 
     fn prepared<'e>(&self, stored: &'e JournaledEvent) -> Cow<'e, JournaledEvent> {

@@ -1,6 +1,8 @@
 //! Converts what the user typed into the API's types.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use peat_gateway_api_types::internal::Strict;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -36,6 +38,16 @@ pub(crate) fn from_secret_json<T: DeserializeOwned>(
             "invalid {option}: the field `{}` is unknown or has the wrong type",
             error.path()
         ))
+    })
+}
+
+/// Reads settings from a response in order to write them back. An unknown one is an error, because it would be reset.
+pub(crate) fn stored_setting<T: DeserializeOwned>(stored: &Value) -> Result<Option<T>, Failure> {
+    Strict::deserialize(stored).map(|Strict(setting)| setting).map_err(|error| {
+        Failure::new(
+            Exit::Failed,
+            format!("the stored settings require a newer peat-gateway: {error}"),
+        )
     })
 }
 

@@ -7,7 +7,7 @@ use peat_gateway_state::record::{CollectionPolicy, may_remove_more};
 use serde_json::{Value, json};
 
 use super::output::Format;
-use super::{Context, Exit, Failure, amount, confirm, output};
+use super::{Context, Exit, Failure, amount, confirm, input, output};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
@@ -80,7 +80,8 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
     | Verb::Remove { formation, .. }
     | Verb::Preset { formation, .. }) = &verb;
     let app = formation.clone();
-    let stored = context.client.call(requests::get_policies(org, &app)).await?;
+    let response = context.client.send(requests::get_policies(org, &app)).await?;
+    let stored = response.decode()?;
     let mut body = PoliciesBody::new(stored.policies.clone(), matches!(verb, Verb::Preset { .. }));
     let is_confirmed = match verb {
         Verb::List { .. } => return print(context, &stored),
@@ -107,6 +108,7 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
             set.yes
         }
     };
+    input::stored_setting::<Vec<PolicyRule>>(&response.json()["policies"])?;
     if deletes_more(&stored.policies, &body) {
         eprintln!(
             "This applies to the stored documents of {app} too, and deletes the documents or the kept versions that it covers."

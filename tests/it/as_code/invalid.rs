@@ -23,6 +23,11 @@ fn cases() -> Vec<(String, u32, &'static str)> {
         format!("role_bindings:|  - {{{fields}, subject: {{kind: group, provider: sso, name: g}}}}")
     };
     vec![
+        (
+            "collection_policies: [{app_id: a, policies: [{collection: b, ignor: true}]}]".into(),
+            7,
+            "unknown field `ignor`",
+        ),
         ("sinsk: []".into(), 7, "unknown field `sinsk`"),
         ("display_name: Again".into(), 7, "duplicate"),
         ("quotas:|  max_formations: many".into(), 8, "u32"),

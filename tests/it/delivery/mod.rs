@@ -15,6 +15,7 @@ mod limits;
 mod nats_domains;
 mod nats_losses;
 mod object_storage;
+mod older_sinks;
 mod outages;
 mod postgres_cleanup;
 mod postgres_connections;

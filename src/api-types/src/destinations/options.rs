@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use crate::internal::Strict;
+
 /// Further settings of a sink. An update replaces all of them. Requires cluster version 9.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SinkOptions {
     /// If not empty, the only fields that events contain, as dotted paths. `redact` applies within them.
@@ -26,6 +27,10 @@ pub struct SinkOptions {
     /// only the formations apply to these.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub presence: bool,
+    /// Whether the tombstones of a deleted formation have a `reason` although the sink predates cluster version 9. Any
+    /// other option implies this. Requires cluster version 10.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub deletion_reasons: bool,
     /// Whether a sink with `s3` or `kafka.msk_iam_region` signs its requests with the AWS identity of the nodes instead
     /// of its own credentials. Only a platform administrator can save such a sink.
     #[serde(default, skip_serializing_if = "Not::not")]
@@ -55,7 +60,8 @@ impl SinkOptions {
     pub fn read(stored: &SinkKind) -> serde_json::Result<Self> {
         let SinkKind::Described { settings, .. } = stored else { return Ok(Self::default()) };
         let settings: Value = serde_json::from_str(settings)?;
-        settings.get(Self::STORED_KEY).map_or_else(|| Ok(Self::default()), Self::deserialize)
+        let Some(options) = settings.get(Self::STORED_KEY) else { return Ok(Self::default()) };
+        Strict::deserialize(options).map(|Strict(options)| options)
     }
 
     /// Like [`SinkOptions::read`], for display. Delivery must not ignore an error.
@@ -65,8 +71,16 @@ impl SinkOptions {
 
     /// Whether these options differ from `other` at most in what events contain and in how repairs start.
     pub fn has_destination_of(&self, other: &Self) -> bool {
-        let Self { keep_fields, omit_before, confirm_repairs, presence, .. } = other.clone();
-        Self { keep_fields, omit_before, confirm_repairs, presence, ..self.clone() } == *other
+        let Self { keep_fields, omit_before, confirm_repairs, presence, deletion_reasons, .. } =
+            other.clone();
+        Self {
+            keep_fields,
+            omit_before,
+            confirm_repairs,
+            presence,
+            deletion_reasons,
+            ..self.clone()
+        } == *other
     }
 
     /// Removes the groups that set nothing, so that equivalent options are equal.
@@ -79,7 +93,6 @@ impl SinkOptions {
 
 /// Further settings of a Kafka sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct KafkaOptions {
     /// Enables SASL/OAUTHBEARER with tokens from this OAuth 2.0 endpoint. The credentials' `user` and `password` are
@@ -110,7 +123,6 @@ pub struct KafkaOptions {
 
 /// Further settings of a NATS sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct NatsOptions {
     /// The JetStream domain that has the stream, if the sink connects through a leaf node.
@@ -124,7 +136,6 @@ pub struct NatsOptions {
 
 /// Further settings of a file sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct FileOptions {
     /// Whether the sink writes compressed files in `collection=…/date=…/` folders, as it does in a bucket.
@@ -139,7 +150,6 @@ pub struct FileOptions {
 /// credentials' `user`, `password` and `token` are the access key ID, the secret access key and an optional session
 /// token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct S3Options {
     /// `s3://bucket` or `s3://bucket/prefix`.

@@ -11,7 +11,6 @@ const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 /// How the documents of some collections end, and how their versions are ordered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct PolicyRule {
     /// A collection's name, in which `*` matches any text.
@@ -254,7 +253,6 @@ pub struct ApplicationKeyView {
 
 /// Which encoded content a sink receives as JSON.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SinkDecoding {
     /// Attachment records, and the payloads of peat-node's NATS bridge.

@@ -51,7 +51,6 @@ pub struct LinkView {
 /// How much traffic the gateway may cause on a link to catch up and to check documents. Live writes and critical
 /// collections aren't limited.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct LinkBudget {
     /// The node ID or endpoint ID of one device. If omitted, the budget applies to each device without its own.

@@ -72,7 +72,6 @@ pub struct RotatingDevice {
 
 /// How a formation treats devices that return after their certificate has expired.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RenewalGrace {
     /// How long after its expiration a certificate can be renewed, in ms; at most 30 days. After that, the device

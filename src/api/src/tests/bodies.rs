@@ -118,3 +118,18 @@ async fn a_retry_with_the_same_idempotency_key_is_applied_once() {
     post("x".repeat(256), body).await.problem(400, "invalid_idempotency_key");
     post(String::new(), body).await.problem(400, "invalid_idempotency_key");
 }
+
+#[tokio::test]
+async fn types_that_are_open_in_responses_are_strict_in_requests() {
+    let gateway = Gateway::with_acme().await;
+    let sink = r#"{"sink_type":{"File":{"name":"a"}},"options":{"file":{"typo":1}}}"#;
+    let policies = r#"{"policies":[{"collection":"a","typo":1}]}"#;
+    for (method, path, body, pointer) in [
+        (Method::POST, "/orgs/acme/sinks", sink, "/options/file/typo"),
+        (Method::PUT, "/orgs/acme/formations/alpha/policies", policies, "/policies/0/typo"),
+    ] {
+        let problem =
+            gateway.request(method, path, &[JSON], body).await.problem(422, "invalid_body");
+        assert_eq!(problem["errors"][0]["pointer"], pointer);
+    }
+}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_state::command::COVERAGE_FROM;
+use peat_gateway_state::internal::DELETION_REASONS_FROM;
 use peat_gateway_state::record::SinkKind;
 use serde_json::json;
 
@@ -48,7 +49,7 @@ impl Settings {
         let kind = self.sink_type.name().to_owned();
         let mut settings = json!(self.sink_type)[&kind].take();
         settings[SinkOptions::STORED_KEY] = json!(self.options);
-        SinkKind::Described { kind, settings: settings.to_string(), version: COVERAGE_FROM }
+        SinkKind::Described { kind, settings: settings.to_string(), version: self.version() }
     }
 
     /// Validates the options, and applies the outbound policy to the servers that they name. Each error's field is
@@ -158,6 +159,8 @@ impl Kind for Settings {
     fn version(&self) -> u16 {
         if self.options == SinkOptions::default() {
             self.sink_type.kind().version()
+        } else if self.options.deletion_reasons {
+            DELETION_REASONS_FROM
         } else {
             COVERAGE_FROM
         }

@@ -201,6 +201,11 @@ pub(super) fn schema() -> String {
     }
     for definition in definitions.as_object_mut().into_iter().flat_map(|all| all.values_mut()) {
         spellings::add_to_schema(definition);
+        if definition.get("properties").is_some()
+            && definition.get("additionalProperties").is_none()
+        {
+            definition["additionalProperties"] = false.into();
+        }
     }
     let mut schema: Value = json!(Document::schema());
     schema["patternProperties"][format!("^{EXTENSION_PREFIX}")] =

@@ -4,7 +4,9 @@
 //!   YAML parser ◄──► Adapter ◄──► the API's types
 //! ```
 //!
-//! The API's types stay strict, because they also define the API. Rewriting a parsed tree instead would lose the lines
+//! It also rejects unknown fields, which types that appear in responses would ignore.
+//!
+//! The API's types have no spellings, because they also define the API. Rewriting a parsed tree instead would lose the lines
 //! of resources and errors, and couldn't tell an enum's variant from text.
 
 use std::fmt;
@@ -34,6 +36,8 @@ enum Position {
     Amount(Unit),
     /// In an enum with these variants.
     Enum(&'static [&'static str]),
+    /// In a struct with these fields.
+    Struct(&'static [&'static str]),
     Other,
 }
 
@@ -85,9 +89,21 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Adapter<D> {
         deserialize_tuple(length: usize);
         deserialize_tuple_struct(name: &'static str, length: usize);
         deserialize_map();
-        deserialize_struct(name: &'static str, fields: &'static [&'static str]);
         deserialize_identifier();
         deserialize_ignored_any();
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        let position = match self.1 {
+            Position::TopLevel => Position::TopLevel,
+            _ => Position::Struct(fields),
+        };
+        self.0.deserialize_struct(name, fields, Adapter(visitor, position))
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -142,8 +158,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Adapter<V> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
-        let is_top_level = matches!(self.1, Position::TopLevel);
-        self.0.visit_map(Entries { inner, is_top_level, next_value: Position::Other })
+        self.0.visit_map(Entries { inner, position: self.1, next_value: Position::Other })
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, variant: A) -> Result<V::Value, A::Error> {
@@ -218,7 +233,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Adapter<A> {
 /// The entries of a mapping, without the extension keys.
 struct Entries<A> {
     inner: A,
-    is_top_level: bool,
+    position: Position,
     /// The position that the latest key implies.
     next_value: Position,
 }
@@ -231,7 +246,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<A> {
         mut seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
         loop {
-            match self.inner.next_key_seed(KeyName { seed, is_top_level: self.is_top_level })? {
+            match self.inner.next_key_seed(KeyName { seed, position: self.position })? {
                 None => return Ok(None),
                 Some(Key::Field(key, position)) => {
                     self.next_value = position;
@@ -253,7 +268,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<A> {
 /// Reads a key. The seed runs inside the parser's call, so that the parser adds the line to its errors.
 struct KeyName<S> {
     seed: S,
-    is_top_level: bool,
+    position: Position,
 }
 
 enum Key<S, K> {
@@ -279,8 +294,13 @@ impl<'de, S: DeserializeSeed<'de>> Visitor<'de> for KeyName<S> {
     }
 
     fn visit_str<E: Error>(self, name: &str) -> Result<Key<S, S::Value>, E> {
-        if self.is_top_level && name.starts_with(EXTENSION_PREFIX) {
+        if matches!(self.position, Position::TopLevel) && name.starts_with(EXTENSION_PREFIX) {
             return Ok(Key::Extension(self.seed));
+        }
+        if let Position::Struct(fields) = self.position
+            && !fields.contains(&name)
+        {
+            return Err(E::unknown_field(name, fields));
         }
         let key = self.seed.deserialize(StrDeserializer::<E>::new(name))?;
         Ok(Key::Field(key, Unit::of_field(name).map_or(Position::Other, Position::Amount)))

@@ -161,10 +161,10 @@ impl Live {
                     if !is_wanted(&app_id) {
                         continue;
                     }
-                    let view = match client.call(requests::get_policies(org, &app_id)).await {
+                    let view = match client.send(requests::get_policies(org, &app_id)).await {
                         // An earlier release has no such route.
                         Err(error) if error.code() == Some("not_found") => continue,
-                        view => view?,
+                        response => self.decode(&response?)?,
                     };
                     let policies =
                         Policies { app_id: app_id.clone(), policies: view.policies, preset: false };

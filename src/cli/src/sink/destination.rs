@@ -8,17 +8,16 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_config::{Environment, path_argument};
 use peat_gateway_host::saved_text::trim;
-use serde::Deserialize as _;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::redaction::FieldLists;
 use super::settings::SinkSettings;
+use crate::Failure;
 use crate::credential_files::unusable;
 use crate::fields::field;
+use crate::input::stored_setting;
 use crate::input::{from_json, from_secret_json, json_problem, one_of};
-use crate::{Exit, Failure};
 
 /// The first line of a NATS .creds file.
 const CREDS_FILE: &str = "-----BEGIN NATS USER JWT-----";
@@ -65,6 +64,9 @@ pub(crate) struct Destination {
     /// Also deliver an event when a device connects, disconnects or goes silent
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     presence: Option<bool>,
+    /// Add `reason` to a deleted formation's tombstones; only a sink from before cluster version 9 needs this
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    deletion_reasons: Option<bool>,
     /// Display name of the sink; '' removes it
     #[arg(long)]
     name: Option<String>,
@@ -106,6 +108,7 @@ impl Destination {
         options.omit_before = self.omit_before.unwrap_or(options.omit_before);
         options.confirm_repairs = self.confirm_repairs.unwrap_or(options.confirm_repairs);
         options.presence = self.presence.unwrap_or(options.presence);
+        options.deletion_reasons = self.deletion_reasons.unwrap_or(options.deletion_reasons);
         spec.options = Some(options).filter(|options| *options != old_options);
         spec.name = self.name;
         spec.order = self.order;
@@ -165,15 +168,6 @@ impl Destination {
 
 pub(super) fn trimmed(list: &[String]) -> Vec<String> {
     list.iter().map(|entry| trim(entry).to_owned()).collect()
-}
-
-/// Decodes a stored setting strictly. The API replaces a setting as a whole, so a part that this build doesn't know
-/// would be lost.
-fn stored_setting<T: DeserializeOwned>(stored: &Value) -> Result<Option<T>, Failure> {
-    Option::deserialize(stored).map_err(|error| {
-        let message = format!("the sink has settings that require a newer peat-gateway: {error}");
-        Failure::new(Exit::Failed, message)
-    })
 }
 
 /// Parses the content of `--credentials-file`.
