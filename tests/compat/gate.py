@@ -9,15 +9,19 @@ from pathlib import Path
 from typing import NamedTuple
 
 import command_line
+import events
 import json_schema
 import listing
 import openapi
+import postgres
 import reference
 import rust_api
 from rustdoc import Json, Workspace
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASED = ROOT / "tests/compat/released"
+# The only crates that may offer new Rust paths.
+GROWING_CRATES = {"peat_gateway_api_types", "peat_gateway_client"}
 
 
 class Interface(NamedTuple):
@@ -36,6 +40,8 @@ def interfaces(binary: Path) -> list[Interface]:
     documented = list(reference.settings(read("docs/reference/configuration.md")))
     return [
         Interface("http-api", lambda _: json.loads(read("docs/reference/openapi.json")), openapi.breaks),
+        Interface("events", lambda _: events.describe(ROOT / "src/cdc/schemas"), events.breaks),
+        Interface("postgres", lambda _: postgres.tables(read("src/cdc/src/sinks/postgres/tables.sql"))),
         Interface("error-codes", lambda _: reference.error_codes(read("docs/reference/errors.md"))),
         Interface("metrics", lambda _: reference.metrics(read("docs/reference/metrics.md"))),
         Interface("chart-values", lambda _: json.loads(read("chart/peat-gateway/values.schema.json")), json_schema.breaks),
@@ -43,7 +49,8 @@ def interfaces(binary: Path) -> list[Interface]:
         Interface("cli", lambda released: command_line.commands(run, released)),
         Interface("settings", lambda released: command_line.settings(run, [*released, *documented])),
         Interface("rust-api", lambda _: rust_api.describe(Workspace(ROOT).crates()),
-                  lambda released, current: rust_api.breaks(released, current, read("docs/changelog.md"))),
+                  lambda released, current: [*rust_api.breaks(released, current, read("docs/changelog.md")),
+                                             *rust_api.new_paths(released, current, GROWING_CRATES)]),
     ]
 
 

@@ -53,6 +53,15 @@ def only_allows_more_fields(reader: Schema, writer: Schema) -> bool:
     return is_closed and not any(re.search(pattern, name) for pattern in reader["patternProperties"] for name in writer.get("properties", {}))
 
 
+def closed_objects(location: str, value: Any) -> Iterator[str]:
+    """Finds the objects in a schema that forbid unknown fields, without following references."""
+    members = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else []
+    for key, member in members:
+        if key in ("additionalProperties", "unevaluatedProperties") and member is False:
+            yield location
+        yield from closed_objects(f"{location}/{key}", member)
+
+
 class Comparison:
     """Compares schemas of two documents by structure, so the names of their definitions can change."""
 
@@ -99,9 +108,13 @@ class Comparison:
         for name in reader.get("required", []):
             if name not in writer.get("required", []) and (name in new or name not in old):
                 yield f".{name}: is now {'optional' if self.is_response else 'required'}"
+        # Settings that were released as closed, and have been opened, can gain a field that is absent until it is set.
+        is_opened = others is False and "additionalProperties" not in writer
         for name, schema in sent.items():
             if name in known:
                 yield from (f".{name}{problem}" for problem in self.compare(schema, known[name]))
+            elif is_opened and name not in writer.get("required", []):
+                continue
             elif self.is_response and self.compare(schema, others):
                 yield f".{name}: is new, but released clients reject unknown fields in this object"
         # A response has only the fields that its schema declares.

@@ -1,13 +1,16 @@
 """Compares two OpenAPI documents from the point of view of a released client."""
+import json
+import re
 from collections.abc import Iterator
 
 import listing
-from json_schema import Comparison, Schema, alternatives
+from json_schema import Comparison, Schema, alternatives, closed_objects
 
 
 def breaks(released: Schema, current: Schema) -> Iterator[str]:
     old, new = operations(released), operations(current)
     yield from listing.breaks(*({name: list(facts(one)) for name, one in side.items()} for side in (old, new)))
+    yield from listing.breaks(names(released), names(current))
     for parts, is_response in ((inputs, False), (outputs, True)):
         comparison = Comparison(released, current, is_response)
         for name in sorted(old.keys() & new.keys()):
@@ -18,6 +21,19 @@ def breaks(released: Schema, current: Schema) -> Iterator[str]:
     for location, values in closed_enums(current):
         if not any(values <= one for one in known):
             yield f"{location}: is not a released enum, so its schema must allow unknown values"
+    for location in sorted({*closed_responses(current)} - {*closed_responses(released)}):
+        yield f"{location}: must allow unknown fields, because it is part of a response"
+
+
+def names(document: Schema) -> listing.Listing:
+    """Lists the names that generated clients turn into types and modules."""
+    schemas = {f"schema {name}": [f"+ schema {other}" for other in references(schema)]
+               for name, schema in document["components"]["schemas"].items()}
+    return schemas | {f"tag {tag['name']}": [] for tag in document["tags"]}
+
+
+def references(schema: Schema) -> list[str]:
+    return re.findall(r'"#/components/schemas/([^"]+)"', json.dumps(schema))
 
 
 def operations(document: Schema) -> dict[str, Schema]:
@@ -26,6 +42,8 @@ def operations(document: Schema) -> dict[str, Schema]:
 
 def facts(operation: Schema) -> Iterator[str]:
     yield f"+ operation ID {operation['operationId']}"
+    yield from (f"= tag {tag}" for tag in operation.get("tags", []))
+    yield from (f"+ schema {name}" for name in references(operation))
     yield from (f"+ {part}" for part in inputs(operation) | outputs(operation))
     yield from (f"{'=' if status.startswith('2') else '+'} status {status}" for status in operation["responses"])
     yield from (f"- required {one['in']} {one['name']}" for one in operation.get("parameters", []) if one.get("required"))
@@ -43,6 +61,16 @@ def inputs(operation: Schema) -> dict[str, Schema]:
 def outputs(operation: Schema) -> dict[str, Schema]:
     return {f"response {status} {name}": part.get("schema", {}) for status, response in operation["responses"].items()
             for name, part in (response.get("content", {}) | response.get("headers", {})).items()}
+
+
+def closed_responses(document: Schema) -> Iterator[str]:
+    """Finds the objects in responses that forbid unknown fields."""
+    pending = [(f"{name}: {part} ", schema) for name, one in operations(document).items() for part, schema in outputs(one).items()]
+    unseen = dict(document["components"]["schemas"])
+    while pending:
+        location, schema = pending.pop()
+        yield from closed_objects(location, schema)
+        pending += [(f"schema {name}", unseen.pop(name)) for name in references(schema) if name in unseen]
 
 
 def closed_enums(document: Schema) -> Iterator[tuple[str, set[str]]]:

@@ -21,6 +21,7 @@ AUTO_TRAITS = {"Send", "Sync", "Unpin"}
 # Derives implement these, but stable code can't name them.
 UNSTABLE_TRAITS = {"StructuralPartialEq", "TrivialClone"}
 PATH = re.compile(r"\w+(?:::\w+)+")
+MEMBER = re.compile(r"\+ (?:(?:\w+ )*fn|const) (\w+)[(<:]")
 
 
 def describe(crates: list[Json]) -> Listing:
@@ -171,6 +172,24 @@ def breaks(released: Listing, current: Listing, changelog: str) -> Iterator[str]
             yield f"{subject}: is new, so it must be private or #[non_exhaustive]"
 
 
+def new_paths(released: Listing, current: Listing, growing_crates: set[str]) -> Iterator[str]:
+    """Rejects new items, methods and associated constants outside the crates that may grow."""
+    def members(side: Listing, subject: str) -> set[str]:
+        target = same_as(side[subject])
+        facts = side.get(f"{subject.split()[0]} {target}", []) if target else side[subject]
+        return {member[1] for fact in facts if (member := MEMBER.match(fact))}
+
+    for subject, facts in current.items():
+        crate, _, rest = subject.split()[1].partition("::")
+        if not rest or crate in growing_crates:
+            continue
+        if subject not in released:
+            yield f"{subject}: is new, so it must be private or in an `internal` module"
+        elif not same_as(facts):
+            for name in sorted(members(current, subject) - members(released, subject)):
+                yield f"{subject}::{name}: is new, so it must be private or in an `internal` module"
+
+
 def same_as(facts: list[str]) -> str | None:
     return next((fact.removeprefix(SAME_AS) for fact in facts if fact.startswith(SAME_AS)), None)
 
@@ -194,7 +213,7 @@ def allow_new_variants(old: list[str], new: list[str], listed: set[str], current
         fields = [fact for fact in new if fact[2:].startswith(f"{name}'s field ")]
         held = len(fields) == 1 and re.fullmatch(r".*: (?:std::boxed::Box<)?([\w:]+)>?", fields[0])
         new = [fact for fact in new if fact not in fields]
-        if listed == {name} and held and EXHAUSTIVE not in current.get(f"enum {held[1]}", [EXHAUSTIVE]):
+        if listed == {name} and held and (held[1] == UNNAMEABLE or EXHAUSTIVE not in current.get(f"enum {held[1]}", [EXHAUSTIVE])):
             new = [fact for fact in new if fact != f"= variant {name}"]
             # An enum with fields can't be cast.
             old = [fact for fact in old if " as integer: " not in fact]

@@ -6,6 +6,8 @@ from rustdoc import Json
 
 # Stands for a type that appears in a signature, but isn't exported.
 UNNAMEABLE = "private::_"
+# Modules with this name hold what crates share with each other, and aren't part of the API.
+INTERNAL = "internal"
 VALUE_KINDS = {"function", "constant", "static"}
 
 
@@ -42,7 +44,8 @@ class Exports:
         self.paths[key].append(path)
         if key.kind == "module" and key in self.definitions and key not in parents:
             for (name, _), member in self.members(*self.definitions[key], ()).items():
-                self.export(member, f"{path}::{name}", (*parents, key))
+                if (name, member.kind) != (INTERNAL, "module"):
+                    self.export(member, f"{path}::{name}", (*parents, key))
 
     def members(self, crate: Json, parent: Json, importers: tuple[Json, ...]) -> dict[tuple[str, bool], Key]:
         """Returns the members of a module or enum, by name and namespace."""

@@ -10,15 +10,18 @@ from functools import reduce
 from pathlib import Path
 
 import command_line
+import events
 import gate
 import json_schema
 import listing
 import openapi
+import postgres
 import reference
 from rustdoc import Json
 
 REMOVE = object()
 STRING = {"type": "string"}
+CLOSED = {"type": "object", "additionalProperties": False}
 
 
 def changed(document: Json, path: str, value: Json) -> Json:
@@ -66,6 +69,13 @@ class Interfaces(unittest.TestCase):
             ("components schemas SinkType oneOf +", {"type": "object", "properties": {"X": STRING}, "required": ["X"]}, ".sink_type."),
             ("components schemas Start enum", ["latest"], 'no longer accepts "earliest"'),
             ("components schemas FileSink properties x", STRING, "released clients reject unknown fields"),
+            ("paths /orgs post tags", ["x"], "lost `tag organizations`"),
+            ("tags", [], "tag sinks: removed"),
+            (f"{view} properties x", CLOSED, "OrganizationView/properties/x: must allow unknown fields"),
+            (f"{view} properties x", {"$ref": "#/components/schemas/NewOrganization"}, "NewOrganization: must allow unknown fields"),
+            ("components schemas SinkOptions additionalProperties", False, "SinkOptions: must allow unknown fields"),
+            ("components schemas SinkOptions properties x", STRING, None),
+            (f"{body} properties x", CLOSED, None),
             ("paths /new", released["paths"]["/orgs"], None),
             ("paths /orgs get parameters +", parameter, None),
             (f"{view} properties x", {"anyOf": [enum, STRING]}, None),
@@ -75,7 +85,49 @@ class Interfaces(unittest.TestCase):
         ]:
             with self.subTest(path, expected=expected):
                 self.expect(openapi.breaks(released, changed(released, path, value)), expected)
-        self.expect(openapi.breaks(released, json.loads(json.dumps(released).replace("OrganizationView", "Renamed"))), None)
+        renamed = json.loads(json.dumps(released).replace("OrganizationView", "Renamed"))
+        self.expect(openapi.breaks(released, renamed), "schema OrganizationView: removed")
+        options = "components schemas SinkOptions"
+        closed, grown = changed(released, f"{options} additionalProperties", False), changed(released, f"{options} properties x", STRING)
+        self.expect(openapi.breaks(closed, grown), None)
+        self.expect(openapi.breaks(closed, changed(grown, f"{options} required", ["x"])), "released clients reject unknown fields")
+
+    def test_events(self) -> None:
+        released = events.describe(gate.ROOT / "src/cdc/schemas")
+        for path, value, expected in [
+            ("state-event.json", REMOVE, "state-event.json: removed"),
+            ("state-event.json properties x", STRING, "x: is new, but the released schema forbids"),
+            ("state-event.json properties after", REMOVE, "after: removed"),
+            ("state-event.json properties sequence type", "string", "sequence/type: changed"),
+            ("state-event.json required", [], "event_id: is now optional"),
+            ("patches-event.json properties kind enum +", "x", "kind/enum: changed"),
+            ("patches-event.json $defs put properties x", STRING, "put/properties/x: is new"),
+            ("patches-event.json $defs patch oneOf +", {}, "patch/oneOf: changed"),
+            ("cloudevent.json allOf", [{}] * len(released["cloudevent.json"]["allOf"]), "allOf/0/then: changed"),
+            ("presence-event.json properties x", CLOSED, "x: must allow unknown fields"),
+            ("new.json", CLOSED, "new.json: must allow unknown fields"),
+            ("new.json", {"type": "object"}, None),
+            ("presence-event.json properties x", STRING, None),
+            ("state-event.json properties x", STRING | {events.OPT_IN: "x"}, None),
+            ("state-event.json properties after description", "Reworded.", None),
+        ]:
+            with self.subTest(path, expected=expected):
+                self.expect(events.breaks(released, changed(released, path, value)), expected)
+
+    def test_postgres_tables(self) -> None:
+        sql = gate.read("src/cdc/src/sinks/postgres/tables.sql")
+        for old, new, expected in [
+            (".positions", ".offsets", "table positions: removed"),
+            ("    actor_id ", "    actor ", "column events.actor_id: removed"),
+            ("jsonb", "json", "column documents.content: lost `jsonb`"),
+            ("timestamptz NOT NULL", "timestamptz", "lost `timestamptz NOT NULL`"),
+            ("(sequence, event_id)", "(event_id)", "lost `PRIMARY KEY (sequence, event_id)`"),
+            ("    op ", "    x text NOT NULL,\n    op ", "gained `required column x`"),
+            ("    op ", "    x text,\n    op ", None),
+        ]:
+            with self.subTest(old, new=new):
+                self.assertIn(old, sql)
+                self.expect(listing.breaks(postgres.tables(sql), postgres.tables(sql.replace(old, new))), expected)
 
     def test_chart_values(self) -> None:
         released = json.loads(gate.read("chart/peat-gateway/values.schema.json"))

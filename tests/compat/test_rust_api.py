@@ -15,6 +15,7 @@ MORE = "#[non_exhaustive] pub enum More { X }"
 BREAKS = {
     "removed": ("pub fn f() {}", "fn f() {}", "f: removed"),
     "hidden_alias": ("pub struct S; #[doc(hidden)] pub use S as Old;", "pub struct S;", "Old: removed"),
+    "made_internal": ("pub fn f() {}", "pub mod internal { pub fn f() {} }", "f: removed"),
     "glob": ("pub use base::shared::*;", "", "Shared: removed"),
     "split": ("pub use base::shared::Shared;", "pub struct Shared;", "lost `same as base::shared::Shared`"),
     "field": ("pub struct S { pub a: u8 }", "pub struct S { pub a: u8, pub b: u8 }", "gained `field b: u8`"),
@@ -57,6 +58,9 @@ COMPATIBLE = {
     "hidden": ("pub struct A; #[doc(hidden)] pub struct B;", "#[doc(hidden)] pub struct A; pub struct B;"),
     "desugared": ("pub async fn f() {}", "pub fn f() -> impl Future<Output = ()> { async {} }"),
     "revealed": ("mod m { pub struct P; } pub struct S { pub a: m::P, b: u8 }", "pub struct P; pub struct S { pub a: P, pub b: u8 }"),
+    "shared": ("pub mod internal { pub fn f() {} }", "pub mod internal { pub struct S { pub a: u8 } }"),
+    "to_internal": ("pub struct S(pub u8);", "pub mod internal { pub struct S(pub u8); } pub use internal::S;"),
+    "leaked": ("", "pub mod internal { pub fn f() {} } pub use internal::f;"),
     "extended": ("pub enum E { A }", "pub enum E { A, B(Box<More>) }" + MORE),
 }
 RELEASED_BASE = "pub mod shared { pub struct Shared; }"
@@ -81,6 +85,7 @@ def describe(root: Path, side: int, base: str, features: str) -> Listing:
 
 class RustApi(unittest.TestCase):
     found: list[str]
+    new: list[str]
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -89,7 +94,14 @@ class RustApi(unittest.TestCase):
             root = Path(directory)
             (root / "rust-toolchain.toml").symlink_to(Path(__file__).resolve().parents[2] / "rust-toolchain.toml")
             released = describe(root, 0, RELEASED_BASE, "features.extra = []")
-            cls.found = list(rust_api.breaks(released, describe(root, 1, CURRENT_BASE, ""), CHANGELOG))
+            current = describe(root, 1, CURRENT_BASE, "")
+            cls.found = list(rust_api.breaks(released, current, CHANGELOG))
+            cls.new = [line.split()[1].rstrip(":") for line in rust_api.new_paths(released, current, {"base"})]
+
+    def test_new_paths_are_allowed_only_in_growing_crates_and_internal_modules(self) -> None:
+        self.assertLess({"top::added::g", "top::added::S::f", "top::new_types::S", "top::leaked::f"}, set(self.new))
+        allowed = ("base::", "top::shared::", "top::to_internal::", "top::to_crate::", "top::open_enum::")
+        self.assertEqual([path for path in self.new if path.startswith(allowed)], [])
 
     def test_each_break_is_reported(self) -> None:
         for name, (_, _, expected) in BREAKS.items():

@@ -143,6 +143,10 @@ class Packages(unittest.TestCase):
                  zarf["components"][0]["charts"][0]["version"], bundle["packages"][0]["ref"],
                  re.search(r"ARG VERSION=(.*)", Path("Dockerfile").read_text())[1]}
         self.assertEqual(named, {re.search(r'^version = "(.*)"', Path("Cargo.toml").read_text(), re.M)[1]})
+        newest, *released = re.findall(r"^## (.*)", Path("docs/changelog.md").read_text(), re.M)
+        self.assertEqual(named, {newest.split()[0]})
+        self.assertFalse(named & {heading.split()[0] for heading in released})
+        self.assertIn(Path("tests/fixtures/compat/previous").read_text()[:8], released[0])
 
     def test_the_zarf_package_contains_everything_the_chart_references(self):
         [component] = read("zarf.yaml")["components"]
