@@ -22,8 +22,11 @@ mod webhooks {
     /// Runs a command that creates a webhook, and returns a receiver that checks its signatures.
     pub async fn receiver(site: &Site, command: &str) -> Receiver {
         let receiver = Receiver::start().await;
-        let created = site.cli(&format!("{command} --webhook {} -o json", receiver.url)).json();
-        receiver.trust(created["signing_secret"].as_str().expect("a generated secret"));
+        let create = || {
+            let created = site.cli(&format!("{command} --webhook {} -o json", receiver.url)).json();
+            created["signing_secret"].as_str().expect("a generated secret").to_owned()
+        };
+        receiver.trust_generated(create).await;
         receiver
     }
 

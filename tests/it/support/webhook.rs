@@ -24,6 +24,8 @@ pub struct Receiver {
 
 #[derive(Default)]
 struct ReceiverState {
+    /// Requests wait while this is locked for writing.
+    paused: tokio::sync::RwLock<()>,
     secret: Mutex<Option<String>>,
     accepted: Mutex<Vec<(HeaderMap, Bytes)>>,
     rejected: Mutex<Vec<String>>,
@@ -52,6 +54,12 @@ impl Receiver {
             axum::serve(listener, app).await.expect("the receiver serves");
         });
         Self { url, state, server }
+    }
+
+    /// Trusts the secret that `create` returns. A request that arrives before that waits instead of failing.
+    pub async fn trust_generated(&self, create: impl FnOnce() -> String) {
+        let _paused = self.state.paused.write().await;
+        self.trust(&create());
     }
 
     /// Sets the secret used to verify signatures.
@@ -135,6 +143,7 @@ async fn receive(
     headers: HeaderMap,
     body: Bytes,
 ) -> StatusCode {
+    drop(seen.paused.read().await);
     if let Some(status) = *seen.failure.lock().expect("no panic under the lock") {
         return status;
     }
