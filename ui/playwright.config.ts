@@ -9,10 +9,17 @@ const env = {
   LANGUAGE: 'en_US',
 };
 
+// Only `./task test --long` runs these. The others visit every page, and do each main job once.
+const LONG = [
+  /(access|acts|cluster|failures|move|operations|sinks)\.spec/,
+  /jobs\.spec.*(at 390 px|by keyboard|blocks an upgrade)/,
+];
+
 // Tests wait for conditions. The timeouts are generous, so that a slow machine doesn't cause failures.
 export default defineConfig({
   testDir: 'tests',
   testMatch: '*.spec.ts',
+  grepInvert: process.env.UI_TEST_SKIP_LONG ? LONG : undefined,
   snapshotPathTemplate: 'tests/pictures/{arg}{ext}',
   // Each worker has its own cluster. One uses the CPU while the other waits for an election.
   workers: 2,

@@ -1,7 +1,11 @@
 // RocksDB allocates with C++'s `new`: this makes it mimalloc's, like everything of ours. The system's allocator keeps
 // an arena for each thread, most of which never goes back. `malloc` itself stays the system's, because libraries that
 // are loaded before `main` may need it before mimalloc is ready.
+// A prebuilt RocksDB passes the results of `new` to the system's `malloc_usable_size`, so it needs the system's `new`.
+#include <mimalloc.h>
+#ifndef PREBUILT_ROCKSDB
 #include <mimalloc-new-delete.h>
+#endif
 
 #ifdef __linux__
 #include <sys/prctl.h>

@@ -7,7 +7,12 @@ fn main() {
     // libmimalloc-sys sets this variable for the build scripts of its dependents.
     let headers =
         env::var_os("DEP_MIMALLOC_INCLUDE_DIR").expect("libmimalloc-sys names its headers");
-    let objects = cc::Build::new()
+    let mut build = cc::Build::new();
+    println!("cargo::rerun-if-env-changed=ROCKSDB_LIB_DIR");
+    if env::var_os("ROCKSDB_LIB_DIR").is_some() {
+        build.define("PREBUILT_ROCKSDB", None);
+    }
+    let objects = build
         .cpp(true)
         .std("c++17")
         .include(headers)

@@ -38,7 +38,9 @@ fn write_clone(clone: &Path, text: &str) {
         for directory in [".cargo", ".ci", "src"] {
             fs::create_dir_all(clone.join(directory)).expect("a directory");
         }
-        for file in [".cargo/unity-c++", ".ci/cargo", ".ci/setup", "rust-toolchain.toml"] {
+        for file in
+            [".cargo/cc", ".cargo/unity-c++", ".ci/cargo", ".ci/setup", "rust-toolchain.toml"]
+        {
             symlink(root().join(file), clone.join(file)).expect("a link");
         }
         let manifest = "[package]\nname = 'peat-gateway-sample'\nedition = '2024'\n[workspace]";
@@ -56,7 +58,10 @@ fn clones_that_share_a_target_directory_always_run_their_own_current_code() {
     // Returns what the program printed, and whether it was compiled.
     let run = |clone: &Path| {
         let mut cargo = Command::new(clone.join(".ci/cargo"));
-        cargo.args(["run", "--offline"]).env_remove("CARGO_TARGET_DIR");
+        cargo
+            .args(["run", "--offline"])
+            .env_remove("CARGO_TARGET_DIR")
+            .env("BUILD_ROCKSDB", "source");
         let output = cargo.env("XDG_CACHE_HOME", directory.path()).output().unwrap();
         let log = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{log}");
@@ -81,19 +86,79 @@ fn clones_that_share_a_target_directory_always_run_their_own_current_code() {
 #[test]
 fn every_task_is_listed_and_described() {
     let tasks = |arguments: &[&str]| {
-        let output = Command::new(root().join(".ci/tasks")).args(arguments).output().unwrap();
+        let output = Command::new(root().join("task")).args(arguments).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
     let list = tasks(&[]);
-    let listed: Vec<_> =
-        list.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
+    let listed: Vec<_> = list
+        .lines()
+        .filter_map(|line| line.strip_prefix("  ./task ")?.split(' ').next())
+        .map(|task| if task == "help" { "tasks" } else { task })
+        .collect();
     for task in &listed {
-        assert!(!tasks(&[task]).is_empty(), "{task} must start with a comment");
+        assert!(!tasks(&["help", task]).is_empty(), "{task} must start with a comment");
     }
     for entry in fs::read_dir(root().join(".ci")).unwrap() {
-        let path = format!(".ci/{}", entry.unwrap().file_name().display());
-        let is_task = path != ".ci/lib" && path != ".ci/setup";
-        assert_eq!(listed.contains(&path.as_str()), is_task, "update .ci/tasks for {path}");
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        let is_task = name != "lib" && name != "setup";
+        assert_eq!(listed.contains(&name.as_str()), is_task, "update .ci/tasks for {name}");
+    }
+    assert_eq!(
+        Command::new(root().join("task")).arg("tset").output().unwrap().status.code(),
+        Some(2)
+    );
+}
+
+#[test]
+fn the_failed_tests_of_every_runner_are_named() {
+    let output = r#"<testsuites name="nextest-run">
+        <testcase name="a::passes" classname="gateway::it"></testcase>
+        <testcase name="a::fails" classname="gateway::it">
+            <failure type="test failure">panicked</failure>
+test a::fails ... FAILED
+</testsuites>
+test b::passes ... ok
+test b::fails ... FAILED
+  1) tests/map.spec.ts:9:1 › draws a trail ────
+ FAIL  src/time.test.ts > rounds
+FAIL: test_cli (test_interfaces.Interfaces)
+events: INCOMPATIBLE
+"#;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, output).unwrap();
+    let run =
+        Command::new(root().join(".ci/lib/failures")).arg(file.path()).env("LC_ALL", "C").output();
+    let expected = [
+        "b::fails",
+        "events: INCOMPATIBLE",
+        "gateway::it a::fails",
+        "src/time.test.ts > rounds",
+        "test_cli (test_interfaces.Interfaces)",
+        "tests/map.spec.ts:9:1 › draws a trail",
+    ];
+    assert_eq!(
+        String::from_utf8(run.unwrap().stdout).unwrap(),
+        expected.map(|name| format!("FAILED: {name}\n")).concat()
+    );
+}
+
+#[test]
+fn the_default_run_has_a_test_of_every_guarantee() {
+    let read = |path| fs::read_to_string(root().join(path)).unwrap();
+    let (settings, guarantees) = (read(".config/nextest.toml"), read("docs/guarantees.md"));
+    let filter = settings.split(r#"""""#).nth(1).unwrap();
+    let long: Vec<&str> =
+        filter.split("test(").skip(1).filter_map(|rest| rest.split(')').next()).collect();
+    // A module or a pattern could match a test without this check noticing.
+    let is_name =
+        |name: &&str| name.chars().all(|letter| letter == '_' || letter.is_alphanumeric());
+    assert!(!long.is_empty() && long.iter().all(is_name), "{long:?}");
+    for tests in guarantees.split("\n- Test").skip(1).filter_map(|rest| rest.split("\n\n").next()) {
+        let mut names = tests.split('`').skip(1).step_by(2);
+        assert!(
+            names.any(|name| !long.iter().any(|part| name.contains(part))),
+            "only --long runs{tests}"
+        );
     }
 }

@@ -76,6 +76,8 @@ impl Api {
             .timeout(timeout)
             .local_address(source)
             .no_proxy()
+            // Loading the system's CAs would take longer than most requests.
+            .tls_certs_only([])
             .build()
             .expect("a client");
         Self { client, urls, next: std::sync::Arc::default() }
