@@ -1,5 +1,6 @@
 //! Runs blocking disk I/O off the runtime's worker threads.
 
+use peat_gateway_host::internal::spawn_blocking;
 use tokio::task::JoinError;
 
 /// Runs `work` on a blocking thread and awaits the result. Canceling the caller doesn't stop the work.
@@ -15,5 +16,5 @@ pub(crate) async fn blocking<T: Send + 'static>(
     if crate::simulation::active() {
         return Ok(work());
     }
-    tokio::task::spawn_blocking(work).await
+    spawn_blocking(work).await
 }

@@ -111,21 +111,28 @@ impl<T> ApiResponse<T> {
 
 impl<T: Serialize> IntoResponse for ApiResponse<T> {
     fn into_response(self) -> Response {
-        let Self { status, value, mut headers } = self;
-        let mut response = match value.map(|value| serde_json::to_vec(&value)) {
-            Some(Ok(json)) => {
-                let json_type = HeaderValue::from_static("application/json");
-                headers.insert(header::CONTENT_TYPE, json_type);
-                Response::new(Body::from(json))
-            }
-            Some(Err(error)) => {
-                let error = format!("failed to serialize the response as JSON: {error}");
-                return Failure(Error::internal(error)).into_response();
-            }
-            None => Response::new(Body::empty()),
-        };
-        *response.status_mut() = status;
-        *response.headers_mut() = headers;
-        response
+        json_response(self.status, self.headers, self.value.map(|value| serde_json::to_vec(&value)))
     }
+}
+
+/// Not generic, so that it isn't compiled again for each response type.
+fn json_response(
+    status: StatusCode,
+    mut headers: HeaderMap,
+    json: Option<serde_json::Result<Vec<u8>>>,
+) -> Response {
+    let mut response = match json {
+        Some(Ok(json)) => {
+            headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+            Response::new(Body::from(json))
+        }
+        Some(Err(error)) => {
+            let error = format!("failed to serialize the response as JSON: {error}");
+            return Failure(Error::internal(error)).into_response();
+        }
+        None => Response::new(Body::empty()),
+    };
+    *response.status_mut() = status;
+    *response.headers_mut() = headers;
+    response
 }

@@ -9,6 +9,7 @@ use peat_gateway_cluster::{
     MembershipChanged, MembershipCommand, MembershipError, MembershipView, NodeHealth, NodeStatus,
     ProposeError, RaiseError, ReadIndexError, ReadinessError, Tap, Upgrade, VersionRaised,
 };
+use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_state::ids::{NodeId, OrgId};
 use peat_gateway_state::{Actor, Envelope, Reader};
 use tokio::sync::watch;
@@ -43,7 +44,7 @@ impl Snapshot {
         read: impl FnOnce(&dyn Reader) -> Result<T, super::Error> + Send + 'static,
     ) -> Result<super::Reply<T>, super::Error> {
         let index = self.index;
-        let reading = tokio::task::spawn_blocking(move || read(self.reader()));
+        let reading = spawn_blocking(move || read(self.reader()));
         Ok(super::Reply { value: reading.await.map_err(super::Error::internal)??, index })
     }
 }

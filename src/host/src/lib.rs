@@ -5,6 +5,7 @@ pub mod clock;
 mod compat;
 pub mod environment;
 pub mod exit;
+pub mod internal;
 pub mod kek;
 pub mod limited_read;
 pub mod memory;

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use axum::http::Uri;
 use peat_gateway_api_types::query::ListQuery;
 use peat_gateway_control::{Error, Kind, Page, Reply};
+use peat_gateway_host::internal::spawn_blocking;
 use serde::{Deserialize, Serialize};
 
 use super::paging::{cursor_after, next_page_url};
@@ -115,8 +116,7 @@ impl<R: Row> Selection<R> {
             return Err(Error::new(Kind::Invalid, "invalid_query", detail).into());
         }
         let select = move || self.select(items.into_iter().map(to_view));
-        let (value, total, cursor) =
-            tokio::task::spawn_blocking(select).await.map_err(Error::internal)?;
+        let (value, total, cursor) = spawn_blocking(select).await.map_err(Error::internal)?;
         let next = cursor.map(|cursor| next_page_url(uri, "cursor", cursor_after(&cursor)));
         let response = ApiResponse::of(Reply { value, index }, |rows| rows);
         Ok(response.with_next_page(next).with_total(total))

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use peat_gateway_cluster::Changes;
+use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_keys::KeyError;
 use peat_gateway_state::command::{
     CoverageUpdate, CursorAdvance, DeadLetterReport, ENVELOPE_BYTES_MAX, REPAIR_FROM, SinkUpdate,
@@ -95,7 +96,7 @@ pub(crate) fn read_blocking<J: Journal, T: Send + 'static>(
     read: impl FnOnce(&J) -> Result<T, ReadError> + Send + 'static,
 ) -> BoxFuture<'static, Result<T, BlockingReadError>> {
     let journal = Arc::clone(journal);
-    let task = tokio::task::spawn_blocking(move || read(&journal));
+    let task = spawn_blocking(move || read(&journal));
     Box::pin(async move { Ok(task.await??) })
 }
 

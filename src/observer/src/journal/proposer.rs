@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_cluster::ProposeError;
+use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_state::command::{PART_BYTES_MAX, StagePart};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::outcome::code;
@@ -40,7 +41,7 @@ pub(crate) struct RestartRequired(pub String);
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, RestartRequired> {
-    tokio::task::spawn_blocking(work)
+    spawn_blocking(work)
         .await
         .map_err(|error| RestartRequired(error.to_string()))?
         .map_err(|error| RestartRequired(error.to_string()))
