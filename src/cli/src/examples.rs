@@ -1,5 +1,7 @@
 //! The examples in `--help`, which `examples.txt` lists as pairs of a comment and a command line.
 
+use std::sync::LazyLock;
+
 use clap::Command;
 
 /// Returns each example's description and its arguments, as typed in a shell.
@@ -10,7 +12,9 @@ pub fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
 
 /// Adds the examples to the help of a top-level command and its subcommands.
 pub fn add(command: Command) -> Command {
-    add_below("", command, &all().collect::<Vec<_>>())
+    // Every start of the program calls this for each top-level command.
+    static ALL: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| all().collect());
+    add_below("", command, &ALL)
 }
 
 /// `examples` are those of the parent, so that startup doesn't compare every example with every command.
