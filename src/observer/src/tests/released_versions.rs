@@ -201,6 +201,8 @@ async fn device_with_a_wrong_secret_is_counted_until_it_is_removed() {
     outsider.stop().await;
 }
 
+/// Runs in real time, because Iroh compares Tokio's timers with the system's clock and spins if a test pauses Tokio's.
+/// The tests in `device` cover the timing of probes and checks with an injected clock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_mesh_puts_almost_no_load_on_its_devices() {
     let habits = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
