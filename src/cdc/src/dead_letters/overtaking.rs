@@ -52,7 +52,7 @@ impl DeadLetters {
     }
 
     /// Whether a newer state of a document waits for the next pass.
-    pub(super) fn has_waiting_state(&self, document: &DocumentId) -> bool {
+    pub(crate) fn has_waiting_state(&self, document: &DocumentId) -> bool {
         let newest = self.documents.get(document).and_then(|all| self.entries.get(all.last()?));
         self.allows_overtaking() && newest.is_some_and(DeadLetterEntry::is_waiting)
     }

@@ -99,10 +99,13 @@ impl<J: Journal> Worker<J> {
     /// Repeats the last accepted event, if a newer state waits behind a held one and nothing else can be tried. The
     /// newer state can't be the probe, because its success would overtake an event that only an outage had failed.
     fn probe_behind(&mut self) {
-        let has_newer = |lane: &usize| self.lanes.queued(*lane) > 1;
-        let is_useful = self.probes.ahead.is_empty()
-            && self.dead_letters.queue.has_states()
-            && self.probes.held.iter().any(has_newer);
+        let queue = &self.dead_letters.queue;
+        // If the held state is a dead letter, the newer ones wait in that queue instead of its lane.
+        let has_newer = || {
+            self.probes.held.iter().any(|lane| self.lanes.queued(*lane) > 1)
+                || self.lanes.documents().any(|document| queue.has_waiting_state(&document))
+        };
+        let is_useful = self.probes.ahead.is_empty() && queue.has_states() && has_newer();
         let is_due =
             |(_, at): &&(_, Instant)| is_useful && at.elapsed() >= self.policy.overlap_wait;
         let Some((accepted, _)) = self.last_accepted.as_ref().filter(is_due) else { return };
