@@ -1,5 +1,6 @@
 //! Reads an entire snapshot, describes its contents and verifies every byte.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufReader, Read};
 use std::path::Path;
@@ -8,6 +9,7 @@ use peat_gateway_proto::stored as proto;
 use peat_gateway_state::apply::transit;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::NodeId;
+use peat_gateway_state::internal::row_kind;
 use peat_gateway_state::record::{
     ClusterClock, ClusterKey, ClusterOrigin, ClusterSettings, Relocation,
 };
@@ -82,13 +84,12 @@ fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspectio
     let reader = SnapshotReader::read(&mut counted)?;
     let header = reader.header().clone();
     let mut found = from_header(&header)?;
-    let mut spaces = vec![(0u64, 0u64); Space::ALL.len()];
+    let mut spaces = BTreeMap::<_, (u64, u64)>::new();
     let mut seen = Progress { rows: 0, rows_total: header.rows };
     progress(seen);
     reader.each_row(|_, space, key, value| {
-        let position = Space::ALL.iter().position(|other| *other == space).unwrap_or_default();
-        spaces[position].0 += 1;
-        spaces[position].1 += (key.len() + value.len()) as u64;
+        let (rows, bytes) = spaces.entry((space, row_kind(space, &key[1..]))).or_default();
+        (*rows, *bytes) = (*rows + 1, *bytes + (key.len() + value.len()) as u64);
         if space == Space::Cluster {
             record(&mut found, &key[1..], value)?;
         }
@@ -99,11 +100,9 @@ fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspectio
         Ok(())
     })?;
     progress(seen);
-    found.spaces = Space::ALL
-        .iter()
-        .zip(spaces)
-        .filter(|(_, (rows, _))| *rows > 0)
-        .map(|(space, (rows, bytes))| SpaceUse { space: space.name(), rows, bytes })
+    found.spaces = spaces
+        .into_iter()
+        .map(|((_, space), (rows, bytes))| SpaceUse { space, rows, bytes })
         .collect();
     found.bytes = counted.bytes;
     Ok(found)

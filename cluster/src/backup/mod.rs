@@ -88,7 +88,7 @@ pub struct Inspection {
     pub clock_ms: u64,
     /// Total number of rows across all key spaces.
     pub rows: u64,
-    /// Row and byte counts per key space, in key order. Empty key spaces are omitted.
+    /// Row and byte counts per kind of row, in the order of their key spaces. Kinds without rows are omitted.
     pub spaces: Vec<SpaceUse>,
     /// Size of the snapshot in bytes.
     pub bytes: u64,
@@ -107,12 +107,12 @@ pub struct SnapshotMember {
     pub voter: bool,
 }
 
-/// The size of one key space in a snapshot.
+/// The size of one kind of row in a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SpaceUse {
-    /// The name of the key space.
+    /// The name of the kind, which is that of its key space unless it shares one.
     pub space: &'static str,
-    /// The number of rows in the key space.
+    /// The number of rows.
     pub rows: u64,
     /// Total size of the keys and values in bytes.
     pub bytes: u64,

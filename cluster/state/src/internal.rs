@@ -1,4 +1,19 @@
 //! Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 
+pub use crate::command::formation_settings::ChangeFormationSettings;
+pub use crate::description::{
+    Approval, Audit, AuditName, Change, Description, Effect, OPERATION_DETAIL, Operation,
+    Permission, Proposer, RESOURCE_NAME_DETAIL, Request, Target, audit_name, describe, quoted,
+    resource_name,
+};
+pub use crate::keys::kinds::row_kind;
+pub use crate::query::formation_settings::formation_settings;
+pub use crate::record::response::{with_response, without_response};
+
 /// The cluster version since which a sink can have the option `deletion_reasons`.
 pub const DELETION_REASONS_FROM: u16 = 10;
+/// The cluster version since which `apply` derives its guards from the commands' descriptions: a moving organization
+/// accepts revocations, audit entries have true names, and an erasure removes the responses that may quote the document.
+pub const DESCRIPTIONS_FROM: u16 = 10;
+/// The cluster version since which a formation has settings that are stored by name.
+pub const FORMATION_SETTINGS_FROM: u16 = 10;

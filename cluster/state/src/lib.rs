@@ -17,6 +17,7 @@
 //! * [`keys`]: the only module that constructs row keys.
 //! * [`record`]: the stored values.
 //! * [`command`]: the closed set of commands.
+//! * `description`: what each command does and needs, from which the guards derive.
 //! * [`outcome`]: the result of a command: success with a value, or rejection with a reason.
 //! * [`rejection`]: the message IDs of rejections, and their texts.
 //! * [`mod@apply`]: the state transition function.
@@ -29,6 +30,7 @@ pub mod audit;
 pub mod codec;
 pub mod command;
 mod compat;
+mod description;
 pub mod hash;
 pub mod ids;
 pub mod internal;

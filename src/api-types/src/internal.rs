@@ -3,6 +3,8 @@
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_ignored::Path;
+use serde_json::{Map, Value, json};
+use utoipa::PartialSchema;
 
 /// A value that was read without dropping a field, at any depth.
 ///
@@ -27,6 +29,33 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Strict<T> {
     }
 }
 
+/// A number outside of the range that its field's schema allows.
+#[derive(Debug, thiserror::Error)]
+#[error("{field} must be from {minimum} to {maximum}; its name ends with its unit")]
+pub struct OutOfRange {
+    /// The field's name.
+    pub field: String,
+    minimum: u64,
+    maximum: u64,
+}
+
+/// Checks the numbers of an object against the `minimum` and `maximum` in the schema of `T`.
+///
+/// # Errors
+/// The first field that is out of range.
+pub fn check_ranges<T: PartialSchema>(fields: &Map<String, Value>) -> Result<(), OutOfRange> {
+    let schema = json!(T::schema());
+    fields.iter().try_for_each(|(field, value)| {
+        let bound = |name| schema["properties"][field][name].as_u64();
+        let (minimum, maximum) =
+            (bound("minimum").unwrap_or(0), bound("maximum").unwrap_or(u64::MAX));
+        match value.as_u64().is_none_or(|number| (minimum..=maximum).contains(&number)) {
+            true => Ok(()),
+            false => Err(OutOfRange { field: field.clone(), minimum, maximum }),
+        }
+    })
+}
+
 /// Formats a path like those in the parser's other errors, such as `.policies[0].ignore`.
 fn dotted(path: &Path<'_>) -> String {
     match path {
@@ -42,7 +71,6 @@ fn dotted(path: &Path<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use peat_gateway_state::record::SinkKind;
-    use serde_json::json;
 
     use super::*;
     use crate::SinkOptions;

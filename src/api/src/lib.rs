@@ -36,6 +36,7 @@ mod document_queries;
 mod documents;
 mod enrollment;
 mod etag_and_gzip;
+mod formation_settings;
 mod formations;
 mod health;
 mod history;
@@ -282,6 +283,7 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(moves::routes())
         .merge(notifiers::routes())
         .merge(rotation::routes())
+        .merge(formation_settings::routes())
         .merge(content::routes())
         .merge(disconnections::routes())
         .merge(overview::routes())

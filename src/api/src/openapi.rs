@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use peat_gateway_api_types::{
-    ChangedPath, FormationSpec, Problem, SinkSpec, Spec, SpecUsage, WatchHello,
+    ChangedPath, FormationSpec, Problem, RequiredApproval, SinkSpec, Spec, SpecUsage, WatchHello,
 };
 use peat_gateway_identity::{certificate, oidc, saml};
 use peat_gateway_state::record::Role;
@@ -25,7 +25,7 @@ use super::problem;
                        linearizable unless a stale read is requested.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
-    components(schemas(oidc::Settings, saml::Settings, certificate::Settings, Problem, WatchHello, ChangedPath)),
+    components(schemas(oidc::Settings, saml::Settings, certificate::Settings, Problem, RequiredApproval, WatchHello, ChangedPath)),
     tags(
         (name = "health", description = "Endpoints for health probes and metrics scrapers"),
         (name = "cluster", description = "Nodes and settings"),
@@ -90,6 +90,8 @@ pub(super) fn render(document: &Document) -> String {
     value["components"]["securitySchemes"] = json!({
         "bearer": { "type": "http", "scheme": "bearer", "description": "An API token, an identity provider's access token, or the admin token" }
     });
+    value["components"]["schemas"]["Problem"]["properties"][RequiredApproval::FIELD] =
+        json!({ "$ref": "#/components/schemas/RequiredApproval" });
     let paths = value["paths"].as_object_mut().map(std::mem::take).unwrap_or_default();
     let completed = paths.into_iter().map(|(path, mut item)| {
         for (method, operation) in item.as_object_mut().into_iter().flatten() {

@@ -9,9 +9,11 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use peat_gateway_api_types::{FieldProblem, Problem};
+use peat_gateway_api_types::{FieldProblem, Problem, RequiredApproval};
+use peat_gateway_control::internal::NeededApproval;
 use peat_gateway_control::{Error, Kind};
 use peat_gateway_host::causes::chain;
+use serde::Serialize;
 
 /// The content type of problem documents.
 pub(super) const CONTENT_TYPE: &str = "application/problem+json";
@@ -24,6 +26,15 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         Self(error)
     }
+}
+
+/// A problem document, with the fields that the released [`Problem`] can't gain.
+#[derive(Serialize)]
+struct Document {
+    #[serde(flatten)]
+    problem: Problem,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    approval: Option<RequiredApproval>,
 }
 
 /// A response extension that carries the error to the outer layers.
@@ -81,7 +92,14 @@ pub(super) fn describe(response: Response, request_id: &str) -> Response {
             .into_iter()
             .collect(),
     };
-    let body = serde_json::to_vec(&problem).expect("a problem has only strings and numbers");
+    let approval = NeededApproval::of(&error).and_then(|needed| {
+        Some(RequiredApproval::new(
+            needed.org_id.as_ref()?.to_string(),
+            needed.action.clone().into(),
+        ))
+    });
+    let body = serde_json::to_vec(&Document { problem, approval });
+    let body = body.expect("a problem has only strings and numbers");
     let (mut parts, _) = response.into_parts();
     let headers = &mut parts.headers;
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));

@@ -18,6 +18,7 @@ pub mod cpu_pool;
 mod error;
 #[doc(hidden)]
 pub mod formation_ref;
+pub mod internal;
 #[cfg(any(test, feature = "test-support"))]
 pub mod memory;
 pub mod providers;

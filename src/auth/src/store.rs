@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cluster::{Changes, Consistency, KeyDepth, NodeStatus, Tap};
-use peat_gateway_state::command::{IDENTITY_FROM, Idempotency, ORIGIN_FROM, Origin};
+use peat_gateway_state::command::{Guard, IDENTITY_FROM, Idempotency, ORIGIN_FROM, Origin};
 use peat_gateway_state::ids::{Hash32, NodeId};
+use peat_gateway_state::internal::describe;
+use peat_gateway_state::outcome::code;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, query};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 
-use crate::access::guards::guard_of;
+use crate::access::review::authorize_request;
 use crate::{Call, Caller, Cluster, Error, Kind, PROPOSAL_TIMEOUT, READ_TIMEOUT, Reply, Snapshot};
 
 /// Reads the state and proposes commands. Cheap to clone.
@@ -66,15 +68,21 @@ impl Store {
         snapshot.read_long(move |reader| read(reader, &caller)).await
     }
 
-    /// Proposes a client command, subject to the two-person rule. A rejection is returned as an error.
+    /// Proposes a client command, subject to its permission and the two-person rule. A rejection is returned as an
+    /// error.
     pub async fn propose(&self, call: &Call, command: Command) -> Result<Reply<Outcome>, Error> {
-        let guard = guard_of(self, &call.caller, &command).await?;
-        self.propose_from(
-            call,
-            command,
-            call.caller.origin().map(|origin| Origin { guard, ..origin }),
-        )
-        .await
+        let request = describe(&command).request();
+        let request = request.ok_or_else(|| Error::internal("only the leader proposes this"))?;
+        let needed = authorize_request(self, &call.caller, request).await?;
+        let guard = needed.clone().filter(|needed| !needed.is_demanded_by_apply);
+        let guard = guard.map(|needed| Guard { org_id: needed.org_id, action: needed.action });
+        let origin = call.caller.origin().map(|origin| Origin { guard, ..origin });
+        self.propose_from(call, command, origin).await.map_err(|error| match needed {
+            Some(needed) if error.code == code::APPROVAL_REQUIRED => {
+                Error { source: Some(Box::new(needed)), ..error }
+            }
+            _ => error,
+        })
     }
 
     /// Wraps a client command, with its origin if the cluster version supports that.

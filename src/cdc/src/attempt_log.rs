@@ -79,7 +79,7 @@ impl AttemptLog {
         let now = unix_ms();
         self.update_pending(|pending| {
             let since = pending.failure.as_ref().map_or(now, |previous| previous.since);
-            let (status, reason) = (failure.status, truncate(&failure.reason));
+            let (status, reason) = (failure.status, truncate(&failure.stored_text()));
             pending.failure = Some(DeliveryFailure {
                 since,
                 status,
@@ -215,8 +215,8 @@ pub fn attempt(
     duration: Duration,
 ) -> Attempt {
     let (status, detail) = match result {
-        Ok(receipt) => (receipt.status, &receipt.detail),
-        Err(failure) => (failure.status, &failure.reason),
+        Ok(receipt) => (receipt.status, receipt.detail.clone()),
+        Err(failure) => (failure.status, failure.stored_text()),
     };
     Attempt {
         at: unix_ms(),
@@ -227,7 +227,7 @@ pub fn attempt(
         request: String::new(),
         delivered: result.is_ok(),
         status,
-        answer: truncate(detail),
+        answer: truncate(&detail),
         event_id: batch.first().map(|first| first.event_id),
         document: batch.first().map(|first| (first.app.clone(), first.document.clone())),
     }

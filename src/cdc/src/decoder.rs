@@ -1,11 +1,11 @@
 //! Events for sinks that have opted in to decoded records or decrypted values. (ADR 0063)
 //!
 //! The journal keeps what the devices sent. An event is decoded before anything else is done to it, so unwrapping and
-//! redaction see the plaintext.
+//! redaction see the plaintext. This is also where a sink notices that it must withhold content that stays encoded.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use peat_gateway_mesh::decode::{self, ApplicationKey, DecryptError};
 use peat_gateway_mesh::value_wrapper;
@@ -13,6 +13,7 @@ use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{Decoding, EventKind, JournalEvent, Splice};
 
+use super::redaction::Redactor;
 use super::render::stored_after;
 use super::versions;
 
@@ -25,6 +26,8 @@ pub(crate) struct Decoder {
     pub(crate) fingerprint: [u8; 32],
     /// For each formation, the first document that couldn't be decrypted. A new key starts a new decoder.
     failures: Mutex<BTreeMap<AppId, (DocumentKey, DecryptError)>>,
+    /// The first document of which the redaction withheld encoded content.
+    withheld: OnceLock<(AppId, DocumentKey)>,
 }
 
 impl Decoder {
@@ -33,32 +36,44 @@ impl Decoder {
         keys: BTreeMap<AppId, ApplicationKey>,
         fingerprint: [u8; 32],
     ) -> Self {
-        Self { decoding, keys, fingerprint, failures: Mutex::default() }
+        Self { decoding, keys, fingerprint, failures: Mutex::default(), withheld: OnceLock::new() }
     }
 
     pub(crate) fn is_on(&self) -> bool {
         self.decoding.is_on()
     }
 
-    /// Returns a warning for each formation whose values have been delivered encrypted.
+    pub(crate) fn decrypts(&self) -> bool {
+        self.decoding.decrypt
+    }
+
+    /// Returns a warning for each formation whose values couldn't be decrypted, and one if content was withheld.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         let warning = |(app, (document, error)): (&AppId, &(DocumentKey, DecryptError))| {
             format!(
-                "failed to decrypt {document} of {app}, which was delivered encrypted: {error}; set the key with \
+                "failed to decrypt {document} of {app}, which was delivered encrypted or withheld: {error}; set the key with \
                  `formation application-key set`, then run `sink backfill`"
             )
         };
-        failures.iter().map(warning).collect()
+        let withheld = self.withheld.get().map(|(app, document)| {
+            format!(
+                "withheld encoded content of {document} of {app}, which may contain a redacted field; choose a `sink \
+                 decode` that matches the redaction's paths, then run `sink backfill`"
+            )
+        });
+        failures.iter().map(warning).chain(withheld).collect()
     }
 
-    /// Returns an event with decoded content. A change becomes one patch that replaces the whole document.
+    /// Returns an event with decoded content. A change becomes one patch that replaces the whole document, as it also
+    /// does if the redactor withholds content, because patches would carry pieces of it.
     pub(crate) fn event<'e>(
         &self,
         stored: &'e JournaledEvent,
         unwraps: bool,
+        redactor: Option<&Redactor>,
     ) -> Cow<'e, JournaledEvent> {
-        if !self.is_on() {
+        if !self.is_on() && redactor.is_none() {
             return Cow::Borrowed(stored);
         }
         let original = &stored.event;
@@ -66,11 +81,13 @@ impl Decoder {
             .images
             .as_ref()
             .and_then(|images| images.before.as_ref()?.apply(stored_after(original)));
-        let new_before = before.as_deref().and_then(|content| self.content(original, content));
-        let new_after = self.content(original, stored_after(original));
+        let new_before =
+            before.as_deref().and_then(|content| self.content(original, content, redactor));
+        let new_after = self.content(original, stored_after(original), redactor);
         let summary = original.provenance.as_ref().and_then(|from| from.versions.as_ref());
-        let new_summary = summary
-            .and_then(|text| versions::rewritten(text, |content| self.content(original, content)));
+        let new_summary = summary.and_then(|text| {
+            versions::rewritten(text, |content| self.content(original, content, redactor))
+        });
         if new_before.is_none() && new_after.is_none() && new_summary.is_none() {
             return Cow::Borrowed(stored);
         }
@@ -105,7 +122,12 @@ impl Decoder {
     }
 
     /// Returns a document's decoded content; `None` if it stays as it is.
-    fn content(&self, event: &JournalEvent, content: &[u8]) -> Option<String> {
+    fn content(
+        &self,
+        event: &JournalEvent,
+        content: &[u8],
+        redactor: Option<&Redactor>,
+    ) -> Option<String> {
         let decrypted =
             self.decoding.decrypt.then(|| decode::decrypt(content, self.keys.get(&event.app_id)));
         let plaintext = decrypted.unwrap_or(Ok(None)).unwrap_or_else(|error| {
@@ -114,8 +136,21 @@ impl Decoder {
             None
         });
         let content = plaintext.as_ref().map_or(content, String::as_bytes);
-        let record =
-            self.decoding.records.then(|| decode::record(event.document.collection(), content));
-        record.flatten().or(plaintext)
+        let collection = event.document.collection();
+        let record = self.decoding.records.then(|| decode::record(collection, content)).flatten();
+        let Some(redactor) = redactor else { return record.or(plaintext) };
+        let unwrapped = value_wrapper::unwrap_content(content);
+        let stored = unwrapped.as_ref().map_or(content, String::as_bytes);
+        let delivered = record.as_ref().map_or(stored, String::as_bytes);
+        let replaced = if redactor.misses_moved_field(collection, stored, self.decoding.records) {
+            "null".to_owned()
+        } else if redactor.withholds(delivered) {
+            String::from_utf8_lossy(delivered).into_owned()
+        } else {
+            // The plaintext may be a wrapper itself.
+            return record.or_else(|| plaintext.map(|text| unwrapped.unwrap_or(text)));
+        };
+        self.withheld.get_or_init(|| (event.app_id.clone(), event.document.clone()));
+        Some(replaced)
     }
 }

@@ -23,12 +23,15 @@ pub(crate) struct Gates {
 
 impl Gates {
     /// Wraps a worker's destination, so that its deliveries wait while the sink's gate is [closed](Self::close).
+    ///
+    /// If the sink `decrypts`, its destination's responses are discarded, because the state never holds plaintext.
     pub(crate) fn guard(
         &self,
         sink: &Sink,
         destination: Arc<dyn Destination>,
+        decrypts: bool,
     ) -> Arc<dyn Destination> {
-        Arc::new(Guarded { gate: self.gate(sink), destination })
+        Arc::new(Guarded { gate: self.gate(sink), destination, decrypts })
     }
 
     /// Waits for the sink's in-flight deliveries, and blocks new ones until the result is dropped.
@@ -54,6 +57,7 @@ impl Gates {
 struct Guarded {
     gate: Arc<Gate>,
     destination: Arc<dyn Destination>,
+    decrypts: bool,
 }
 
 #[warn(clippy::missing_trait_methods, reason = "a default would hide the destination's own method")]
@@ -69,7 +73,10 @@ impl Destination for Guarded {
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
         Box::pin(async move {
             let _open = self.gate.read().await;
-            self.destination.deliver(batch).await
+            self.destination.deliver(batch).await.map_err(|failure| match self.decrypts {
+                true => Failure { response: None, headers: None, ..failure },
+                false => failure,
+            })
         })
     }
 

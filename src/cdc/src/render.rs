@@ -72,7 +72,7 @@ impl Renderer {
         if stored.event.is_presence() {
             return stored.clone();
         }
-        self.prepared(&self.decoder.event(stored, self.unwrap_value == Some(true))).into_owned()
+        self.prepared(&self.decoded(stored)).into_owned()
     }
 
     /// Encodes an event for delivery.
@@ -80,7 +80,7 @@ impl Renderer {
         if stored.event.is_presence() {
             return Delivery { is_letter, ..encoder::presence(&self.org, stored) };
         }
-        let stored = &*self.decoder.event(stored, self.unwrap_value == Some(true));
+        let stored = &*self.decoded(stored);
         let (event, mut body) = (&stored.event, self.body(stored));
         let mut event_id = event.event_id;
         // Release 0.1.0 may have sent this event with its reason, and an ID always means the same bytes. (INV-3)
@@ -101,6 +101,10 @@ impl Renderer {
             kind: event.kind.word(),
             unjournalled: None,
         }
+    }
+
+    fn decoded<'e>(&self, stored: &'e JournaledEvent) -> Cow<'e, JournaledEvent> {
+        self.decoder.event(stored, self.unwrap_value == Some(true), self.redactor.as_ref())
     }
 
     fn body(&self, stored: &JournaledEvent) -> Bytes {

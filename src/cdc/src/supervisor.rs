@@ -319,7 +319,7 @@ async fn prepare<J: Journal>(
         metrics: environment.metrics.sink(&sink.org_id, &sink.sink_id),
         attempt_log: Arc::clone(attempt_log),
         sink: sink.clone(),
-        destination: environment.gates.guard(sink, destination),
+        destination: environment.gates.guard(sink, destination, renderer.decoder.decrypts()),
         renderer,
         cursor,
         contents,

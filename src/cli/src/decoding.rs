@@ -3,10 +3,13 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use peat_gateway_api_types::{ApplicationKeyBody, ApplicationKeyView, SecretText, SinkDecoding};
+use peat_gateway_api_types::{
+    ApplicationKeyBody, ApplicationKeyView, SecretText, SinkDecoding, SinkSpec,
+};
 use peat_gateway_client::requests;
 use serde_json::json;
 
+use super::confirm::Warnings;
 use super::fields::columns;
 use super::output::Column;
 use super::sink::coverage::offer_backfill;
@@ -47,6 +50,11 @@ pub(crate) struct Decode {
     /// Deliver the content as the devices store it
     #[arg(long, conflicts_with_all = ["records", "decrypt"])]
     off: bool,
+    /// Keep the options that are omitted, instead of turning them off
+    #[arg(long, conflicts_with = "off")]
+    merge: bool,
+    #[command(flatten)]
+    warnings: Warnings,
 }
 
 const KEY_COLUMNS: &[Column] = columns! { ApplicationKeyView:
@@ -98,12 +106,42 @@ pub(crate) async fn sink(context: &Context, org: &str, decode: &Decode) -> Resul
     if !decode.off && decoding == SinkDecoding::default() {
         return context.print_record(DECODING_COLUMNS, stored.json());
     }
+    let old = stored.decode()?;
+    if decode.merge {
+        (decoding.records, decoding.decrypt) =
+            (decoding.records || old.records, decoding.decrypt || old.decrypt);
+    } else if !decode.off && (old.records && !decoding.records || old.decrypt && !decoding.decrypt)
+    {
+        eprintln!("warning: this turns off the option that it omits; to keep it, add --merge");
+    }
+    let sink = context.client.call(requests::specs::get_sink(org, &decode.sink)).await?;
+    let warnings = decoding_warnings(&sink.spec, (old, decoding));
+    decode.warnings.print_and_confirm(&warnings)?;
     context
         .show(requests::set_sink_decoding(org, &decode.sink, &decoding), DECODING_COLUMNS)
         .await?;
-    if stored.decode()? == decoding {
+    if old == decoding {
         return Ok(());
     }
     let reason = "the destination keeps each document in its old form until the document changes";
     offer_backfill(context, (org, &decode.sink), reason, None).await
+}
+
+/// Describes what a change of a sink's decoding may expose.
+pub(crate) fn decoding_warnings(
+    sink: &SinkSpec,
+    (old, new): (SinkDecoding, SinkDecoding),
+) -> Vec<String> {
+    let redact = sink.redact.iter().flat_map(|redact| redact.drop.iter().chain(&redact.hash));
+    let kept = sink.options.iter().flat_map(|options| &options.keep_fields);
+    let fields: Vec<&str> = redact.chain(kept).map(String::as_str).collect();
+    let moves_fields = (old != new && !fields.is_empty()).then(|| {
+        format!(
+            "changes the layout that the redaction of '{}' applies to; encoded content that may contain these fields \
+             is withheld",
+            fields.join("', '")
+        )
+    });
+    let decrypts = (new.decrypt && !old.decrypt).then(|| "delivers decrypted content".to_owned());
+    decrypts.into_iter().chain(moves_fields).collect()
 }

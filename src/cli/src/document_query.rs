@@ -17,7 +17,7 @@ use super::{Context, Failure, amount};
 /// The API's maximum page size.
 const PAGE_LIMIT_MAX: usize = 1000;
 const INCOMPLETE: &str = "warning: matches may be missing, because some documents can't be decoded, or their versions \
-                          of that time weren't kept; see `formation policy set --keep-versions`";
+                          of that time weren't kept; see `formation policy update --keep-versions`";
 
 /// Arguments of `document query`.
 #[derive(Args, Debug)]

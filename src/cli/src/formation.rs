@@ -231,6 +231,8 @@ enum Verb {
     },
     /// Show or set how long after its certificate has expired a device can still renew it
     RenewalGrace(rotation::Grace),
+    /// Show or change the formation's further settings
+    Settings(crate::formation_settings::Arguments),
     /// Print the gateway's endpoint ID in the mesh, for `mesh-node --enroll`
     Gateway {
         #[command(flatten)]
@@ -308,6 +310,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Rotate(rotate) => return rotation::rotate(&context, org, rotate).await,
         Verb::Rotation { app } => return rotation::show(&context, org, &app.id()).await,
         Verb::RenewalGrace(grace) => return rotation::grace(&context, org, grace).await,
+        Verb::Settings(arguments) => {
+            return crate::formation_settings::run(&context, org, arguments).await;
+        }
         Verb::Gateway { app } => return gateway_id(&context, org, &app.id()).await,
         Verb::Credentials { app, settings } => {
             return credentials(&context, org, &app.id(), &settings).await;

@@ -28,6 +28,7 @@ pub mod examples;
 mod fields;
 mod formation;
 mod formation_deletion;
+mod formation_settings;
 mod grant;
 mod history;
 mod idp;

@@ -154,6 +154,10 @@ async fn start(
 fn next_step(org: &str, view: &MoveView) -> Option<String> {
     let receipt = view.receipt.as_deref().unwrap_or_default();
     Some(match (view.state, &view.release_code) {
+        (MoveState::Stopped, _) if view.revoked_at.is_some() => format!(
+            "Access was revoked during the move, so the handover needs a target with a newer snapshot. If you saved it \
+             before, run `org move start {org} FILE` again."
+        ),
         (MoveState::Stopping | MoveState::Stopped, _) => format!(
             "Next: restore the snapshot from `org move start` into a new cluster, where `org move status {org}` shows the receipt."
         ),

@@ -1,10 +1,11 @@
 //! `formation policy`: how each collection's documents end, and how their versions are ordered.
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{PoliciesBody, PoliciesView, PolicyRule};
 use peat_gateway_client::requests;
 use peat_gateway_state::record::{CollectionPolicy, may_remove_more};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::output::Format;
 use super::{Context, Exit, Failure, amount, confirm, input, output};
@@ -16,7 +17,9 @@ pub(crate) enum Verb {
         /// Formation ID
         formation: String,
     },
-    /// Add the policy of a collection or pattern, or replace it
+    /// Change options of the policy that applies to a collection or pattern; omitted options stay as they are
+    Update(Update),
+    /// Add the policy of a collection or pattern, or replace it; omitted options are reset
     Set(Set),
     /// Remove the policy of a collection or pattern; documents that have expired don't return
     Remove {
@@ -70,6 +73,38 @@ pub(crate) struct Set {
     yes: bool,
 }
 
+#[derive(Args, Debug)]
+pub(crate) struct Update {
+    #[command(flatten)]
+    set: Set,
+    /// Options to reset
+    #[arg(long, value_name = "OPTION", value_delimiter = ',', value_parser = OPTIONS.map(|(flag, _)| flag))]
+    unset: Vec<String>,
+}
+
+/// The flag of each option, and its field.
+const OPTIONS: [(&str, &str); 7] = [
+    ("expire-after", "expire_after_ms"),
+    ("expire-unheld", "expire_unheld"),
+    ("soft-delete", "soft_delete"),
+    ("ignore", "ignore"),
+    ("version-field", "version_fields"),
+    ("absence", "absence_ms"),
+    ("keep-versions", "keep_versions_ms"),
+];
+
+impl Set {
+    fn rule(self) -> PolicyRule {
+        let mut rule = PolicyRule::new(self.collection);
+        (rule.expire_after_ms, rule.absence_ms, rule.version_fields) =
+            (self.expire_after, self.absence, self.version_fields);
+        (rule.expire_unheld, rule.soft_delete, rule.ignore) =
+            (self.expire_unheld, self.soft_delete, self.ignore);
+        rule.keep_versions_ms = self.keep_versions;
+        rule
+    }
+}
+
 /// Runs the subcommand, and prints the resulting policies.
 ///
 /// # Errors
@@ -77,12 +112,14 @@ pub(crate) struct Set {
 pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), Failure> {
     let (Verb::List { formation }
     | Verb::Set(Set { formation, .. })
+    | Verb::Update(Update { set: Set { formation, .. }, .. })
     | Verb::Remove { formation, .. }
     | Verb::Preset { formation, .. }) = &verb;
     let app = formation.clone();
     let response = context.client.send(requests::get_policies(org, &app)).await?;
     let stored = response.decode()?;
     let mut body = PoliciesBody::new(stored.policies.clone(), matches!(verb, Verb::Preset { .. }));
+    let mut must_ask = false;
     let is_confirmed = match verb {
         Verb::List { .. } => return print(context, &stored),
         Verb::Preset { yes, .. } => yes,
@@ -98,14 +135,34 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
             yes
         }
         Verb::Set(set) => {
-            let mut rule = PolicyRule::new(set.collection);
-            (rule.expire_after_ms, rule.absence_ms, rule.version_fields) =
-                (set.expire_after, set.absence, set.version_fields);
-            (rule.expire_unheld, rule.soft_delete, rule.ignore) =
-                (set.expire_unheld, set.soft_delete, set.ignore);
-            rule.keep_versions_ms = set.keep_versions;
+            let (yes, rule) = (set.yes, set.rule());
+            let (old, new) = (applying(&body.policies, &rule.collection), options(&rule));
+            let reset = old.iter().filter(|(field, _)| !new.contains_key(*field));
+            let reset: Vec<String> =
+                reset.map(|(field, value)| format!("{field} ({value})")).collect();
+            if !reset.is_empty() {
+                let warning = format!(
+                    "this resets the options of {} that it omits: {}; to keep them, use `formation policy update`",
+                    rule.collection,
+                    reset.join(", ")
+                );
+                eprintln!("warning: {}", replace_invisible(&warning));
+                must_ask = true;
+            }
             insert(&mut body.policies, rule);
-            set.yes
+            yes
+        }
+        Verb::Update(Update { set, unset }) => {
+            let (yes, rule) = (set.yes, set.rule());
+            let mut fields = applying(&body.policies, &rule.collection);
+            for (_, field) in OPTIONS.iter().filter(|(flag, _)| unset.iter().any(|one| one == flag))
+            {
+                fields.remove(*field);
+            }
+            fields.extend(options(&rule));
+            fields.insert("collection".to_owned(), rule.collection.clone().into());
+            insert(&mut body.policies, input::stored_setting(&fields.into())?.unwrap_or(rule));
+            yes
         }
     };
     input::stored_setting::<Vec<PolicyRule>>(&response.json()["policies"])?;
@@ -113,10 +170,25 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
         eprintln!(
             "This applies to the stored documents of {app} too, and deletes the documents or the kept versions that it covers."
         );
-        confirm::ask(is_confirmed)?;
+        must_ask = true;
     }
+    confirm::ask(is_confirmed || !must_ask)?;
     let request = requests::set_policies(org, &app, &body).if_match(Some(stored.revision));
     print(context, &context.client.call(request).await?)
+}
+
+/// Returns the options of the policy that applies to a collection or pattern today, which may be a wider pattern's.
+fn applying(policies: &[PolicyRule], collection: &str) -> Map<String, Value> {
+    let applies = |rule: &&PolicyRule| CollectionPolicy::from((*rule).clone()).matches(collection);
+    policies.iter().find(applies).map(options).unwrap_or_default()
+}
+
+/// Returns the fields of a policy that don't have their defaults.
+fn options(rule: &PolicyRule) -> Map<String, Value> {
+    let defaults = json!(PolicyRule::new(rule.collection.clone()));
+    let Value::Object(mut fields) = json!(rule) else { return Map::new() };
+    fields.retain(|name, value| defaults[name] != *value);
+    fields
 }
 
 /// Replaces the policy with the same pattern, or adds one before the first pattern that would hide it.

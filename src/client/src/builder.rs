@@ -62,7 +62,14 @@ impl Builder {
             .redirect(reqwest::redirect::Policy::none())
             .build()
             .map_err(|error| Error::Usage(format!("could not initialize TLS: {error}")))?;
-        Ok(Client { http, urls, token: self.token, reason: self.reason, retries: self.retries })
+        Ok(Client {
+            on_required_approval: None,
+            http,
+            urls,
+            token: self.token,
+            reason: self.reason,
+            retries: self.retries,
+        })
     }
 }
 

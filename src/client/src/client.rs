@@ -1,9 +1,11 @@
 //! Sends requests: failover between nodes, retries and pagination.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
+use peat_gateway_api_types::RequiredApproval;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{CONTENT_TYPE, IF_MATCH, RETRY_AFTER};
 use reqwest::{StatusCode, Url};
@@ -35,6 +37,7 @@ pub struct Client {
     pub(crate) token: Option<Zeroizing<String>>,
     pub(crate) reason: Option<String>,
     pub(crate) retries: usize,
+    pub(crate) on_required_approval: Option<Arc<dyn Fn(RequiredApproval) + Send + Sync>>,
 }
 
 /// The error of one pass over the URLs.
@@ -64,6 +67,16 @@ impl Client {
     #[must_use]
     pub fn with_token(self, token: Option<&str>) -> Self {
         Self { token: token.map(|token| Zeroizing::new(token.to_owned())), ..self }
+    }
+
+    /// Returns the same client, which calls `handler` with the approval to request whenever the two-person rule rejects
+    /// a request. The request still fails with `approval_required`.
+    #[must_use]
+    pub fn on_required_approval(
+        self,
+        handler: impl Fn(RequiredApproval) + Send + Sync + 'static,
+    ) -> Self {
+        Self { on_required_approval: Some(Arc::new(handler)), ..self }
     }
 
     /// Sends a request to the first node that responds.
@@ -125,7 +138,7 @@ impl Client {
                 Ok(Ok(response)) if response.status().is_success() => {
                     return Ok(Stream { response, url: base.clone() });
                 }
-                Ok(Ok(response)) => return Err(read_error(base, response).await),
+                Ok(Ok(response)) => return Err(read_error(self, base, response).await),
                 Ok(Err(error)) => reason = Some(root_cause(&error)),
                 Err(_) => reason = Some("the request timed out".to_owned()),
             }
@@ -181,7 +194,7 @@ impl Client {
                 }
                 Ok(response) => {
                     let retry_after = retry_after(&response);
-                    let error = read_error(base, response).await;
+                    let error = read_error(self, base, response).await;
                     if parts.is_write() && error.is_outcome_unknown() {
                         *unknown = Some(error.clone());
                     }

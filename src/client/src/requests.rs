@@ -184,6 +184,8 @@ operations! {
     finish_rotation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/rotation/finish" => RotationView;
     get_renewal_grace(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/renewal-grace" => RenewalGrace;
     set_renewal_grace(org_id, app_id): PUT "/orgs/{org_id}/formations/{app_id}/renewal-grace" body RenewalGrace => RenewalGrace;
+    get_formation_settings(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/settings" => FormationSettings;
+    update_formation_settings(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}/settings" body FormationSettings => FormationSettings;
     get_presence(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/presence" => FormationPresence;
     update_presence(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}/presence" body PresenceUpdate => FormationPresence;
     list_devices(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/devices" => Vec<DevicePresenceView>;

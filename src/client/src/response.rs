@@ -5,14 +5,16 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use bytes::Bytes;
+use peat_gateway_api_types::RequiredApproval;
 use peat_gateway_api_types::exact_json::ExactJson;
 use reqwest::Url;
+use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::Error;
 use crate::error::root_cause;
+use crate::{Client, Error};
 
 /// Idle timeout for a streamed response. It is long because the node counts rows before it starts sending.
 pub const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(300);
@@ -185,7 +187,7 @@ pub(crate) async fn read(base: &Url, mut response: reqwest::Response) -> Result<
 }
 
 /// Reads the problem document of a failed request.
-pub(crate) async fn read_error(base: &Url, response: reqwest::Response) -> Error {
+pub(crate) async fn read_error(client: &Client, base: &Url, response: reqwest::Response) -> Error {
     let status = response.status();
     let json = match read(base, response).await {
         Ok(content) => content.json,
@@ -193,6 +195,11 @@ pub(crate) async fn read_error(base: &Url, response: reqwest::Response) -> Error
         Err(_) if matches!(status.as_u16(), 500 | 502 | 504) => Value::Null,
         Err(error) => return error,
     };
+    if let Some(handler) = &client.on_required_approval
+        && let Ok(approval) = RequiredApproval::deserialize(&json[RequiredApproval::FIELD])
+    {
+        handler(approval);
+    }
     let text = |field: &str| json.get(field).and_then(Value::as_str).map(str::to_owned);
     Error::Problem {
         status: status.as_u16(),

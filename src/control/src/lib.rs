@@ -35,6 +35,7 @@ pub mod formations;
 pub mod history;
 pub mod import;
 pub mod ingress;
+pub mod internal;
 pub mod jobs;
 pub mod journal;
 pub mod keys;

@@ -103,6 +103,7 @@ fn view(snapshot: &Snapshot, org: &OrgId) -> Result<(MoveView, Option<String>), 
             query::settings(snapshot.reader())?.map(|settings| settings.cluster_id),
         ),
     };
+    view.revoked_at = stored.revoked_at;
     (view.state, view.target) = (state, target.map(hex::encode));
     view.receipt = target.map(|target| stored.receipt(target));
     Ok((

@@ -275,6 +275,7 @@ impl Resources {
                 keyring.clone(),
                 nodes.clone(),
                 sink_settings.clone(),
+                access_log.clone(),
             ),
             disconnections: Disconnections::new(store.clone()),
             completeness: Completeness::new(store.clone(), nodes.clone(), port_range.clone()),

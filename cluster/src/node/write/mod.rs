@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use peat_gateway_state::command::ENVELOPE_BYTES_MAX;
-use peat_gateway_state::{Command, Envelope, codec};
+use peat_gateway_state::internal::describe;
+use peat_gateway_state::{Envelope, codec};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -203,7 +204,7 @@ impl Proposals<'_> {
         if leader.term() != fence.term {
             return Err(ProposeError::NotLeader);
         }
-        if grows(&envelope.command)
+        if !describe(&envelope.command).effect.is_accepted_on_full_disk()
             && let Some(reason) = self.core.health.no_space()
         {
             return Err(ProposeError::NoSpace(reason));
@@ -228,7 +229,7 @@ impl Proposals<'_> {
         }
         let reason = self.core.health.no_space()?;
         let is_allowed = codec::decode_exact::<Envelope>(envelope)
-            .is_ok_and(|envelope| frees_space(&envelope.command));
+            .is_ok_and(|envelope| describe(&envelope.command).effect.is_accepted_on_full_disk());
         (!is_allowed).then_some(Attempt::NoSpace(reason))
     }
 }
@@ -240,22 +241,4 @@ fn encode(envelope: &Envelope) -> Result<Bytes, ProposeError> {
         return Err(ProposeError::TooLarge { bytes, limit });
     }
     Ok(bytes.into())
-}
-
-/// Whether a command frees space, immediately or soon, and is therefore accepted while disks are nearly
-/// full.
-fn frees_space(command: &Command) -> bool {
-    matches!(
-        command,
-        Command::DeleteOrganization(_)
-            | Command::DeleteFormation(_)
-            | Command::DeleteSink(_)
-            | Command::SetHistoryRetention(_)
-            | Command::UpdateSettings(_)
-    )
-}
-
-/// Whether this leader work grows the state with data from clients or meshes.
-fn grows(command: &Command) -> bool {
-    matches!(command, Command::AppendChanges(_) | Command::StagePart(_))
 }

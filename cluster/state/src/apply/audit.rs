@@ -3,17 +3,17 @@
 use super::chain::ChainHead;
 use super::details::Draft;
 use super::overlay::Overlay;
+use super::version;
 use super::work::{Entry, truncated};
-use crate::audit::{chain_name, chain_target, entry_hash};
+use crate::audit::entry_hash;
 use crate::codec;
-use crate::command::{
-    Actor, ChangeIngress, Command, DirectoryChange, Extension, IngressChange, Origin, Relearned,
-    RuleChange, SeekTarget,
-};
-use crate::ids::{AppId, Hash32, OrgId, TokenId};
+use crate::command::{Actor, Command, Origin};
+use crate::description::{Audit, RESOURCE_NAME_DETAIL, Request, resource_name};
+use crate::ids::{Hash32, OrgId};
+use crate::internal::DESCRIPTIONS_FROM;
 use crate::keys;
 use crate::query;
-use crate::record::{AuditAction, AuditDetail, AuditEntry, AuditHead, SinkStart};
+use crate::record::{AuditAction, AuditDetail, AuditEntry, AuditHead};
 use crate::rejection::Verdict;
 use crate::space::{ReadError, Space};
 
@@ -44,254 +44,25 @@ pub(super) struct Subject {
 }
 
 impl Subject {
-    /// Returns the organization that the request targets.
-    pub(super) fn org(&self) -> Option<&OrgId> {
-        self.org.as_ref()
-    }
-
-    /// Captures a request's action and target; `None` for commands that write their own entries.
+    /// Captures a request's action and target; `None` if it has no entry.
     pub(super) fn of(
         overlay: &Overlay<'_>,
-        command: &Command,
+        (command, request): (&Command, &Request<'_>),
         origin: Option<&Origin>,
         reason: Option<String>,
     ) -> Result<Option<Subject>, ReadError> {
-        use AuditAction as Action;
-        let organization = |action, org: &OrgId| {
-            (action, Some(org.clone()), format!("organization/{}", truncated(org.as_str())))
+        let (action, name) = match request.audit {
+            Audit::Skipped => return Ok(None),
+            Audit::As(action) => (action, None),
+            Audit::Named(action, name) => (action, Some(name)),
         };
-        let within = |action, kind: &str, org: &OrgId, id: &str| {
-            let target = format!("{kind}/{}/{}", truncated(org.as_str()), truncated(id));
-            (action, Some(org.clone()), target)
-        };
-        let formation = |action, org, app: &str| within(action, "formation", org, app);
-        let sink = |action, org, id: &str| within(action, "sink", org, id);
-        let in_formation = |action, kind: &str, org: &OrgId, app: &AppId, id: &str| {
-            let (org_id, app, id) =
-                (truncated(org.as_str()), truncated(app.as_str()), truncated(id));
-            (action, Some(org.clone()), format!("{kind}/{org_id}/{app}/{id}"))
-        };
-        let certificate = |action, org: &OrgId, app: &AppId, node: &str| {
-            in_formation(action, "certificate", org, app, node)
-        };
-        // The request specifies only the token, but readers of a formation's log expect its tokens to
-        // be included.
-        let token = |action, org: &OrgId, id: &TokenId| {
-            Ok::<_, ReadError>(match query::token(overlay, org, id)? {
-                Some(token) => in_formation(action, "token", org, &token.app_id, id.as_str()),
-                None => within(action, "token", org, id.as_str()),
-            })
-        };
-        let jobs = |owner: Option<&OrgId>| {
-            (Action::ChangeJob, owner.cloned(), format!("jobs/{}", chain_name(owner)))
-        };
-        let (action, org, target) = match command {
-            Command::ImportResource(c) => {
-                let mut subject = Self::of(overlay, &c.create, origin, reason)?;
-                if let Some(details) = subject.as_mut().and_then(|found| found.details.as_mut()) {
-                    details.mark_as_imported(c);
-                }
-                return Ok(subject);
-            }
-            Command::ImportAudit(c) => {
-                let org = &c.source.org_id;
-                (Action::ImportAudit, Some(org.clone()), chain_target(Some(org)))
-            }
-            Command::ChangeAccess(change) => match super::access::subject(overlay, change)? {
-                Some((action, target)) => (action, change.owner().cloned(), target),
-                None => return Ok(None),
-            },
-            Command::CreateOrganization(c) => organization(Action::CreateOrganization, &c.org_id),
-            Command::UpdateOrganization(c) => organization(Action::UpdateOrganization, &c.org_id),
-            Command::SetHistoryRetention(c) => organization(Action::UpdateOrganization, &c.org_id),
-            Command::DeleteOrganization(c) => organization(Action::DeleteOrganization, &c.org_id),
-            Command::CreateFormation(c) => {
-                formation(Action::CreateFormation, &c.org_id, c.app_id.as_str())
-            }
-            Command::UpdateFormation(c) => {
-                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
-            }
-            Command::DeleteFormation(c) => {
-                formation(Action::DeleteFormation, &c.org_id, c.app_id.as_str())
-            }
-            Command::CreateSink(c) => sink(Action::CreateSink, &c.org_id, c.sink_id.as_str()),
-            Command::UpdateSink(c) => sink(Action::UpdateSink, &c.org_id, c.sink_id.as_str()),
-            Command::DeleteSink(c) => sink(Action::DeleteSink, &c.org_id, c.sink_id.as_str()),
-            Command::UpdateSettings(c) if c.releases_restored.is_some() => {
-                (Action::ReleaseCluster, None, "cluster".to_owned())
-            }
-            Command::UpdateSettings(_) => (Action::UpdateSettings, None, "settings".to_owned()),
-            Command::RecordRefusals(_) => (Action::Refused, None, "refusals".to_owned()),
-            Command::IssueCertificate(c) => {
-                let node = c.certificate.node_id.as_str();
-                certificate(Action::IssueCertificate, &c.org_id, &c.app_id, node)
-            }
-            Command::RenewCertificate(c) => {
-                let node = c.certificate.node_id.as_str();
-                certificate(Action::RenewCertificate, &c.org_id, &c.app_id, node)
-            }
-            Command::RevokeCertificate(c) => {
-                let action = if c.eject { Action::EjectNode } else { Action::RevokeCertificate };
-                certificate(action, &c.org_id, &c.app_id, c.node_id.as_str())
-            }
-            Command::CreateToken(c) => {
-                let id = c.token_id.as_str();
-                in_formation(Action::CreateToken, "token", &c.org_id, &c.app_id, id)
-            }
-            Command::RevokeToken(c) => token(Action::RevokeToken, &c.org_id, &c.token_id)?,
-            Command::DeleteToken(c) => token(Action::DeleteToken, &c.org_id, &c.token_id)?,
-            Command::ChangeRule(c) => {
-                let action = match c.change {
-                    RuleChange::Create(_) => Action::CreateRule,
-                    RuleChange::Replace(_) => Action::ReplaceRule,
-                    RuleChange::Delete => Action::DeleteRule,
-                };
-                within(action, "rule", &c.org_id, &c.rule_id)
-            }
-            Command::RequestEnrollment(c) => {
-                let node = c.node_id.as_str();
-                certificate(Action::RequestEnrollment, &c.org_id, &c.app_id, node)
-            }
-            Command::DenyEnrollment(c) => {
-                let key = c.subject.to_string();
-                certificate(Action::DenyEnrollment, &c.org_id, &c.app_id, &key)
-            }
-            Command::ReopenEnrollment(c) => {
-                let key = c.subject.to_string();
-                certificate(Action::ReopenEnrollment, &c.org_id, &c.app_id, &key)
-            }
-            Command::SetForwarding(c) => {
-                (Action::ChangeForwarding, c.org_id.clone(), chain_target(c.org_id.as_ref()))
-            }
-            Command::ChangeIngress(c) => {
-                let (action, target) = ingress_subject(c);
-                (action, Some(c.org_id.clone()), target)
-            }
-            Command::Extension(Extension::ChangeLinks(c)) => {
-                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
-            }
-            Command::Extension(Extension::ChangePresence(c)) => {
-                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
-            }
-            Command::Extension(Extension::SetNotifier(c)) => {
-                let (owner, name) = (c.org_id.as_ref(), truncated(&c.name));
-                let target = format!("{}: notifier {name}", chain_target(owner));
-                (super::audit_retention::action(owner), c.org_id.clone(), target)
-            }
-            Command::Extension(Extension::SetPolicies(c)) => {
-                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
-            }
-            Command::Extension(Extension::SetApplicationKey(c)) => {
-                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
-            }
-            Command::Extension(Extension::ChangeDocument(c)) => in_formation(
-                Action::UpdateFormation,
-                "document",
-                &c.org_id,
-                &c.app_id,
-                c.document.as_str(),
-            ),
-            Command::Extension(Extension::SetSinkDecoding(c)) => {
-                sink(Action::UpdateSink, &c.org_id, c.sink_id.as_str())
-            }
-            Command::Extension(Extension::ChangeCoverage(c)) => {
-                sink(Action::UpdateSink, &c.org_id, c.sink_id.as_str())
-            }
-            Command::Extension(Extension::SendDeletions(c)) => {
-                formation(Action::DeleteFormation, &c.org_id, c.app_id.as_str())
-            }
-            Command::Extension(Extension::ChangeDirectory(c)) => match c.change {
-                DirectoryChange::Contact => return Ok(None),
-                DirectoryChange::Configure { .. } => {
-                    let target = format!("{}: trust", super::access::path("idp", &c.provider));
-                    (Action::ChangeScim, c.provider.org.clone(), target)
-                }
-            },
-            Command::Extension(Extension::ChangeTrust(c)) => {
-                formation(Action::UpdateFormation, &c.org_id, c.app_id.as_str())
-            }
-            Command::Extension(Extension::Relearn(c)) => {
-                let (action, node) = match &c.signed {
-                    Relearned::Certificate(signed) => (Action::IssueCertificate, &signed.node_id),
-                    Relearned::Revocation { node_id, .. } => (Action::RevokeCertificate, node_id),
-                };
-                certificate(action, &c.org_id, &c.app_id, node.as_str())
-            }
-            Command::Extension(Extension::SetAuditRetention(c)) => {
-                let chain = c.org_id.as_ref();
-                (super::audit_retention::action(chain), c.org_id.clone(), chain_target(chain))
-            }
-            Command::Extension(Extension::MoveOrganization(c)) => {
-                organization(Action::UpdateOrganization, &c.org_id)
-            }
-            Command::StartJob(c) => jobs(c.owner()),
-            Command::CancelJob(c) => jobs(c.org_id.as_ref()),
-            Command::ReportKeys(c) => (Action::ReportKeys, None, format!("node/{}", c.node)),
-            Command::BeginRewrap(c) => {
-                (Action::BeginRewrap, None, format!("key/{}", truncated(&c.key)))
-            }
-            Command::ExportCredentials(c) => {
-                formation(Action::ExportCredentials, &c.org_id, c.app_id.as_str())
-            }
-            Command::RedriveLetters(c) => {
-                sink(Action::RedriveLetters, &c.org_id, c.sink_id.as_str())
-            }
-            Command::DiscardLetters(c) => {
-                let (action, org, target) =
-                    sink(Action::DiscardLetters, &c.org_id, c.sink_id.as_str());
-                // The entry is the only remaining record of the discarded dead letters and the reason.
-                (action, org, format!("{target}: {}", c.reason.trim()))
-            }
-            Command::SeekSink(c) => {
-                let (action, org, target) = sink(Action::SeekSink, &c.org_id, c.sink_id.as_str());
-                let to = match c.to {
-                    SeekTarget::Start(SinkStart::Now) => "end".to_owned(),
-                    SeekTarget::Start(SinkStart::Earliest) => "beginning".to_owned(),
-                    SeekTarget::Start(SinkStart::Snapshot) => "snapshot".to_owned(),
-                    SeekTarget::Sequence(sequence) => sequence.to_string(),
-                };
-                (action, org, format!("{target}: {to}"))
-            }
-            Command::InitializeCluster(_)
-            | Command::ClaimEpoch(_)
-            | Command::AppendChanges(_)
-            | Command::StagePart(_)
-            | Command::CompactDocument(_)
-            | Command::CheckpointDocument(_)
-            | Command::TrimHistory(_)
-            | Command::ForgetChanges(_)
-            | Command::PurgeReplacedChanges(_)
-            | Command::ReportHistoryUsage(_)
-            | Command::ReportIngress(_)
-            | Command::CommitCursors(_)
-            | Command::TrimJournal(_)
-            | Command::RememberPeers(_)
-            | Command::Extension(
-                Extension::ReportLinks(_)
-                | Extension::ConfirmStop(_)
-                | Extension::ContinueErasure(_)
-                | Extension::TrimAudit(_)
-                | Extension::ReportPresence(_)
-                | Extension::ReportNotifier(_)
-                | Extension::TrimPastVersions(_)
-                | Extension::ReportCoverage(_),
-            )
-            | Command::RaiseVersion(_)
-            | Command::RecordMembership(_)
-            | Command::SettleLetters(_)
-            | Command::ReportSink(_)
-            | Command::RecordAccesses(_)
-            | Command::SignAudit(_)
-            | Command::ReportForwarding(_)
-            | Command::ReportJob(_)
-            | Command::RewrapSecrets(_) => return Ok(None),
-        };
+        let org = request.target.org.cloned();
         let existed = match &org {
             Some(org) => query::has_organization(overlay, org)?,
             None => false,
         };
-        let details = Draft::of(overlay, command, origin, reason)?;
-        Ok(Some(Subject { action, org, existed, target, details }))
+        let details = Draft::of(overlay, (command, name), origin, reason)?;
+        Ok(Some(Subject { action, org, existed, target: request.target.text(overlay)?, details }))
     }
 }
 
@@ -355,6 +126,14 @@ pub(super) fn append_detailed(
     new: NewEntry<'_>,
     mut details: Vec<AuditDetail>,
 ) -> Result<u64, ReadError> {
+    // A search by name must find the entry after the resource is renamed or deleted.
+    if let Some((_, Some(name))) = resource_name(overlay, new.target)?
+        && !new.target.contains(&format!(": {name}"))
+        && !details.iter().any(|detail| detail.value == name)
+        && version::current(overlay)? >= DESCRIPTIONS_FROM
+    {
+        details.push(AuditDetail::new(RESOURCE_NAME_DETAIL, name));
+    }
     for text in
         details.iter_mut().flat_map(|detail| detail.before.iter_mut().chain([&mut detail.value]))
     {
@@ -393,22 +172,5 @@ fn bounded(actor: &Actor) -> Actor {
         source: truncated(&actor.source).to_owned(),
         request_id: truncated(&actor.request_id).to_owned(),
         method: actor.method.as_deref().map(|method| truncated(method).to_owned()),
-    }
-}
-
-/// Returns the action and target of a request's audit entry.
-fn ingress_subject(command: &ChangeIngress) -> (AuditAction, String) {
-    let org = &command.org_id;
-    let selected = |id: &Option<u64>| id.map_or_else(|| "*".to_owned(), |id| id.to_string());
-    match &command.change {
-        IngressChange::Replay(id) => {
-            (AuditAction::ReplayCommands, format!("ingress/{org}/{}", selected(id)))
-        }
-        IngressChange::Discard(id) => {
-            (AuditAction::DiscardCommands, format!("ingress/{org}/{}", selected(id)))
-        }
-        IngressChange::RefreshProviders(id) => {
-            (AuditAction::RefreshProviders, format!("idp/{org}/{}", id.as_deref().unwrap_or("*")))
-        }
     }
 }

@@ -5,21 +5,15 @@ use super::audit::{DONE, NewEntry, append_detailed};
 use super::work::{ApplyContext, Decided, reject};
 use crate::audit::chain_target;
 use crate::command::{AUDIT_AGE_MS_MIN, Actor, SetAuditRetention, TrimAudit};
-use crate::ids::OrgId;
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
 use crate::query::{self, AuditFault};
-use crate::record::{AuditAction, AuditDetail, AuditHead};
+use crate::record::{AuditDetail, AuditHead};
 use crate::rejection::Message;
 use crate::space::Space;
 
 /// Maximum number of entries that one command removes.
 const TRIMMED_ENTRIES_MAX: u64 = 4096;
-
-/// Returns the action under which changes to a chain's retention are recorded.
-pub(super) fn action(chain: Option<&OrgId>) -> AuditAction {
-    chain.map_or(AuditAction::UpdateSettings, |_| AuditAction::UpdateOrganization)
-}
 
 pub(super) fn set(work: &mut ApplyContext<'_>, command: &SetAuditRetention) -> Decided {
     if let Some(org) = &command.org_id {
@@ -61,7 +55,7 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, actor: &Actor, command: &TrimAud
     work.rows.put_record(Space::Cluster, OwnedRow::AuditFloor.key(chain), &floor)?;
     let new = NewEntry {
         actor,
-        action: action(chain),
+        action: crate::description::of_owner(chain),
         target: &chain_target(chain),
         result: DONE,
         count: 1,

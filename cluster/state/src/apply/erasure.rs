@@ -5,10 +5,11 @@
 
 use super::documents::{OpenDocument, past};
 use super::work::{ApplyContext, Decided};
-use super::{content, dead_letters};
+use super::{content, dead_letters, sink_history, version};
 use crate::command::ContinueErasure;
 use crate::hash::sha256;
 use crate::ids::OrgId;
+use crate::internal::DESCRIPTIONS_FROM;
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
 use crate::record::{
@@ -139,7 +140,8 @@ fn purge_changes(work: &mut ApplyContext<'_>, org: &OrgId, erasure: &Erasure) ->
     Ok(is_purged)
 }
 
-/// Deletes the documents' dead letters, and restarts the workers that may have read their events ahead.
+/// Deletes the documents' dead letters and the responses that may quote them, and restarts the workers that may hold
+/// their events.
 fn clear_sinks(work: &mut ApplyContext<'_>, org: &OrgId, erasures: &[Erasure]) -> Decided<()> {
     for sink in query::sinks(&work.rows, org, None, usize::MAX)? {
         let mut letters = query::dead_letters(&work.rows, org, &sink.sink_id, None, usize::MAX)?;
@@ -154,7 +156,12 @@ fn clear_sinks(work: &mut ApplyContext<'_>, org: &OrgId, erasures: &[Erasure]) -
             query::cursor(&work.rows, org, &sink.sink_id)?.map_or(0, |cursor| cursor.acknowledged);
         let is_behind = erasures.iter().any(|one| acknowledged + 1 < one.sequence);
         let id = sink.sink_id.clone();
-        if sink.enabled && is_behind {
+        // A worker also keeps its last event as a probe, and responses that it hasn't reported yet.
+        let forgets_responses = version::current(&work.rows)? >= DESCRIPTIONS_FROM;
+        if forgets_responses {
+            sink_history::forget_responses(work, &sink)?;
+        }
+        if sink.enabled && (is_behind || forgets_responses) {
             content::reopen(work, sink)?;
         }
         if !letters.is_empty() {

@@ -31,6 +31,7 @@ mod erasure;
 mod evidence;
 mod fence;
 mod formation;
+mod formation_settings;
 mod history;
 mod idempotency;
 mod import;
@@ -61,6 +62,7 @@ mod version;
 mod work;
 
 pub use overlay::{Overlay, RowChange};
+pub(crate) use work::truncated;
 
 use thiserror::Error;
 
@@ -70,6 +72,7 @@ use crate::codec;
 use crate::command::{
     Actor, Command, Envelope, Extension, FIRST_VERSION, Fence, Idempotency, Origin,
 };
+use crate::description::{Description, Effect, Proposer, describe};
 use crate::outcome::{Outcome, RejectionKind};
 use crate::query;
 use crate::rejection::{Message, Verdict};
@@ -271,24 +274,28 @@ fn request(
     if let IdempotencyLookup::Replayed { verdict, index } = known {
         return Ok(Unrendered { verdict, index, effects: Effects::default() });
     }
-    let subject = audit::Subject::of(overlay, &command, origin, reason)?;
+    let Description { effect, proposer: Proposer::Client(described) } = describe(&command) else {
+        unreachable!("a command without a fence is a client request")
+    };
+    let subject = audit::Subject::of(overlay, (&command, &described), origin, reason)?;
+    let revokes_in = (effect == Effect::EndsAccess).then(|| described.target.org.cloned());
     let rejected = match known {
         IdempotencyLookup::Rejected(message) => Some(message),
         _ if !query::is_initialized(overlay)? => Some(Message::NotInitialized),
         _ => match version::check(overlay, &command)? {
-            None => relocation::check_request(
-                overlay,
-                subject.as_ref().and_then(audit::Subject::org),
-                &command,
-            )?,
+            None => relocation::check_request(overlay, (&command, effect), &described)?,
             rejected => rejected,
         },
     };
     let (verdict, effects) = match rejected {
         Some(message) => (Err(message.into()), Effects::default()),
-        None => {
-            attempt(overlay, entry, &actor.principal, origin, |work| decide(work, actor, command))?
-        }
+        None => attempt(overlay, entry, &actor.principal, origin, |work| {
+            let outcome = decide(work, actor, command)?;
+            if let Some(owner) = revokes_in {
+                relocation::record_revocation(work, owner.as_ref())?;
+            }
+            Ok(outcome)
+        })?,
     };
     audit::record_request(overlay, &entry, actor, subject, &verdict)?;
     if let Some(queued) = queued {
@@ -368,6 +375,9 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
         Command::Extension(extension) => match extension {
             Extension::ChangeLinks(command) => links::change(work, &command),
             Extension::ReportLinks(command) => links::report(work, &command),
+            Extension::ChangeFormationSettings(command) => {
+                formation_settings::change(work, command)
+            }
             Extension::SetPolicies(command) => content::set_policies(work, command),
             Extension::ChangeDocument(command) => content::change_document(work, command),
             Extension::ContinueErasure(command) => erasure::continue_erasure(work, &command),

@@ -1,9 +1,12 @@
 //! The steps of a move, and what an organization may not do while it moves (ADR 0007).
 
 use super::overlay::Overlay;
+use super::version;
 use super::work::{ApplyContext, Decided, echo, reject};
 use crate::command::{ChangeAccess, Command, ConfirmStop, Extension, MoveOrganization, MoveStep};
+use crate::description::{Audit, Effect, Request};
 use crate::ids::OrgId;
+use crate::internal::DESCRIPTIONS_FROM;
 use crate::keys::OwnedRow;
 use crate::outcome::Outcome;
 use crate::query;
@@ -56,8 +59,15 @@ fn advance(
         (Phase::Stopping, MoveStep::HandOver { .. }) => reject(Message::MoveNotStopped { org }),
         (phase, MoveStep::HandOver { receipt, replaces }) => {
             match stored.target_of(&receipt).map(Phase::HandedOver) {
+                None if stored.revoked_at.is_some() && phase == Phase::Stopped => {
+                    reject(Message::MoveSnapshotOutdated { org })
+                }
                 None => reject(Message::WrongReceipt),
-                Some(next) if phase == Phase::Stopped || phase == next || replaces => {
+                // The receipt shows that the target has every revocation so far.
+                Some(next) if phase == Phase::Stopped => {
+                    Ok(Some(Relocation { phase: next, revoked_at: None, ..stored }))
+                }
+                Some(next) if phase == next || replaces => {
                     Ok(Some(Relocation { phase: next, ..stored }))
                 }
                 Some(_) => reject(Message::OrganizationHandedOver { org }),
@@ -86,36 +96,72 @@ pub(super) fn confirm_stop(work: &mut ApplyContext<'_>, command: &ConfirmStop) -
 /// Returns the rejection of a client's request to a moving organization, whose effect the target would lack.
 pub(super) fn check_request(
     overlay: &Overlay<'_>,
-    org: Option<&OrgId>,
-    command: &Command,
+    (command, effect): (&Command, Effect),
+    request: &Request<'_>,
 ) -> Result<Option<Message>, ReadError> {
-    let Some(org) = org else { return Ok(None) };
+    let Some(org) = request.target.org else { return Ok(None) };
     let Some(Relocation { phase, .. }) = query::relocation(overlay, org)? else { return Ok(None) };
-    let is_handed_over = matches!(phase, Phase::HandedOver(_));
-    let is_allowed = match command {
-        Command::Extension(Extension::MoveOrganization(_)) => true,
-        // Sessions and approvals don't move.
+    let is_accepted = match version::current(overlay)? {
+        DESCRIPTIONS_FROM.. => effect.is_accepted_while_moving(),
+        _ => request.audit == Audit::Skipped || is_accepted_in_version_9(command),
+    };
+    // These remove the copy that is left behind, and reuse its ID.
+    let removes_copy = matches!(
+        command,
+        Command::SetHistoryRetention(_)
+            | Command::DeleteFormation(_)
+            | Command::DeleteOrganization(_)
+            | Command::CreateOrganization(_)
+    );
+    Ok(match phase {
+        _ if is_accepted => None,
+        Phase::HandedOver(_) if removes_copy => None,
+        Phase::HandedOver(_) => Some(Message::OrganizationMoved { org: org.clone() }),
+        _ => Some(Message::OrganizationMoving { org: org.clone() }),
+    })
+}
+
+fn is_accepted_in_version_9(command: &Command) -> bool {
+    use ChangeAccess::*;
+    match command {
+        Command::Extension(extension) => matches!(extension, Extension::MoveOrganization(_)),
         Command::ChangeAccess(change) => matches!(
             **change,
-            ChangeAccess::OpenSession(_)
-                | ChangeAccess::EndSession(_)
-                | ChangeAccess::EndOwnSessions(_)
-                | ChangeAccess::RequestApproval { .. }
-                | ChangeAccess::Approve(_)
-                | ChangeAccess::DeleteApproval(_)
+            OpenSession(_)
+                | EndSession(_)
+                | EndOwnSessions(_)
+                | RequestApproval { .. }
+                | Approve(_)
+                | DeleteApproval(_)
         ),
-        // These remove the copy that is left behind, and reuse its ID.
-        Command::SetHistoryRetention(_)
-        | Command::DeleteFormation(_)
-        | Command::DeleteOrganization(_)
-        | Command::CreateOrganization(_) => is_handed_over,
         _ => false,
+    }
+}
+
+/// Records a revocation in the moves whose snapshots may still grant that access. Every snapshot has the platform's
+/// providers, roles and tokens.
+///
+/// Before the handover, this invalidates the receipts of those snapshots. Afterward, only the operator can repeat the
+/// revocation on the target, which a problem demands.
+pub(super) fn record_revocation(work: &mut ApplyContext<'_>, owner: Option<&OrgId>) -> Decided<()> {
+    if version::current(&work.rows)? < DESCRIPTIONS_FROM {
+        return Ok(());
+    }
+    let moves = match owner {
+        Some(org) => Vec::from_iter(query::relocation(&work.rows, org)?),
+        None => query::relocations(&work.rows)?,
     };
-    Ok(match (is_allowed, is_handed_over) {
-        (true, _) => None,
-        (false, true) => Some(Message::OrganizationMoved { org: org.clone() }),
-        (false, false) => Some(Message::OrganizationMoving { org: org.clone() }),
-    })
+    for stored in moves {
+        let index = match stored.phase {
+            Phase::Stopped => work.entry.index,
+            Phase::HandedOver(_) => stored.index,
+            Phase::Stopping | Phase::InTransit | Phase::Arrived => continue,
+        };
+        let key = OwnedRow::Relocation.key(Some(&stored.org_id));
+        let revoked = Relocation { index, revoked_at: Some(work.entry.now), ..stored };
+        work.rows.put_record(Space::Cluster, key, &revoked)?;
+    }
+    Ok(())
 }
 
 /// Records that a command removes part of an organization that has been handed over, so that it isn't exported again.

@@ -3,6 +3,7 @@
 use super::work::{ApplyContext, Decided, truncated};
 use super::{cursors, version};
 use crate::command::DELIVERY_FROM;
+use crate::internal::without_response;
 use crate::keys;
 use crate::query;
 use crate::record::{ATTEMPTS_KEPT, Attempt, DeliveryFailure, Sink};
@@ -23,6 +24,26 @@ pub(super) fn set_warnings(
     history.warnings = (!warnings.is_empty()).then(|| kept.collect());
     work.effects.cursors = true;
     Ok(work.rows.put_record(Space::SinkHistory, keys::sink(org_id, sink_id), &history)?)
+}
+
+/// Removes the destination's own words from a sink's attempts and failure, because they may quote any document.
+pub(super) fn forget_responses(work: &mut ApplyContext<'_>, sink: &Sink) -> Decided<()> {
+    let Sink { org_id, sink_id, .. } = sink;
+    let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
+    let mut history = query::sink_history(&work.rows, org_id, sink_id)?;
+    let forget = |text: &mut String| {
+        let (before, after) = (text.len(), without_response(text).len());
+        text.truncate(after);
+        after < before
+    };
+    let attempts = history.attempts.iter_mut();
+    if attempts.fold(false, |is_changed, attempt| forget(&mut attempt.answer) | is_changed) {
+        work.rows.put_record(Space::SinkHistory, keys::sink(org_id, sink_id), &history)?;
+    }
+    if cursor.trouble.as_mut().is_some_and(|failure| forget(&mut failure.reason)) {
+        cursors::write(work, (org_id, sink_id), cursor)?;
+    }
+    Ok(())
 }
 
 /// Clears a sink's failure state after an operator has intervened.

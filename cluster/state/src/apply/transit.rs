@@ -35,7 +35,11 @@ pub fn each_row<E: From<ReadError>>(
     };
     let (record_key, record) = (
         OwnedRow::Relocation.key(Some(org)),
-        codec::encode(&Relocation { phase: RelocationPhase::InTransit, ..stopped }),
+        codec::encode(&Relocation {
+            phase: RelocationPhase::InTransit,
+            revoked_at: None,
+            ..stopped
+        }),
     );
     let spaces = Family::ALL
         .into_iter()

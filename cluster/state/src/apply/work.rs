@@ -133,7 +133,7 @@ pub(super) fn check_revision(expected: Option<u64>, revision: u64) -> Decided<()
 const ECHOED_BYTES_MAX: usize = 1024;
 
 /// Truncates a string of arbitrary length so that it can be echoed.
-pub(super) fn truncated(text: &str) -> &str {
+pub(crate) fn truncated(text: &str) -> &str {
     let end = text.floor_char_boundary(ECHOED_BYTES_MAX.min(text.len()));
     text.get(..end).unwrap_or_default()
 }

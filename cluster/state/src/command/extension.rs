@@ -2,14 +2,17 @@
 
 use minicbor::{Decode, Encode};
 
+use super::formation_settings::ChangeFormationSettings;
 use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM, PRESENCE_FROM, RECOVERY_FROM};
 use super::{
     ChangeCoverage, ChangeDirectory, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust,
-    Command, ConfirmStop, ContinueErasure, Fence, MoveOrganization, Relearn, ReportCoverage,
-    ReportLinks, ReportNotifier, ReportPresence, SendDeletions, SetApplicationKey,
-    SetAuditRetention, SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
+    Command, ConfirmStop, ContinueErasure, MoveOrganization, Relearn, ReportCoverage, ReportLinks,
+    ReportNotifier, ReportPresence, SendDeletions, SetApplicationKey, SetAuditRetention,
+    SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
 };
+use crate::description::describe_extension;
 use crate::ids::OrgId;
+use crate::internal::FORMATION_SETTINGS_FROM;
 
 /// The content of [`Command::Extension`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -45,6 +48,8 @@ pub enum Extension {
     SetNotifier(#[n(0)] SetNotifier),
     #[n(20)]
     MoveOrganization(#[n(0)] MoveOrganization),
+    #[n(22)]
+    ChangeFormationSettings(#[n(0)] ChangeFormationSettings),
     // Leader-only commands.
     #[n(1)]
     ReportLinks(#[n(0)] ReportLinks),
@@ -67,61 +72,12 @@ pub enum Extension {
 impl Extension {
     /// Returns the organization that a client request targets; `None` for any other command.
     pub fn organization(&self) -> Option<&OrgId> {
-        match self {
-            Self::ChangeLinks(c) => Some(&c.org_id),
-            Self::SetPolicies(c) => Some(&c.org_id),
-            Self::ChangeDocument(c) => Some(&c.org_id),
-            Self::SetApplicationKey(c) => Some(&c.org_id),
-            Self::SetSinkDecoding(c) => Some(&c.org_id),
-            Self::SetAuditRetention(c) => c.org_id.as_ref(),
-            Self::ChangeCoverage(c) => Some(&c.org_id),
-            Self::SendDeletions(c) => Some(&c.org_id),
-            Self::ChangeDirectory(c) => c.provider.org.as_ref(),
-            Self::ChangeTrust(c) => Some(&c.org_id),
-            Self::Relearn(c) => Some(&c.org_id),
-            Self::ChangePresence(c) => Some(&c.org_id),
-            Self::SetNotifier(c) => c.org_id.as_ref(),
-            Self::MoveOrganization(c) => Some(&c.org_id),
-            Self::ReportLinks(_)
-            | Self::ConfirmStop(_)
-            | Self::ReportPresence(_)
-            | Self::ReportNotifier(_)
-            | Self::TrimPastVersions(_)
-            | Self::ContinueErasure(_)
-            | Self::TrimAudit(_)
-            | Self::ReportCoverage(_) => None,
-        }
-    }
-
-    pub(super) fn fence(&self) -> Option<Fence> {
-        match self {
-            Self::ChangeLinks(_)
-            | Self::SetPolicies(_)
-            | Self::ChangeDocument(_)
-            | Self::SetApplicationKey(_)
-            | Self::SetSinkDecoding(_)
-            | Self::SetAuditRetention(_)
-            | Self::ChangeCoverage(_)
-            | Self::SendDeletions(_)
-            | Self::ChangeDirectory(_)
-            | Self::ChangeTrust(_)
-            | Self::ChangePresence(_)
-            | Self::SetNotifier(_)
-            | Self::MoveOrganization(_)
-            | Self::Relearn(_) => None,
-            Self::ConfirmStop(c) => Some(c.fence),
-            Self::ReportPresence(c) => Some(c.fence),
-            Self::ReportNotifier(c) => Some(c.fence),
-            Self::TrimPastVersions(c) => Some(c.fence),
-            Self::ReportCoverage(c) => Some(c.fence),
-            Self::ContinueErasure(c) => Some(c.fence),
-            Self::TrimAudit(c) => Some(c.fence),
-            Self::ReportLinks(c) => Some(c.fence),
-        }
+        describe_extension(self).request()?.target.org
     }
 
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
+            Self::ChangeFormationSettings(_) => FORMATION_SETTINGS_FROM,
             Self::ChangeLinks(_) | Self::ReportLinks(_) => LINKS_FROM,
             Self::ChangeDirectory(_)
             | Self::ChangeTrust(_)

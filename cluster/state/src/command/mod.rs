@@ -16,6 +16,7 @@ mod delivery;
 mod enrollment;
 mod extension;
 mod formation;
+pub(crate) mod formation_settings;
 mod history;
 mod import;
 mod ingress;
@@ -108,6 +109,7 @@ pub use version::{
     RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
 };
 
+use crate::description::describe;
 use crate::ids::Hash32;
 
 #[doc(hidden)]
@@ -349,31 +351,7 @@ impl Command {
     ///
     /// `ClaimEpoch` and `InitializeCluster` are also leader-only. They carry a term but no epoch yet.
     pub fn fence(&self) -> Option<Fence> {
-        match self {
-            Command::InitializeCluster(c) => Some(Fence { term: c.term, epoch: None }),
-            Command::ClaimEpoch(c) => Some(Fence { term: c.term, epoch: None }),
-            Command::AppendChanges(c) => Some(c.fence),
-            Command::StagePart(c) => Some(c.fence),
-            Command::CompactDocument(c) => Some(c.fence),
-            Command::CommitCursors(c) => Some(c.fence),
-            Command::TrimJournal(c) => Some(c.fence),
-            Command::RememberPeers(c) => Some(c.fence),
-            Command::RaiseVersion(c) => Some(c.fence),
-            Command::RecordMembership(c) => Some(c.fence),
-            Command::SettleLetters(c) => Some(c.fence),
-            Command::ReportSink(c) => Some(c.fence),
-            Command::RewrapSecrets(c) => Some(c.fence),
-            Command::ReportForwarding(c) => Some(c.fence),
-            Command::ReportJob(c) => Some(c.fence),
-            Command::CheckpointDocument(c) => Some(c.fence),
-            Command::TrimHistory(c) => Some(c.fence),
-            Command::ForgetChanges(c) => Some(c.fence),
-            Command::PurgeReplacedChanges(c) => Some(c.fence),
-            Command::ReportHistoryUsage(c) => Some(c.fence),
-            Command::ReportIngress(c) => Some(c.fence),
-            Command::Extension(c) => c.fence(),
-            _ => None,
-        }
+        describe(self).fence()
     }
 
     /// Whether only the leader may propose the command, which is then never forwarded.

@@ -65,6 +65,9 @@ pub struct RotationStart {
     /// At most [`REISSUED_MAX`] certificates of devices that can't renew.
     #[n(4)]
     pub reissued: Vec<Reissue>,
+    /// Whether the caller supplied the new secret. Only approvals and, since cluster version 10, audit entries use it.
+    #[n(5)]
+    pub is_secret_chosen: Option<bool>,
 }
 
 impl RotationStart {
@@ -76,6 +79,7 @@ impl RotationStart {
             previous_authority: None,
             is_emergency: false,
             reissued: Vec::new(),
+            is_secret_chosen: None,
         }
     }
 }

@@ -22,14 +22,15 @@
 //!   version 9   measurements of links, their budgets, requests for checks, a quota of live documents,
 //!               collection policies, reasons of deletions, erasure, application keys, audit retention,
 //!               rotation of formations, renewal grace, relearning after a restore, trust in SCIM directories
-//!   version 10  the sink option `deletion_reasons`
+//!   version 10  the sink option `deletion_reasons`, revocations during a move, true names in audit entries,
+//!               formation settings
 //! ```
 //!
 //! # Adding a command or a new form of one
 //!
 //! 1. A new command is a variant of [`super::Extension`]. It gets the next free number, and an arm in that
-//!    type's `minimum_version` with the version of the release that introduces it, currently 10. The match has
-//!    no `_` arm, so the compiler enforces this.
+//!    type's `minimum_version` with the version of the release that introduces it, currently 10. It also gets a row
+//!    in `description`. Neither match has a `_` arm, so the compiler enforces this.
 //! 2. A new *form* of a variant (an optional field that is set, a new variant of a nested enum such as
 //!    [`crate::record::SinkKind`], or a value that triggers new behavior in `apply`) requires the new
 //!    version only in that form. Its arm inspects the command, as the arm for `RememberPeers` does. Older

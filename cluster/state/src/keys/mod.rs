@@ -10,6 +10,7 @@
 mod coverage;
 mod directory;
 mod documents;
+pub(crate) mod kinds;
 mod notification;
 mod presence;
 mod rotation;
@@ -208,6 +209,11 @@ pub fn link_report(org: &OrgId, app: &AppId, device: &PublicKey) -> Vec<u8> {
 /// Returns the key of a formation's [`crate::record::CollectionPolicies`]. Like the next two, it follows the links.
 pub fn collection_policies(org: &OrgId, app: &AppId) -> Vec<u8> {
     of_formation(org, app).text("policies").into_bytes()
+}
+
+/// Returns the key of a formation's settings, by name.
+pub(crate) fn formation_settings(org: &OrgId, app: &AppId) -> Vec<u8> {
+    of_formation(org, app).text("settings").into_bytes()
 }
 
 /// Returns the key of a formation's [`crate::record::DocumentRequests`].

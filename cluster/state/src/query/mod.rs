@@ -16,6 +16,7 @@ mod document;
 mod enrollment;
 mod evidence;
 mod formation;
+pub(crate) mod formation_settings;
 mod history;
 mod import;
 mod ingress;

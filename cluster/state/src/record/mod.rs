@@ -36,6 +36,7 @@ mod policy;
 pub(crate) mod presence;
 mod provider;
 mod relocation;
+pub(crate) mod response;
 mod role;
 mod rotation;
 mod rule;

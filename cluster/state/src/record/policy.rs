@@ -60,9 +60,19 @@ impl CollectionPolicy {
         rest.ends_with(last)
     }
 
-    /// Whether the gateway deletes documents that devices haven't deleted.
+    /// Whether the gateway deletes documents that devices still hold.
     pub fn removes_documents(&self) -> bool {
-        self.expire_after_ms.is_some() || self.expire_unheld || self.ignore
+        let Self {
+            expire_after_ms,
+            expire_unheld,
+            soft_delete,
+            ignore,
+            collection: _,
+            version_fields: _,
+            absence_ms: _,
+            keep_versions_ms: _,
+        } = self;
+        expire_after_ms.is_some() || *expire_unheld || *soft_delete || *ignore
     }
 
     /// Returns the first problem with the policy, as the name of the field and what it must be.
@@ -172,6 +182,7 @@ fn may_remove_documents(from: &[CollectionPolicy], to: &[CollectionPolicy]) -> b
                 |policy: &CollectionPolicy| policy.absence_ms.unwrap_or(ABSENCE_MS_DEFAULT);
             old.collection == new.collection
                 && (old.ignore || !new.ignore)
+                && (old.soft_delete || !new.soft_delete)
                 && new.expire_after_ms.is_none_or(is_later)
                 && (!new.expire_unheld || old.expire_unheld && absence(old) <= absence(new))
         })

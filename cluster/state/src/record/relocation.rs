@@ -14,7 +14,8 @@ use crate::ids::OrgId;
 /// Number of bytes of the checksum in a receipt, and of a release code.
 const CODE_BYTES: usize = 8;
 
-/// An organization that is being moved. While it has this record, it can be read but does nothing.
+/// An organization that is being moved. While it has this record, it can be read and access to it can be revoked,
+/// but it does nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct Relocation {
@@ -24,7 +25,8 @@ pub struct Relocation {
     /// The ID of the cluster that it leaves.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub source: [u8; 16],
-    /// The log index at which the move began in that cluster, which tells it from a canceled one.
+    /// The log index in that cluster at which the move began, or at which a revocation last outdated its snapshot. A
+    /// receipt is valid only for this index.
     #[n(2)]
     pub index: u64,
     /// When the move began, in Unix ms.
@@ -36,6 +38,9 @@ pub struct Relocation {
     /// Whether an operator has begun to delete the copy that a handover left behind.
     #[n(5)]
     pub is_pruned: bool,
+    /// When the source last revoked access that a snapshot may still grant, in Unix ms. Since cluster version 10.
+    #[n(6)]
+    pub revoked_at: Option<u64>,
 }
 
 /// The progress of a [`Relocation`].
@@ -62,7 +67,15 @@ pub enum RelocationPhase {
 impl Relocation {
     /// Returns a move that has just begun.
     pub fn new(org_id: OrgId, (source, index): ([u8; 16], u64), began_at: u64) -> Self {
-        Self { org_id, source, index, began_at, phase: RelocationPhase::Stopping, is_pruned: false }
+        Self {
+            org_id,
+            source,
+            index,
+            began_at,
+            phase: RelocationPhase::Stopping,
+            is_pruned: false,
+            revoked_at: None,
+        }
     }
 
     /// Whether this cluster is the source, and the organization's rows are final and whole.

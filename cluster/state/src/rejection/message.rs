@@ -258,6 +258,7 @@ messages! {
     270 MoveLeavesThisCluster { 0 org: OrgId } => Conflict, MOVE_CONFLICT;
     271 WrongReceipt => Invalid, INVALID_MOVE_CODE;
     272 WrongReleaseCode => Invalid, INVALID_MOVE_CODE;
+    273 MoveSnapshotOutdated { 0 org: OrgId } => Conflict, MOVE_CONFLICT;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

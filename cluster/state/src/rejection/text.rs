@@ -350,6 +350,9 @@ pub(super) fn render(message: &Message) -> String {
             "this cluster is the source of the move of '{org}'; accept the organization on the target";
         WrongReceipt =>
             "the receipt is mistyped, or is for the snapshot of another move; `org move status` on the target shows it";
+        MoveSnapshotOutdated { org } =>
+            "access to '{org}' was revoked during the move, and this receipt isn't for a snapshot that has the \
+             revocation; discard the target, run `org move start` again, and restore the new snapshot";
         WrongReleaseCode =>
             "the release code is mistyped, or is for another move or cluster; `org move hand-over` on the source shows it";
         AuditAgeTooShort { age_ms } =>

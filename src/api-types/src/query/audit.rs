@@ -15,10 +15,12 @@ pub struct AuditSearchQuery {
     /// Only entries whose principal name contains this text (case-insensitive).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
-    /// Only entries with one of these actions, separated by commas.
+    /// Only entries with one of these actions or true names, such as `erase_document`, separated by commas. An entry's
+    /// true name is in its detail `operation`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub action: Option<String>,
-    /// Only entries about this target or a target below it, such as `certificate/acme/field`.
+    /// Only entries about this target or a target below it, such as `certificate/acme/field`. A resource's name
+    /// can replace its generated ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
     /// Only entries with this result: `done`, an error code, or `refused` for all rejected requests.

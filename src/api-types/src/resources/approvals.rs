@@ -38,17 +38,38 @@ pub enum ApprovalAct {
     DiscardDeadLetters { sink_id: String },
     /// Moving a sink's cursor past undelivered events.
     SkipEvents { sink_id: String },
-    /// Exactly one change to providers, roles, API tokens or audit forwarding. Attempt the change first: the
-    /// `approval_required` error contains its description between backticks.
+    /// Exactly one change of any other kind. Attempt the change first: the `approval_required` error has this action in
+    /// `approval.act`.
     Change { description: String },
 }
 
 impl ApprovalAct {
     /// Returns the change that the `detail` of an `approval_required` error describes between backticks. Returns
     /// `None` if the error is about another kind of action.
+    #[deprecated = "use `RequiredApproval`, which `Client::on_required_approval` provides"]
     pub fn change_in(detail: &str) -> Option<Self> {
         let (description, _) = detail.strip_prefix("the change `")?.rsplit_once('`')?;
         Some(Self::Change { description: description.to_owned() })
+    }
+}
+
+/// The approval that a request lacked, in an `approval_required` error.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RequiredApproval {
+    /// The organization in which to request it.
+    pub org_id: String,
+    /// The action to request it for.
+    pub act: ApprovalAct,
+}
+
+impl RequiredApproval {
+    /// The field of a problem document that holds it.
+    pub const FIELD: &str = "approval";
+
+    /// Creates the value.
+    pub fn new(org_id: String, act: ApprovalAct) -> Self {
+        Self { org_id, act }
     }
 }
 

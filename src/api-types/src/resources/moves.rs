@@ -42,6 +42,10 @@ pub struct MoveView {
     pub receipt: Option<String>,
     /// Shows that the source has given the organization up. Only in the response to a handover.
     pub release_code: Option<String>,
+    /// When access was last revoked in the source, in Unix ms. Before the handover, the target needs a snapshot from
+    /// after that. Afterward, repeat the revocation on the target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revoked_at: Option<u64>,
 }
 
 /// The handover of an organization.

@@ -12,10 +12,12 @@ use peat_gateway_api_types::audit::entry::{AuditEntryView, action_name, actions}
 use peat_gateway_api_types::audit::export::ExportFormat;
 use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
 use peat_gateway_control::audit::search::{AuditPage, COUNTED_ENTRIES_MAX, Search};
+use peat_gateway_control::internal::{AuditFilter, AuditSearches};
 use peat_gateway_control::{Error, Reply};
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::audit::CLUSTER_CHAIN;
 use peat_gateway_state::ids::AppId;
+use peat_gateway_state::internal::AuditName;
 use peat_gateway_state::record::AuditAction;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -38,7 +40,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 }
 
 /// Validates the filters. Whitespace around a text is ignored, and an empty text doesn't filter.
-fn parse_search(query: AuditSearchQuery) -> Result<Search, Error> {
+fn parse_search(query: AuditSearchQuery) -> Result<AuditFilter, Error> {
     if query.app_id.as_deref().is_some_and(|app| AppId::parse(app).is_err()) {
         return Err(invalid_parameter("app_id", "is not a valid formation ID"));
     }
@@ -46,12 +48,18 @@ fn parse_search(query: AuditSearchQuery) -> Result<Search, Error> {
         text.map(|text| trim(&text).to_owned()).filter(|text| !text.is_empty())
     };
     let lowercase = |text| trimmed(text).as_deref().map(str::to_lowercase);
-    let actions = trimmed(query.action);
-    let actions = actions.iter().flat_map(|names| names.split(',')).map(action);
-    Ok(Search {
+    let (mut actions, mut names) = (Vec::new(), Vec::new());
+    for text in trimmed(query.action).iter().flat_map(|names| names.split(',')) {
+        let word = trim(text).to_lowercase().replace([' ', '-'], "_");
+        match AuditName::parse(&word) {
+            Some(name) => names.push(name),
+            None => actions.push(action(&word)?),
+        }
+    }
+    let search = Search {
         app: query.app_id,
         actor: lowercase(query.actor),
-        actions: actions.collect::<Result<_, _>>()?,
+        actions,
         target: trimmed(query.target),
         result: lowercase(query.result),
         request_id: trimmed(query.request_id),
@@ -60,15 +68,17 @@ fn parse_search(query: AuditSearchQuery) -> Result<Search, Error> {
         until: query.until,
         after: query.after,
         before: query.before,
-    })
+    };
+    Ok(AuditFilter { search, names })
 }
 
 /// Parses an action. A misspelled one is rejected, because an empty result would suggest it never occurred.
-fn action(text: &str) -> Result<AuditAction, Error> {
-    let word = trim(text).to_lowercase().replace([' ', '-'], "_");
+fn action(word: &str) -> Result<AuditAction, Error> {
     let known = actions().map(|(_, action)| action).find(|action| action_name(*action) == word);
     known.ok_or_else(|| {
-        invalid_parameter("action", &format!("must be one of {}", action_names().join(", ")))
+        let names = AuditName::ALL.iter().map(|name| name.word().to_owned());
+        let all: Vec<String> = action_names().into_iter().chain(names).collect();
+        invalid_parameter("action", &format!("must be one of {}", all.join(", ")))
     })
 }
 
@@ -100,7 +110,9 @@ async fn get_audit(
     let (search, limit) = (parse_search(search)?, page_limit(limit)?);
     Ok(respond(
         &uri,
-        api.service.audit.search(&request.call, path.org_id.as_deref(), search, limit).await?,
+        AuditSearches(&api.service.audit)
+            .search(&request.call, path.org_id.as_deref(), search, limit)
+            .await?,
     ))
 }
 
@@ -121,7 +133,9 @@ async fn count_audit(
     request: ReadRequest<AuditSearchQuery>,
 ) -> HandlerResult<AuditCountView> {
     let (org, search) = (path.org_id.as_deref(), parse_search(request.parameters)?);
-    let reply = api.service.audit.count(&request.call, org, search, COUNTED_ENTRIES_MAX).await?;
+    let reply = AuditSearches(&api.service.audit)
+        .count(&request.call, org, search, COUNTED_ENTRIES_MAX)
+        .await?;
     Ok(ApiResponse::of(reply, audit_count_view))
 }
 
@@ -141,7 +155,11 @@ async fn get_refused_devices(
     request: ReadRequest<(AuditSearchQuery, AuditLimitQuery)>,
 ) -> HandlerResult<Vec<AuditEntryView>> {
     let (search, AuditLimitQuery { limit }) = request.parameters;
-    let (search, limit) = (parse_search(search)?, page_limit(limit)?);
+    let (AuditFilter { mut search, names }, limit) = (parse_search(search)?, page_limit(limit)?);
+    if !names.is_empty() && search.actions.is_empty() {
+        // No rejection has another name.
+        search.before = Some(0);
+    }
     Ok(respond(
         &uri,
         api.service.audit.search_rejected_devices(&request.call, &org, search, limit).await?,
@@ -165,7 +183,7 @@ async fn export_audit(
     let (search, format) = (parse_search(search)?, format.unwrap_or(ExportFormat::Jsonl));
     let permit = api.service.capacity.streams.take()?;
     let Reply { value: export, index } =
-        api.service.audit.export(&request.call, org, search).await?;
+        AuditSearches(&api.service.audit).export(&request.call, org, search).await?;
     let parts = stream::try_unfold((export, permit), move |(mut export, permit)| async move {
         let page = export.next().await.map_err(io::Error::other)?;
         page.map(|page| format.lines(views(page)).map(|lines| (lines, (export, permit))))

@@ -7,15 +7,16 @@ use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Approval, GuardedAction, Person, Provider};
 use peat_gateway_state::{Outcome, Reader, query};
 
-use super::guards::operation_of;
+use super::review::operation_of;
 use super::{Caller, Operation, Resource, SignedIn, authorize};
 use crate::providers::{Definition, Protocol};
 use crate::retention::check_retention;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Reply, Snapshot, existing_organization, org_id, unexpected};
 
-/// Maximum size in bytes of the description of a change.
-const DESCRIPTION_BYTES_MAX: usize = 16 << 10;
+/// Maximum size in bytes of the description of a change. A larger change can't be approved. It still fits in one
+/// argument of a command line.
+const DESCRIPTION_BYTES_MAX: usize = 100 << 10;
 
 /// Manages the two-person rule and its approvals.
 #[derive(Clone)]
@@ -92,7 +93,7 @@ impl Approvals {
         {
             let detail = format!(
                 "the description must be one line of 1 to {DESCRIPTION_BYTES_MAX} bytes; attempt the change, and \
-                 copy the text between the backticks from the error"
+                 use the description in the error"
             );
             return Err(Error::field("invalid_description", "/act/description", detail));
         }

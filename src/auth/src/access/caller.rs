@@ -6,8 +6,11 @@ use std::sync::Arc;
 use peat_gateway_state::command::Origin;
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
 use peat_gateway_state::record::{
-    ApiToken, Grant, INGRESS_PRINCIPAL, Identity, Person, PersonId, Role, RoleBinding, Session,
+    ApiToken, Grant, INGRESS_PRINCIPAL, Identity, Person, PersonId, RelocationPhase, Role,
+    RoleBinding, Session,
 };
+use peat_gateway_state::rejection::{Message, StoredRejection};
+use peat_gateway_state::{Reader, query};
 
 use super::{Operation, Secret, Tokens};
 use crate::{Error, Kind};
@@ -40,6 +43,8 @@ pub struct Named {
     pub session: Option<Session>,
     /// Unix time in ms at which the credential expires, regardless of activity.
     pub until: u64,
+    /// The organizations in which the caller's roles no longer apply, because they have moved to another cluster.
+    pub(super) moved: Vec<OrgId>,
     /// The caller's credential, which open streams revalidate.
     pub(super) credential: Credential,
 }
@@ -162,6 +167,7 @@ impl Caller {
             grants: vec![HeldGrant { grant, binding_id: None }],
             session: None,
             until: u64::MAX,
+            moved: Vec::new(),
             credential: Credential::Secret { secret, address: None, admin_tokens: None },
         })))
     }
@@ -272,7 +278,12 @@ pub fn authorize(
     if let Resource::Organization(org) | Resource::Formation(org, _) = resource
         && !caller.may(Operation::ReadOrganization, Resource::Organization(org))
     {
-        return Err(Error::not_found("organization", org).denying(operation, resource));
+        let mut moved = caller.named().into_iter().flat_map(|named| &named.moved);
+        let error = match moved.find(|moved| moved.as_str() == org) {
+            Some(org) => organization_moved(org),
+            None => Error::not_found("organization", org),
+        };
+        return Err(error.denying(operation, resource));
     }
     let fitting = operation
         .roles()
@@ -284,6 +295,18 @@ pub fn authorize(
         "'{name}' lacks the permission {permission} here; ask an administrator for one of these roles: {roles}"
     );
     Err(Error::new(Kind::Forbidden, "forbidden", detail).denying(operation, resource))
+}
+
+/// Whether this cluster has handed an organization over. Revocations on the target don't reach it, so it serves its
+/// copy only to platform roles.
+pub(super) fn has_moved(state: &dyn Reader, org: &OrgId) -> Result<bool, Error> {
+    let phase = query::relocation(state, org)?.map(|stored| stored.phase);
+    Ok(matches!(phase, Some(RelocationPhase::HandedOver(_))))
+}
+
+pub(super) fn organization_moved(org: &OrgId) -> Error {
+    let rejection = StoredRejection::from(Message::OrganizationMoved { org: org.clone() });
+    Error { audited: false, ..rejection.render().into() }
 }
 
 /// Returns the error for a request without a valid credential.

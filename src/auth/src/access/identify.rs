@@ -1,5 +1,6 @@
 //! Resolves a credential to a caller with grants.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use peat_gateway_state::record::{
 };
 use peat_gateway_state::{Reader, query};
 
+use super::caller::has_moved;
 use super::membership::Membership;
 use super::standing::{REVALIDATION_PENDING, Revalidation, TokenStanding};
 use super::{Authenticator, Caller, Credential, HeldGrant, Named, Purpose, SignedIn, Tokens};
@@ -125,7 +127,7 @@ pub(super) fn resolve(
         return Err(expired_or_revoked());
     }
     let own = |grant| vec![HeldGrant { grant, binding_id: None }];
-    let (principal, grants) = match &signed_in {
+    let (principal, mut grants): (_, Vec<HeldGrant>) = match &signed_in {
         SignedIn::AdminToken => (
             Caller::Admin.name().to_owned(),
             own(Grant { role: Role::PlatformAdmin, org_id: None, app_id: None }),
@@ -152,8 +154,14 @@ pub(super) fn resolve(
             (person.principal(), held.into_iter().map(Into::into).collect())
         }
     };
+    let mut moved = Vec::new();
+    for org in BTreeSet::from_iter(grants.iter().filter_map(|held| held.grant.org_id.as_ref())) {
+        moved.extend(has_moved(state, org)?.then(|| org.clone()));
+    }
+    grants.retain(|held| held.grant.org_id.as_ref().is_none_or(|org| !moved.contains(org)));
     let credential = credential.clone();
-    Ok(Caller::Named(Arc::new(Named { principal, signed_in, grants, session, until, credential })))
+    let named = Named { principal, signed_in, grants, session, until, moved, credential };
+    Ok(Caller::Named(Arc::new(named)))
 }
 
 /// Validates a credential, except for its expiry. Returns its identity, expiry time and session.

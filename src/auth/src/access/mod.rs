@@ -13,11 +13,10 @@ pub mod api_tokens;
 mod approvals;
 mod caller;
 mod freshness;
-pub(crate) mod guards;
 mod identify;
 mod listing;
 pub(crate) mod membership;
-mod operations;
+pub(crate) mod review;
 pub mod roles;
 pub mod scim;
 mod secret;
@@ -35,7 +34,7 @@ pub use caller::{
     Caller, Credential, HeldGrant, Named, Resource, SignedIn, authorize, unauthenticated,
 };
 pub use listing::Listing;
-pub use operations::Operation;
+pub use peat_gateway_state::internal::Operation;
 pub use secret::{Purpose, Secret};
 pub use standing::{Revalidation, TokenStanding};
 use usage::Usage;

@@ -419,7 +419,7 @@ fn report_entry(sequence: u64, attempts: u32, failure: Option<&Failure>) -> Reje
     RejectedEvent {
         sequence,
         attempts,
-        answer: failure.map(|failure| truncate(&failure.reason)).unwrap_or_default(),
+        answer: failure.map(|failure| truncate(&failure.stored_text())).unwrap_or_default(),
         answer_headers: failure.and_then(|failure| failure.headers.clone()),
         staged: None,
     }

@@ -64,6 +64,11 @@ impl Position {
         self.depth == 0
     }
 
+    /// Returns the position, at which a list of kept fields applies only if `applies`.
+    pub(super) fn restricted_if(self, applies: bool) -> Self {
+        Self { is_restricted: self.is_restricted && applies, ..self }
+    }
+
     /// Whether nothing at or below this position is redacted.
     pub(super) fn is_clear(self) -> bool {
         self.candidates == 0 && !self.is_restricted
@@ -111,6 +116,29 @@ impl Fields {
             depth: 0,
             is_restricted: self.0.iter().any(|field| field.list == List::Keep),
         }
+    }
+
+    /// Whether any field is dropped or hashed at or below a position.
+    pub(super) fn hides(&self, position: Position) -> bool {
+        self.hidden_below(position).next().is_some()
+    }
+
+    /// Whether text at a position may spell out a field that is dropped or hashed below that position.
+    pub(super) fn may_be_in(&self, position: Position, text: &str) -> bool {
+        let is_mentioned = |segment: &Segment| match segment {
+            Segment::Any => true,
+            // JSON can spell any key with escapes, and must do so for some.
+            Segment::Key(name) => text.contains(name) || text.contains('\\'),
+        };
+        self.hidden_below(position).any(|rest| rest.last().is_some_and(is_mentioned))
+    }
+
+    /// Returns the rest of each dropped or hashed path that leads through a position.
+    fn hidden_below(&self, position: Position) -> impl Iterator<Item = &[Segment]> {
+        let fields = self.0.iter().enumerate().filter(move |(bit, field)| {
+            position.candidates & (1 << bit) != 0 && field.list != List::Keep
+        });
+        fields.filter_map(move |(_, field)| field.path.get(position.depth..))
     }
 
     /// Returns the rule for a key of the object at `position`. If several fields match, dropping wins.

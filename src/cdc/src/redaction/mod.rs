@@ -6,9 +6,11 @@
 //! ```
 //!
 //! The output depends only on the input, the fields and the key, so a redelivery has the same bytes. Input that
-//! can't be parsed is withheld. All input must already be unwrapped.
+//! can't be parsed is withheld, and so is `encoded` content that may contain a field. All input must already be
+//! unwrapped.
 
 mod canonical;
+mod encoded;
 mod fields;
 mod patches;
 #[cfg(test)]
@@ -17,10 +19,7 @@ mod replay_tests;
 mod tests;
 mod tree;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit, Mac};
-use peat_gateway_mesh::{json, value_wrapper};
 use peat_gateway_state::record::Redaction;
 use sha2::Sha256;
 use zeroize::Zeroizing;
@@ -126,9 +125,7 @@ impl Redactor {
 
     fn write(&self, node: &Node<'_>, position: Position, out: &mut String) {
         match &node.children {
-            Children::Object(members) if position.is_root() && is_broken_wrapper(members) => {
-                out.push_str("null")
-            }
+            _ if self.is_opaque(node, position) => out.push_str("null"),
             Children::Array(items) if !position.is_clear() => {
                 out.push('[');
                 for item in items {
@@ -168,27 +165,6 @@ impl Redactor {
         let message = value.string().unwrap_or_else(|| value.canonical().into());
         let hash = self.mac.clone().chain_update(message.as_bytes()).finalize().into_bytes();
         out.extend(["\"", &hex::encode(hash), "\""]);
-    }
-}
-
-/// Whether an object is a wrapper that is still closed, because its content isn't valid JSON: it has `NaN`, for
-/// example. The fields inside it can't be found.
-fn is_broken_wrapper(members: &[Member<'_>]) -> bool {
-    let mut content = members.iter().filter(|member| !json::DELETION_KEYS.contains(&&*member.key));
-    matches!((content.next(), content.next()), (Some(only), None) if is_wrapped_text(&only.key, &only.value))
-}
-
-/// Whether a wrapper's field holds what was meant as a JSON object or array. Bytes appear as base64.
-fn is_wrapped_text(key: &str, value: &Node<'_>) -> bool {
-    let opens = |text: &str| {
-        text.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
-            .starts_with(['{', '['])
-    };
-    let bytes = || STANDARD.decode(&*value.string()?).ok();
-    match key {
-        value_wrapper::KEY => value.string().is_some_and(|text| opens(&text)),
-        json::WRAPPING_KEY => bytes().is_some_and(|bytes| opens(&String::from_utf8_lossy(&bytes))),
-        _ => false,
     }
 }
 

@@ -12,9 +12,10 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use super::Redactor;
+use super::encoded::is_wrapped_text;
 use super::fields::{Position, Rule};
 use super::tree::{Children, DEPTH_MAX, Node, separate};
-use super::{Redactor, is_wrapped_text};
 
 /// The actions whose format is known. Any other might carry content in a field that isn't redacted.
 const ACTIONS: [&str; 7] =

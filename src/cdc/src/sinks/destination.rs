@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use peat_gateway_state::command::RepairFrom;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
+use peat_gateway_state::internal::with_response;
 use peat_gateway_state::record::{JournalEvent, ResponseHeader};
 use thiserror::Error;
 use tokio::sync::mpsc;
@@ -122,8 +123,10 @@ impl FailureClass {
 pub struct Failure {
     /// Whether the failure is specific to these events or affects the whole destination.
     pub(crate) class: FailureClass,
-    /// The cause, for display to operators. Contains no secrets.
+    /// The cause, for operators and the log. Contains neither secrets nor content.
     pub(crate) reason: String,
+    /// The destination's own words, which may quote the events. Never logged.
+    pub(crate) response: Option<Response>,
     /// The HTTP status, if there was a response.
     pub(crate) status: Option<u16>,
     /// The HTTP response headers, limited in size and with secrets removed.
@@ -135,6 +138,16 @@ pub struct Failure {
     /// Whether a destination that seems [down](FailureClass::Down) may accept other events, because it failed only
     /// after it was sent these.
     pub(crate) is_ambiguous: bool,
+}
+
+/// Text from a destination. Not even `Debug` shows it.
+#[derive(Clone)]
+pub(crate) struct Response(String);
+
+impl std::fmt::Debug for Response {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("[hidden]")
+    }
 }
 
 /// How to repair a destination that has lost data, or that holds another gateway's.
@@ -152,6 +165,7 @@ impl Failure {
         Self {
             class,
             reason: reason.into(),
+            response: None,
             status: None,
             headers: None,
             retry_after: None,
@@ -174,6 +188,19 @@ impl Failure {
     pub(crate) fn timeout() -> Self {
         Self::down(format!("the server did not respond within {} s", RESPONSE_TIMEOUT.as_secs()))
             .ambiguous(true)
+    }
+
+    /// Adds the destination's own words.
+    pub(crate) fn with_response(self, response: String) -> Self {
+        Self { response: Some(Response(response)), ..self }
+    }
+
+    /// Returns the reason and the response, for storage. Only callers who may read documents get to see all of it.
+    pub(crate) fn stored_text(&self) -> String {
+        match &self.response {
+            Some(Response(response)) => with_response(&self.reason, response),
+            None => self.reason.clone(),
+        }
     }
 
     /// Sets whether the failure may be caused by the events.

@@ -10,12 +10,18 @@ use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_api_types::audit::verify::Verifier;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_config::path_argument;
+use peat_gateway_host::limited_read;
 use peat_gateway_host::saved_text::{decode, trim};
 use peat_gateway_state::ids::PublicKey;
 use serde_json::json;
 
 use crate::output::{self, Column, Format};
 use crate::{Exit, Failure};
+
+/// Maximum size in bytes of a line. An entry has at most a few hundred details of 256 bytes each.
+const LINE_BYTES_MAX: u64 = 4 << 20;
+/// Maximum size in bytes of a UTF-16 file, which is converted in memory.
+const UTF16_BYTES_MAX: u64 = 128 << 20;
 
 #[derive(Args, Debug)]
 pub(super) struct Files {
@@ -90,8 +96,20 @@ fn read(path: &Path, mut take: impl FnMut(AuditEntryView)) -> Result<(), Failure
     let unusable = |why: &dyn Display| {
         Failure::new(Exit::Usage, format!("could not read {}: {why}", path.display()))
     };
-    for (number, line) in (1_u64..).zip(open(path).map_err(|error| unusable(&error))?.lines()) {
-        let line = line.map_err(|error| unusable(&error))?;
+    let mut source = open(path).map_err(|error| unusable(&error))?;
+    for number in 1_u64.. {
+        let mut line = String::new();
+        let read = source.by_ref().take(LINE_BYTES_MAX).read_line(&mut line);
+        match read.map_err(|error| unusable(&error))? as u64 {
+            0 => break,
+            LINE_BYTES_MAX => {
+                let why = format!(
+                    "line {number} has more than {LINE_BYTES_MAX} bytes, so this isn't an audit export"
+                );
+                return Err(unusable(&why));
+            }
+            _ => {}
+        }
         match trim(&line) {
             "" => {}
             csv if csv.starts_with("chain,") => {
@@ -117,8 +135,9 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     let mut source = BufReader::new(source);
     // PowerShell's `>` writes UTF-16.
     if matches!(source.fill_buf()?, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
-        let mut bytes = Vec::new();
-        source.read_to_end(&mut bytes)?;
+        let bytes = limited_read::stream(source, UTF16_BYTES_MAX).map_err(|error| {
+            io::Error::other(format!("{error}; convert a larger UTF-16 file to UTF-8"))
+        })?;
         return Ok(Box::new(Cursor::new(decode(&bytes)?)));
     }
     Ok(Box::new(source))

@@ -6,6 +6,8 @@ use peat_gateway_api_types::audit::entry::{AuditEntryView, summary};
 use peat_gateway_api_types::audit::export::ExportFormat;
 use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
 use peat_gateway_client::{Request, requests};
+use peat_gateway_state::internal::OPERATION_DETAIL;
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::fields::{columns, field};
@@ -42,10 +44,10 @@ pub(super) struct Conditions {
     /// Only entries whose caller name contains this text
     #[arg(long, value_name = "NAME")]
     actor: Option<String>,
-    /// Only these comma-separated actions, such as read_document,export_credentials
+    /// Only these comma-separated actions, such as read_document,erase_document
     #[arg(long, value_name = "ACTIONS")]
     action: Option<String>,
-    /// Only this target and everything under it, such as certificate/acme/field
+    /// Only this target and everything under it, such as certificate/acme/field or sink/acme/NAME
     #[arg(long)]
     target: Option<String>,
     /// Only this result: `done`, `refused`, or an error code
@@ -170,15 +172,15 @@ impl Export {
     }
 }
 
-/// Prepares an entry for table output: joins its details into one line, and labels a snapshot download as such.
+/// Prepares an entry for table output: shows its true name as the action, and joins its details into one line.
 pub(super) fn prepare_for_table(format: Format, mut entry: Value) -> Value {
     if format == Format::Table {
         let (action, details) = (field!(AuditEntryView: action), field!(AuditEntryView: details));
-        if action.json(&entry) == "refused" && field!(AuditEntryView: result).json(&entry) == "done"
-        {
-            entry[action.name()] = "save_snapshot".into();
+        if let Ok(view) = AuditEntryView::deserialize(&entry) {
+            entry[action.name()] = view.operation().into();
         }
         if let Some(mut decoded) = details.decode(&entry).flatten() {
+            decoded.retain(|detail| detail.name != OPERATION_DETAIL);
             let as_json =
                 decoded.iter_mut().filter(|one| JSON_DETAILS.contains(&one.name.as_str()));
             for text in as_json.flat_map(|one| one.before.iter_mut().chain([&mut one.value])) {

@@ -49,6 +49,9 @@ fn permissions(change: &Change<'_>) -> Vec<String> {
                 .then_some("sink:reach-inside"),
         ),
         Spec::CollectionPolicies(_) => ("formation:update".to_owned(), None),
+        Spec::Setting(setting) => {
+            (setting.declaration.permissions[usize::from(resource.org.is_none())].to_owned(), None)
+        }
         Spec::HistoryRetention(_) => ("organization:change-retention".to_owned(), None),
         Spec::Provider(_) => ("idp:change".to_owned(), None),
         Spec::Rule(_) => ("policy-rule:change".to_owned(), None),

@@ -96,6 +96,9 @@ pub(super) async fn prepare(
     let mut all_secrets = Vec::new();
     for change in &mut plan.changes {
         let mut own = guards(&session, change, confirmed);
+        own.extend(
+            warnings::add_of_setting(change, (desired, live)).filter(|_| !confirmed.delete_history),
+        );
         match Secrets::read(change) {
             Ok(secrets) => {
                 own.extend(ask_gateway(client, change, &secrets, confirmed).await?);
@@ -169,6 +172,7 @@ fn quotas(desired: &Desired, live: &Live, plan: &Plan<'_>) -> Vec<String> {
             Kind::RoleBinding => (BINDINGS_MAX, ""),
             Kind::Organization
             | Kind::CollectionPolicies
+            | Kind::Setting
             | Kind::HistoryRetention
             | Kind::TwoPersonRule => continue,
         };

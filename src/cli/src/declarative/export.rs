@@ -1,33 +1,40 @@
 //! Writes the cluster's resources as a configuration file. The text depends on nothing that a cluster generates.
 
 use peat_gateway_api_types::{RuleBody, RuleEffect};
+use serde_json::{Map, Value};
 use serde_saphyr::{Location, Spanned};
 
 use super::files::VERSION;
 use super::format::{Document, List, Organization, Platform};
-use super::live::{Live, Stored};
+use super::live::{Live, Stored, convert};
 use super::resource::{Kind, Spec};
+use crate::Failure;
 
 /// Returns the document for everything in `live`. Empty lists are included, so that `diff` notices additions.
-pub(super) fn document(live: &Live, is_whole_cluster: bool) -> Document {
-    let platform = contents(live, None, Organization::default());
+pub(super) fn document(live: &Live, is_whole_cluster: bool) -> Result<Document, Failure> {
+    let platform = contents(live, None, Organization::default())?;
     let organizations = live.list(&(None, Kind::Organization)).filter_map(|stored| {
         let Spec::Organization(own) = &stored.resource.spec else { return None };
-        Some(unlocated(contents(live, Some(&stored.id), (**own).clone())))
+        Some(contents(live, Some(&stored.id), (**own).clone()).map(unlocated))
     });
-    Document {
+    Ok(Document {
         version: VERSION,
         all_organizations: is_whole_cluster,
         platform: is_whole_cluster.then_some(Platform {
             providers: platform.providers,
             role_bindings: platform.role_bindings,
+            settings: platform.settings,
         }),
-        organizations: Some(organizations.collect()),
-    }
+        organizations: Some(organizations.collect::<Result<_, _>>()?),
+    })
 }
 
 /// Fills the lists of `into` with an owner's resources.
-fn contents(live: &Live, org: Option<&str>, mut into: Organization) -> Organization {
+fn contents(
+    live: &Live,
+    org: Option<&str>,
+    mut into: Organization,
+) -> Result<Organization, Failure> {
     let list = |kind| live.list(&(org.map(str::to_owned), kind));
     let mut rules: Vec<&Stored> = list(Kind::Rule).collect();
     // The order of creation breaks ties, and `apply` creates rules in the order of the file.
@@ -37,6 +44,7 @@ fn contents(live: &Live, org: Option<&str>, mut into: Organization) -> Organizat
     });
     (into.formations, into.providers, into.rules) = (empty(), empty(), empty());
     (into.sinks, into.role_bindings) = (empty(), empty());
+    let mut settings: Vec<Map<String, Value>> = Vec::new();
     let others = Kind::OF_ORGANIZATION.into_iter().filter(|kind| *kind != Kind::Rule);
     for stored in others.flat_map(list).chain(rules) {
         match stored.resource.spec.clone() {
@@ -46,13 +54,26 @@ fn contents(live: &Live, org: Option<&str>, mut into: Organization) -> Organizat
             Spec::Provider(provider) => push(&mut into.providers, *provider),
             Spec::Rule(rule) => push(&mut into.rules, *rule),
             Spec::Sink(sink) => push(&mut into.sinks, *sink),
+            Spec::Setting(setting) => match (setting.entry(), settings.last_mut()) {
+                (entry, Some(last))
+                    if entry
+                        .get("formation")
+                        .is_some_and(|app| last.get("formation") == Some(app)) =>
+                {
+                    last.extend(entry);
+                }
+                (entry, _) => settings.push(entry),
+            },
             Spec::RoleBinding(binding) => push(&mut into.role_bindings, binding),
             Spec::HistoryRetention(limits) => into.history_retention = Some(limits),
             Spec::TwoPersonRule(enabled) => into.two_person_rule = Some(enabled),
             Spec::Organization(_) => {}
         }
     }
-    into
+    let settings =
+        settings.into_iter().map(|entry| convert("an entry", entry.into()).map(unlocated));
+    into.settings = Some(settings.collect::<Result<_, _>>()?);
+    Ok(into)
 }
 
 /// Returns what the gateway orders rules by, before their age.

@@ -13,6 +13,8 @@ use super::format::{Document, List, Organization};
 use super::lenient::Lenient;
 use super::normalize::normalize;
 use super::resource::{Key, Kind, Resource, Scope, Spec};
+use super::setting::Setting;
+use super::settings::Settings;
 
 /// The version of the format that this build reads and writes.
 pub(super) const VERSION: u32 = 1;
@@ -131,6 +133,7 @@ impl Desired {
                 platform.role_bindings,
                 Spec::RoleBinding,
             );
+            self.add_settings(file, None, platform.settings);
         }
         let mut listed = BTreeSet::new();
         for organization in organizations.into_iter().flatten() {
@@ -145,7 +148,7 @@ impl Desired {
         let (formations, providers) = (own.formations.take(), own.providers.take());
         let (rules, sinks, bindings) =
             (own.rules.take(), own.sinks.take(), own.role_bindings.take());
-        let policies = own.collection_policies.take();
+        let (policies, settings) = (own.collection_policies.take(), own.settings.take());
         let retention = own.history_retention.take().map(Spec::HistoryRetention);
         let two_person_rule = own.two_person_rule.take().map(Spec::TwoPersonRule);
         let resource = Resource { org: None, spec: Spec::Organization(Box::new(own)) };
@@ -174,6 +177,18 @@ impl Desired {
         self.add_list(&file, scope(Kind::Rule), rules, |one| Spec::Rule(Box::new(one)));
         self.add_list(&file, scope(Kind::Sink), sinks, |one| Spec::Sink(Box::new(one)));
         self.add_list(&file, scope(Kind::RoleBinding), bindings, Spec::RoleBinding);
+        self.add_settings(&file, org, settings);
+    }
+
+    fn add_settings(&mut self, file: &Path, org: Option<String>, list: List<Settings>) {
+        let Some(list) = list else { return };
+        for entry in list {
+            for setting in Setting::all_in(org.as_deref(), &entry.value) {
+                let spec = Spec::Setting(Box::new(setting));
+                self.add(Resource { org: org.clone(), spec }, source_of(file, &entry));
+            }
+        }
+        self.covered.insert((org, Kind::Setting));
     }
 
     fn add_list<T>(&mut self, file: &Path, scope: Scope, list: List<T>, spec: fn(T) -> Spec) {

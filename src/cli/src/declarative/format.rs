@@ -15,6 +15,7 @@ use serde_saphyr::Spanned;
 use utoipa::{PartialSchema as _, ToSchema};
 
 use super::secret::{CredentialName, SecretRef};
+use super::settings::Settings;
 use super::spellings::{self, EXTENSION_PREFIX};
 
 /// A list of resources with their lines. `None` means that the file doesn't manage this kind of resource.
@@ -54,6 +55,10 @@ pub(super) struct Platform {
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<RoleBinding>>)]
     pub(super) role_bindings: List<RoleBinding>,
+    /// The cluster's settings, its audit log's, and the platform's notifiers.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Settings>>)]
+    pub(super) settings: List<Settings>,
 }
 
 /// An organization. An omitted setting or list is not managed.
@@ -98,6 +103,10 @@ pub(super) struct Organization {
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<RoleBinding>>)]
     pub(super) role_bindings: List<RoleBinding>,
+    /// The notifiers, and the further settings of the organization, its formations and its sinks.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Settings>>)]
+    pub(super) settings: List<Settings>,
 }
 
 /// The collection policies of one formation.

@@ -9,6 +9,7 @@ use peat_gateway_api_types::{
     RuleView, SinkResource, Spec as _,
 };
 use peat_gateway_client::{Client, Request, Response, requests};
+use reqwest::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -18,8 +19,10 @@ use super::format::{Organization, Policies, Provider, RoleBinding};
 use super::permissions::partly_hidden;
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
 use super::secret::{CredentialName, SecretRef};
+use super::setting::Setting;
+use super::settings::{DECLARATIONS, Owner, Shape};
 use crate::names::derived_rule_label;
-use crate::{Exit, Failure};
+use crate::{Exit, Failure, exit_of};
 
 /// A resource in the cluster.
 #[derive(Debug)]
@@ -53,7 +56,7 @@ impl Live {
             let view = live.decode(&client.send(requests::get_organization(org)).await?)?;
             live.add_organization(view)?;
         } else {
-            for kind in [Kind::Organization, Kind::Provider, Kind::RoleBinding] {
+            for kind in [Kind::Organization, Kind::Provider, Kind::RoleBinding, Kind::Setting] {
                 live.read(client, (None, kind), &no_files).await.map_err(suggest_org)?;
             }
         }
@@ -102,7 +105,9 @@ impl Live {
         }
         let (mut other, no_files) = (Self::default(), Desired::default());
         Box::pin(other.fetch(client, scope, &no_files)).await?;
-        Ok(other.resources.len())
+        // The cluster's own settings always exist, so they are no surprise.
+        let is_added = |stored: &&Stored| !matches!(&stored.resource.spec, Spec::Setting(one) if one.declaration.shape == Shape::Patch);
+        Ok(other.resources.values().filter(is_added).count())
     }
 
     /// Returns a warning for each reason why what has been read may be incomplete.
@@ -194,6 +199,7 @@ impl Live {
                     self.add_sink(view, names.await?.fields)?;
                 }
             }
+            Kind::Setting => self.fetch_settings(client, owner).await?,
             Kind::RoleBinding => {
                 let request =
                     requests::list_bindings().query(&OwnerQuery { org_id: scope.0.clone() });
@@ -210,6 +216,45 @@ impl Live {
             Kind::TwoPersonRule => {
                 let rule = client.call(requests::get_two_person_rule(org)).await?;
                 self.add(scope.0.clone(), Spec::TwoPersonRule(rule.enabled), String::new(), None);
+            }
+        }
+        Ok(())
+    }
+
+    async fn fetch_settings(&mut self, client: &Client, org: Option<&str>) -> Result<(), Failure> {
+        // Each owner's name in a file, and its ID in a URL.
+        let (mut formations, mut sinks) = (Vec::new(), Vec::new());
+        if let Some(org) = org {
+            for one in client.list(requests::specs::list_formations(org)).await?.decode()? {
+                formations.push(Some((one.app_id().to_owned(), one.app_id().to_owned())));
+            }
+            for one in client.list(requests::specs::list_sinks(org)).await?.decode()? {
+                sinks.push(Some((sink_name(one.spec.name.as_deref(), &one.sink_id), one.sink_id)));
+            }
+        }
+        for declaration in DECLARATIONS.iter().filter(|one| one.exists_in(org)) {
+            let owners = match declaration.owner {
+                Owner::Formation => &formations[..],
+                Owner::Sink => &sinks[..],
+                Owner::Platform | Owner::Either => &[None],
+            };
+            for owner in owners {
+                let (of, id) = owner.as_ref().map(|(of, id)| (of.as_str(), id.as_str())).unzip();
+                let response = match client.send(declaration.request(Method::GET, org, id)).await {
+                    // The gateway is an earlier release, or the owner has just been deleted.
+                    Err(error) if exit_of(&error) == Exit::NotFound => continue,
+                    Err(error) if exit_of(&error) == Exit::Forbidden => {
+                        let (key, owner) = (declaration.key, org.unwrap_or("the platform"));
+                        self.hidden
+                            .push(format!("your roles can't read the setting {key} of {owner}"));
+                        break;
+                    }
+                    response => response?,
+                };
+                for setting in Setting::all_stored(declaration, (org, of), response.json()) {
+                    let spec = Spec::Setting(Box::new(setting));
+                    self.add(org.map(str::to_owned), spec, String::new(), None);
+                }
             }
         }
         Ok(())
@@ -338,7 +383,7 @@ impl Live {
 }
 
 /// Converts settings that the API returns as plain JSON. An unknown setting is an error, so that it isn't lost.
-fn convert<T: DeserializeOwned>(name: &str, settings: Value) -> Result<T, Failure> {
+pub(super) fn convert<T: DeserializeOwned>(name: &str, settings: Value) -> Result<T, Failure> {
     serde_json::from_value(settings).map_err(|error| {
         let message =
             format!("could not read the settings of {name}: {error}; use the gateway's version");

@@ -24,6 +24,8 @@ mod renames;
 mod report;
 mod resource;
 mod secret;
+mod setting;
+mod settings;
 mod spellings;
 mod unmanaged;
 mod variables;
@@ -102,7 +104,7 @@ struct Confirmations {
     /// Let --prune delete formations and organizations, which permanently destroys their roots of trust
     #[arg(long, requires = "prune")]
     delete_roots_of_trust: bool,
-    /// Allow a stricter history_retention, which permanently deletes document history, and collection policies that may
+    /// Allow a stricter history_retention or audit_retention, which permanently deletes history, and collection policies that may
     /// delete stored documents
     #[arg(long)]
     delete_history: bool,
@@ -125,14 +127,17 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), Failure> {
     for warning in live.warnings() {
         eprintln!("peat-gateway: warning: {}", replace_invisible(&warning));
     }
-    let document = export::document(&live, org.is_none());
+    let document = export::document(&live, org.is_none())?;
+    let omitted = settings::NOT_EXPORTED.map(|(what, _)| what);
     if context.format == Format::Json {
+        eprintln!("peat-gateway: not exported: {}", omitted.join("; "));
         return Ok(output::write(&output::json(&json!(document)))?);
     }
     let options = serde_saphyr::ser_options! { compact_list_indent: false };
     let text = serde_saphyr::to_string_with_options(&document, options)
         .map_err(|error| Failure::new(Exit::Failed, format!("could not write YAML: {error}")))?;
-    Ok(output::write(&text)?)
+    let omitted = omitted.map(|what| format!("#   {what}\n")).concat();
+    Ok(output::write(&format!("{text}# Not exported:\n{omitted}"))?)
 }
 
 /// Prints how the cluster differs from the files. Needs only read permissions, and reads no secret.

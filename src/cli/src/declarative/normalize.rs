@@ -44,6 +44,7 @@ pub(super) fn normalize(resource: &mut Resource) -> Result<(), String> {
         Spec::Provider(spec) => provider(spec),
         Spec::Rule(spec) => rule(spec),
         Spec::Sink(spec) => sink(spec),
+        Spec::Setting(setting) => setting.problem.take().map_or(Ok(()), Err),
         Spec::RoleBinding(spec) => role_binding(resource.org.as_deref(), spec),
         Spec::HistoryRetention(limits) => require(
             limits.max_age_ms.is_none_or(|ms| ms >= *DURATION_MS.start())

@@ -7,10 +7,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::files::{Declared, Desired};
+use super::format::Sink;
 use super::live::{Live, Stored};
 use super::renames;
-use super::resource::{Fields, Kind, Resource, Spec, has_credential};
+use super::resource::{Fields, Key, Kind, Resource, Spec, has_credential};
 use super::secret::SecretRef;
+use super::settings::Shape;
 
 /// What happens to one resource.
 #[derive(Clone, Copy, Debug)]
@@ -87,6 +89,7 @@ impl<'s> Plan<'s> {
             .filter(|(key, _)| desired.covered.contains(&key.scope) && desired.get(key).is_none())
             .map(|(_, stored)| stored)
             .filter(|stored| !renames.values().any(|renamed| std::ptr::eq(*renamed, *stored)))
+            .filter(|stored| is_prunable(stored, desired))
             .collect();
         if options.prune {
             changes.extend(
@@ -199,21 +202,37 @@ impl<'s> Change<'s> {
     }
 }
 
+/// Returns whether a resource is deleted or reset if the files don't list it. A setting goes with its owner, which may
+/// also have been renamed.
+fn is_prunable(stored: &Stored, desired: &Desired) -> bool {
+    let Spec::Setting(setting) = &stored.resource.spec else { return true };
+    let is_kept =
+        |owner: Key| desired.get(&owner).is_some() || !desired.covered.contains(&owner.scope);
+    setting.declaration.shape != Shape::Patch
+        && setting.owner(stored.resource.org.as_deref()).is_none_or(is_kept)
+}
+
 /// Returns whether a setting has the value that a new organization starts with.
 fn is_initial(spec: &Spec) -> bool {
     match spec {
         Spec::HistoryRetention(limits) => *limits == HistoryRetentionBody::default(),
         Spec::CollectionPolicies(own) => own.policies.is_empty(),
         Spec::TwoPersonRule(enabled) => !enabled,
+        Spec::Setting(setting) => setting.is_default(),
         _ => false,
     }
+}
+
+/// Returns whether a setting has credentials, of which the gateway doesn't even return the names.
+fn has_credentials(resource: &Resource) -> bool {
+    matches!(&resource.spec, Spec::Setting(setting) if setting.has_credentials())
 }
 
 fn create(declared: &Declared) -> Change<'_> {
     let resource = &declared.resource;
     let fields = differences(&Fields::new(), &resource.fields());
     Change {
-        sends_secrets: !resource.secrets().is_empty(),
+        sends_secrets: !resource.secrets().is_empty() || has_credentials(resource),
         ..Change::new(Action::Create(declared), fields)
     }
 }
@@ -236,7 +255,8 @@ fn update<'s>(declared: &'s Declared, stored: &'s Stored, update_secrets: bool) 
             .any(|one| change.touches(one));
     change.sends_secrets = change.touches("credentials")
         || ((update_secrets || moves || change.touches("client_secret"))
-            && !resource.secrets().is_empty());
+            && !resource.secrets().is_empty())
+        || (has_credentials(resource) && (update_secrets || !change.fields.is_empty()));
     change.conflict = immutable(&stored.resource.spec, &resource.spec).map(|what| {
         format!("{what}; restore it in the file, or delete the resource yourself and apply again")
     });
@@ -260,6 +280,8 @@ pub(super) fn differences(from: &Fields, to: &Fields) -> Vec<FieldChange> {
 /// role bindings, so that is left to a person.
 fn immutable(from: &Spec, to: &Spec) -> Option<&'static str> {
     use std::mem::discriminant;
+    let has_bucket =
+        |sink: &Sink| sink.options.as_ref().is_some_and(|options| options.s3.is_some());
     match (from, to) {
         (Spec::Formation(from), Spec::Formation(to)) if from.shared_port != to.shared_port => {
             Some("shared_port can't be changed")
@@ -277,6 +299,9 @@ fn immutable(from: &Spec, to: &Spec) -> Option<&'static str> {
                 != to.sink_type.as_ref().map(discriminant) =>
         {
             Some("a sink's type can't be changed")
+        }
+        (Spec::Sink(from), Spec::Sink(to)) if has_bucket(from) && !has_bucket(to) => {
+            Some("without options.s3, the sink would write to the leader's disk")
         }
         (Spec::Sink(from), Spec::Sink(to))
             if to.credentials.is_none()

@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 
 use super::format::{Organization, Policies, Provider, RoleBinding, Sink};
 use super::secret::SecretRef;
+use super::setting::Setting;
+use super::settings::Shape;
 
 /// A kind of resource. A resource refers only to kinds that precede its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -22,6 +24,7 @@ pub(super) enum Kind {
     Provider,
     Rule,
     Sink,
+    Setting,
     RoleBinding,
     HistoryRetention,
     TwoPersonRule,
@@ -29,12 +32,13 @@ pub(super) enum Kind {
 
 impl Kind {
     /// The kinds that an organization owns.
-    pub(super) const OF_ORGANIZATION: [Self; 8] = [
+    pub(super) const OF_ORGANIZATION: [Self; 9] = [
         Self::Formation,
         Self::CollectionPolicies,
         Self::Provider,
         Self::Rule,
         Self::Sink,
+        Self::Setting,
         Self::RoleBinding,
         Self::HistoryRetention,
         Self::TwoPersonRule,
@@ -77,6 +81,7 @@ fn describe(f: &mut fmt::Formatter<'_>, org: Option<&str>, kind: Kind, name: &st
         Kind::Provider => "provider",
         Kind::Rule => "rule",
         Kind::Sink => "sink",
+        Kind::Setting => "setting",
         Kind::RoleBinding => "role binding",
     };
     match org {
@@ -95,6 +100,7 @@ pub(super) enum Spec {
     Provider(Box<Provider>),
     Rule(Box<RuleBody>),
     Sink(Box<Sink>),
+    Setting(Box<Setting>),
     RoleBinding(RoleBinding),
     /// Without any limit, all history is kept.
     HistoryRetention(HistoryRetentionBody),
@@ -124,6 +130,7 @@ impl Resource {
             Spec::Provider(_) => Kind::Provider,
             Spec::Rule(_) => Kind::Rule,
             Spec::Sink(_) => Kind::Sink,
+            Spec::Setting(_) => Kind::Setting,
             Spec::RoleBinding(_) => Kind::RoleBinding,
             Spec::HistoryRetention(_) => Kind::HistoryRetention,
             Spec::TwoPersonRule(_) => Kind::TwoPersonRule,
@@ -138,6 +145,7 @@ impl Resource {
             Spec::Provider(provider) => provider.idp_id.clone(),
             Spec::Rule(rule) => rule.label.clone(),
             Spec::Sink(sink) => sink.name.clone().unwrap_or_default(),
+            Spec::Setting(setting) => setting.name(),
             Spec::RoleBinding(RoleBinding { role, subject, app_id }) => {
                 let kind = if subject.kind == SubjectKind::Group { "group" } else { "person" };
                 let scope = app_id.as_ref().map(|app| format!(" in {app}")).unwrap_or_default();
@@ -160,6 +168,7 @@ impl Resource {
             Spec::Provider(provider) => (json!(provider), "idp_id"),
             Spec::Rule(rule) => (json!(rule), "label"),
             Spec::Sink(sink) => (json!(sink), "start"),
+            Spec::Setting(setting) => (json!(setting.values), ""),
             Spec::RoleBinding(_) => return Fields::new(),
             Spec::HistoryRetention(limits) => (json!(limits), ""),
             Spec::TwoPersonRule(enabled) => (json!({ "enabled": enabled }), ""),
@@ -180,6 +189,7 @@ impl Resource {
             (Spec::Organization(_), _)
             | (Spec::Formation(_), "enrollment.adopts_certificates")
             | (Spec::Sink(_), "credentials.signing_secret" | "credentials.hash_key") => true,
+            (Spec::Setting(setting), _) => setting.declaration.shape == Shape::Patch,
             (Spec::Sink(sink), "credentials.previous_signing_secret") => {
                 !has_credential(sink, "signing_secret")
             }
@@ -196,11 +206,14 @@ impl Resource {
             Spec::Sink(sink) => (sink.credentials.iter().flatten())
                 .map(|(name, one)| (format!("credentials.{}", name.0), one))
                 .collect(),
+            Spec::Setting(setting) => Vec::from_iter(
+                setting.declaration.secret.map(str::to_owned).zip(setting.secret.as_ref()),
+            ),
             _ => Vec::new(),
         }
     }
 
-    /// Returns the formations and providers that this resource refers to.
+    /// Returns the formations, sinks and providers that this resource refers to.
     pub(super) fn references(&self) -> Vec<Key> {
         let org = self.org.as_deref();
         let (formations, provider) = match &self.spec {
@@ -214,6 +227,7 @@ impl Resource {
             Spec::RoleBinding(RoleBinding { subject, app_id, .. }) => {
                 (app_id.as_slice(), Some(provider_of(&subject.provider)))
             }
+            Spec::Setting(setting) => return Vec::from_iter(setting.owner(org)),
             _ => return Vec::new(),
         };
         let formations = formations.iter().map(|app| Key::new(org, Kind::Formation, app));

@@ -9,11 +9,12 @@ use super::permissions::holds;
 use super::resource::{Kind, Scope};
 
 /// The lists of an organization or the platform: each with its key in a file, and the permission to read it.
-const LISTS: [(Kind, &str, &str); 5] = [
+const LISTS: [(Kind, &str, &str); 6] = [
     (Kind::Formation, "formations", "formation:read"),
     (Kind::Provider, "providers", "idp:read"),
     (Kind::Rule, "rules", "policy-rule:read"),
     (Kind::Sink, "sinks", "sink:read"),
+    (Kind::Setting, "settings", "audit:read"),
     (Kind::RoleBinding, "role_bindings", "access:read"),
 ];
 
@@ -44,7 +45,8 @@ pub(super) async fn find(client: &Client, desired: &Desired, live: &Live) -> Vec
     for owner in owners {
         for (kind, key, permission) in LISTS {
             let scope = (owner.clone(), kind);
-            let exists = owner.is_some() || matches!(kind, Kind::Provider | Kind::RoleBinding);
+            let exists = owner.is_some()
+                || matches!(kind, Kind::Provider | Kind::RoleBinding | Kind::Setting);
             // A denied request would appear in the audit log.
             if exists
                 && !desired.covered.contains(&scope)

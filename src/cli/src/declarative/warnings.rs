@@ -1,12 +1,17 @@
 //! Finds the changes that expose data, drop events, or undo what an operator has done outside the files.
 
 use peat_gateway_api_types::query::DryRunQuery;
-use peat_gateway_api_types::{SinkUpdatePreview, Status};
+use peat_gateway_api_types::{SinkDecoding, SinkUpdatePreview, Status};
 use peat_gateway_client::{Client, Error, requests};
+use serde::Deserialize as _;
+use serde_json::{Value, json};
 
+use super::files::Desired;
+use super::live::Live;
 use super::plan::{Action, Change};
-use super::resource::Spec;
+use super::resource::{Key, Kind, Resource, Spec};
 use super::write::sink_patch;
+use crate::decoding::decoding_warnings;
 use crate::sink::update::preview;
 
 /// Sets a change's warnings, and whether it needs a backfill. These requests store nothing.
@@ -43,4 +48,37 @@ pub(super) async fn add(client: &Client, change: &mut Change<'_>) -> Result<(), 
         _ => {}
     }
     Ok(())
+}
+
+/// Adds the warnings of a change to a setting. Returns a problem if the change deletes history that exists.
+pub(super) fn add_of_setting(
+    change: &mut Change<'_>,
+    (desired, live): (&Desired, &Live),
+) -> Option<String> {
+    let Resource { org, spec: Spec::Setting(setting) } = change.resource() else { return None };
+    let values = |resource: Option<&Resource>| match resource.map(|resource| &resource.spec) {
+        Some(Spec::Setting(setting)) => json!(setting.values),
+        _ => json!({}),
+    };
+    let from = values(change.stored().map(|stored| &stored.resource));
+    let to = values(change.declared().map(|declared| &declared.resource));
+    if let Some(owner) =
+        setting.owner(org.as_deref()).filter(|owner| live.resources.contains_key(owner))
+        && let Spec::Sink(sink) =
+            &desired.get(&owner).map_or(&live.resources[&owner].resource, |one| &one.resource).spec
+        && let (Ok(from), Ok(to)) =
+            (SinkDecoding::deserialize(&from), SinkDecoding::deserialize(&to))
+    {
+        change.warnings = decoding_warnings(&sink.clone().with_credentials(None), (from, to));
+    }
+    let exists = org
+        .as_ref()
+        .is_none_or(|org| live.resources.contains_key(&Key::new(None, Kind::Organization, org)));
+    let age_ms = |values: &Value| values["max_age_ms"].as_u64().unwrap_or(u64::MAX);
+    // A new cluster's own log has a few entries too, but rejecting it would keep an export from applying to it.
+    let is_new_cluster = live.list(&(None, Kind::Organization)).next().is_none();
+    (exists && !is_new_cluster && age_ms(&to) < age_ms(&from)).then(|| {
+        "a shorter retention permanently deletes audit entries; confirm with --delete-history"
+            .to_owned()
+    })
 }

@@ -1,5 +1,6 @@
 //! Makes one change through the API.
 
+use std::sync::mpsc;
 use std::time::Duration;
 
 use peat_gateway_api_types::{
@@ -28,6 +29,8 @@ const RULE_SPACING: Duration = Duration::from_millis(1);
 pub(super) struct Secrets {
     credentials: Option<Credentials>,
     client_secret: Option<Zeroizing<String>>,
+    /// Further fields of the request that writes a setting.
+    of_setting: Map<String, Value>,
 }
 
 impl Secrets {
@@ -48,6 +51,7 @@ impl Secrets {
                 secrets.client_secret =
                     secret.transpose().map_err(|why| vec![format!("client_secret: {why}")])?;
             }
+            Spec::Setting(setting) => secrets.of_setting = setting.read_secrets(directory)?,
             _ => {}
         }
         Ok(secrets)
@@ -69,29 +73,18 @@ pub(super) async fn write(
     secrets: &Secrets,
     confirmed: Confirmations,
 ) -> Result<Written, Error> {
-    let resource = change.resource();
-    let writer = Writer { client, change, org: resource.org.as_deref().unwrap_or_default() };
+    let (sender, required) = mpsc::sync_channel(1);
+    let client = &client.clone().on_required_approval(move |one| drop(sender.try_send(one)));
+    let org = change.resource().org.as_deref().unwrap_or_default();
+    let writer = Writer { client, change, org };
     let result = match change.action {
         Action::Delete(stored) => writer.delete(stored).await,
         _ => writer.put(secrets, confirmed).await,
     };
-    let detail = match &result {
-        Err(Error::Problem { code, detail, .. }) if code == "approval_required" => detail,
-        _ => return result.map(|()| Written::Applied),
-    };
-    let id = change.stored().map(|stored| stored.id.clone()).unwrap_or_default();
-    let (org, act) = match (&resource.spec, ApprovalAct::change_in(detail)) {
-        (_, Some(change)) => (writer.org, change),
-        (Spec::Organization(own), _) => (own.org_id.as_str(), ApprovalAct::DeleteOrganization),
-        (&Spec::HistoryRetention(retention), _) => {
-            (writer.org, ApprovalAct::LimitHistory { retention })
-        }
-        (Spec::Formation(_), _) => (writer.org, ApprovalAct::DeleteFormation { app_id: id }),
-        (Spec::Sink(_), _) => (writer.org, ApprovalAct::DeleteSink { sink_id: id }),
-        (Spec::TwoPersonRule(_), _) => (writer.org, ApprovalAct::LiftRule),
-        _ => return result.map(|()| Written::Applied),
-    };
-    request_approval(client, org, act).await.map(Written::Pending)
+    match required.try_recv() {
+        Ok(one) => request_approval(client, &one.org_id, one.act).await.map(Written::Pending),
+        Err(_) => result.map(|()| Written::Applied),
+    }
 }
 
 /// Requests an approval, unless the caller already has an open request. Returns what has to happen next.
@@ -135,7 +128,7 @@ impl Writer<'_> {
 
     async fn delete(&self, Stored { resource, id, .. }: &Stored) -> Result<(), Error> {
         let org = self.org;
-        match resource.spec {
+        match &resource.spec {
             Spec::Organization(_) => self.send(requests::delete_organization(id)).await,
             Spec::Formation(_) => self.send(requests::delete_formation(org, id)).await,
             Spec::Provider(_) if org.is_empty() => {
@@ -144,6 +137,9 @@ impl Writer<'_> {
             Spec::Provider(_) => self.send(requests::delete_provider(org, id)).await,
             Spec::Rule(_) => self.send(requests::delete_rule(org, id)).await,
             Spec::Sink(_) => self.send(requests::delete_sink(org, id)).await,
+            Spec::Setting(setting) => {
+                setting.write(self.client, resource.org.as_deref(), None).await
+            }
             Spec::RoleBinding(_) => self.send(requests::delete_binding(id)).await,
             // These are settings, so no list covers them.
             Spec::CollectionPolicies(_) | Spec::HistoryRetention(_) | Spec::TwoPersonRule(_) => {
@@ -162,6 +158,9 @@ impl Writer<'_> {
             }
             (Spec::Provider(provider), _) => self.provider(provider, secrets).await,
             (Spec::Sink(sink), _) => self.sink(sink, secrets).await,
+            (Spec::Setting(setting), _) => {
+                setting.write(self.client, resource.org.as_deref(), Some(&secrets.of_setting)).await
+            }
             (Spec::Rule(rule), Some(stored)) => {
                 self.send(requests::replace_rule(org, &stored.id, rule)).await
             }

@@ -13,6 +13,7 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::{AccessRecord, IDENTITY_FROM, RecordAccesses};
 use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::internal::{AuditName, OPERATION_DETAIL};
 use peat_gateway_state::record::{AuditAction, AuditDetail, PersonId};
 use peat_gateway_state::{Actor, Command, Reader, codec, query};
 use tokio_util::sync::CancellationToken;
@@ -45,6 +46,7 @@ struct Access {
     method: Option<String>,
     source: String,
     action: AuditAction,
+    name: Option<&'static str>,
     target: String,
 }
 
@@ -79,6 +81,18 @@ impl AccessLog {
         action: AuditAction,
         target: String,
     ) -> Result<(), Error> {
+        self.record_named(call, reader, org, (action, None), target)
+    }
+
+    /// Like [`AccessLog::record`], for an access whose action is more general than its true name.
+    pub(crate) fn record_named(
+        &self,
+        call: &Call,
+        reader: &dyn Reader,
+        org: Option<&OrgId>,
+        (action, name): (AuditAction, Option<AuditName>),
+        target: String,
+    ) -> Result<(), Error> {
         if self.store.cluster_version() < IDENTITY_FROM {
             return Ok(());
         }
@@ -92,6 +106,7 @@ impl AccessLog {
             method,
             source,
             action,
+            name: name.map(AuditName::word),
             target: target.clone(),
         };
         if self.accesses.count(access, &request_id) {
@@ -219,6 +234,7 @@ impl Access {
                 AuditDetail::new("last_at", count.last_at),
             ]
             .into_iter()
+            .chain(self.name.map(|name| AuditDetail::new(OPERATION_DETAIL, name)))
             .chain(self.person.as_ref().map(AuditDetail::actor_id))
             .collect(),
         }

@@ -5,6 +5,7 @@
 pub mod accesses;
 pub mod admission;
 pub(crate) mod checkpoints;
+pub(crate) mod filter;
 pub mod forwarder;
 pub mod forwarding;
 mod retention;

@@ -4,9 +4,10 @@ use std::ops::Range;
 
 use peat_gateway_state::audit::chain_target;
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
-use peat_gateway_state::{Reader, query};
+use peat_gateway_state::record::{AuditAction, AuditEntry};
+use peat_gateway_state::{ReadError, Reader, query};
 
+use super::filter::{Filter, Searches};
 use super::{Audit, Chain, authorize_reading, readable_chain};
 use crate::access::{Authenticator, Caller, Operation, Resource};
 use crate::store::Store;
@@ -75,27 +76,7 @@ impl Audit {
         search: Search,
         scanned_max: u64,
     ) -> Result<Reply<AuditCount>, Error> {
-        let (snapshot, chain) =
-            readable_chain(&self.store, call, org, search.app.as_deref()).await?;
-        let count = move |reader: &dyn Reader| {
-            let AuditPage { chain, left, .. } = AuditPage::begin(reader, chain, &search)?;
-            let has_times = search.from.or(search.until).is_some();
-            let is_ordered = !has_times || last_imported(reader, chain.as_ref())?.is_none();
-            if left.is_empty() || is_ordered && search.is_only_a_range() {
-                // A chain's numbers have no gaps.
-                return Ok(AuditCount {
-                    matches: left.end.saturating_sub(left.start),
-                    before: None,
-                });
-            }
-            let (start, mut matches) = (left.end.saturating_sub(scanned_max).max(left.start), 0);
-            query::scan_audit(reader, chain.as_ref(), start..left.end, false, &mut |entry| {
-                matches += u64::from(search.matches(&entry));
-                true
-            })?;
-            Ok(AuditCount { matches, before: (start > left.start).then_some(start) })
-        };
-        snapshot.read_long(count).await
+        Searches(self).count(call, org, search.into(), scanned_max).await
     }
 
     /// Returns a chain's matching entries, newest first.
@@ -106,13 +87,17 @@ impl Audit {
         search: Search,
         limit: usize,
     ) -> Result<Reply<AuditPage>, Error> {
-        let (snapshot, chain) =
-            readable_chain(&self.store, call, org, search.app.as_deref()).await?;
-        let find = move |reader: &dyn Reader| {
-            AuditPage::begin(reader, chain, &search)?
-                .fill(reader, true, limit, |entry| search.matches(entry))
-        };
-        snapshot.read_long(find).await
+        Searches(self).search(call, org, search.into(), limit).await
+    }
+
+    /// Starts an export of the matching entries that are currently in a chain, oldest first.
+    pub async fn export(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        search: Search,
+    ) -> Result<Reply<Export>, Error> {
+        Searches(self).export(call, org, search.into()).await
     }
 
     /// Returns the rejected device requests for an organization, newest first. They are read from the cluster's
@@ -137,31 +122,83 @@ impl Audit {
                 search.from = search.from.max(created_at.map(|time| time + window_ms));
             }
             let chain = Chain { org: None, first: 1, head: query::audit_head(reader, None)? };
-            AuditPage::begin(reader, chain, &search)?.fill(reader, true, limit, |entry| {
-                entry.action == AuditAction::Refused
+            let (page, filter) = (AuditPage::begin(reader, chain, &search)?, Filter::from(search));
+            page.fill(reader, true, limit, |entry| {
+                Ok(entry.action == AuditAction::Refused
                     && rejections::device_target(&entry.target).is_some_and(
                         |(_, its_org, its_app)| {
                             its_org == org && app.as_ref().is_none_or(|app| its_app == app)
                         },
                     )
-                    && search.matches(entry)
+                    && filter.matches(reader, entry)?)
             })
+        };
+        snapshot.read_long(find).await
+    }
+}
+
+impl Searches<'_> {
+    /// Counts the matching entries of a chain, reading only the newest `scanned_max` in the search's range.
+    pub async fn count(
+        self,
+        call: &Call,
+        org: Option<&str>,
+        filter: Filter,
+        scanned_max: u64,
+    ) -> Result<Reply<AuditCount>, Error> {
+        let (snapshot, chain) =
+            readable_chain(&self.0.store, call, org, filter.search.app.as_deref()).await?;
+        let count = move |reader: &dyn Reader| {
+            let AuditPage { chain, left, .. } = AuditPage::begin(reader, chain, &filter.search)?;
+            let has_times = filter.search.from.or(filter.search.until).is_some();
+            let is_ordered = !has_times || last_imported(reader, chain.as_ref())?.is_none();
+            if left.is_empty() || is_ordered && filter.is_only_a_range() {
+                // A chain's numbers have no gaps.
+                return Ok(AuditCount {
+                    matches: left.end.saturating_sub(left.start),
+                    before: None,
+                });
+            }
+            let (start, mut matches) = (left.end.saturating_sub(scanned_max).max(left.start), 0);
+            scan(reader, chain.as_ref(), (start..left.end, false), |entry| {
+                matches += u64::from(filter.matches(reader, &entry)?);
+                Ok(true)
+            })?;
+            Ok(AuditCount { matches, before: (start > left.start).then_some(start) })
+        };
+        snapshot.read_long(count).await
+    }
+
+    /// Returns a chain's matching entries, newest first.
+    pub async fn search(
+        self,
+        call: &Call,
+        org: Option<&str>,
+        filter: Filter,
+        limit: usize,
+    ) -> Result<Reply<AuditPage>, Error> {
+        let (snapshot, chain) =
+            readable_chain(&self.0.store, call, org, filter.search.app.as_deref()).await?;
+        let find = move |reader: &dyn Reader| {
+            AuditPage::begin(reader, chain, &filter.search)?
+                .fill(reader, true, limit, |entry| filter.matches(reader, entry))
         };
         snapshot.read_long(find).await
     }
 
     /// Starts an export of the matching entries that are currently in a chain, oldest first.
     pub async fn export(
-        &self,
+        self,
         call: &Call,
         org: Option<&str>,
-        search: Search,
+        filter: Filter,
     ) -> Result<Reply<Export>, Error> {
         let (snapshot, chain) =
-            readable_chain(&self.store, call, org, search.app.as_deref()).await?;
-        let AuditPage { chain, left, .. } = AuditPage::begin(snapshot.reader(), chain, &search)?;
+            readable_chain(&self.0.store, call, org, filter.search.app.as_deref()).await?;
+        let AuditPage { chain, left, .. } =
+            AuditPage::begin(snapshot.reader(), chain, &filter.search)?;
         let owner = chain.as_ref();
-        self.access_log.record(
+        self.0.access_log.record(
             call,
             snapshot.reader(),
             owner,
@@ -169,10 +206,10 @@ impl Audit {
             chain_target(owner),
         )?;
         let value = Export {
-            store: self.store.clone(),
-            authenticator: self.authenticator.clone(),
+            store: self.0.store.clone(),
+            authenticator: self.0.authenticator.clone(),
             caller: call.caller.clone(),
-            search,
+            filter,
             chain,
             left,
         };
@@ -186,7 +223,7 @@ pub struct Export {
     store: Store,
     authenticator: Authenticator,
     caller: Caller,
-    search: Search,
+    filter: Filter,
     chain: Option<OrgId>,
     left: Range<u64>,
 }
@@ -198,13 +235,17 @@ impl Export {
         if self.left.is_empty() {
             return Ok(None);
         }
-        let (caller, search) =
-            (self.authenticator.refresh(&self.caller).await?, self.search.clone());
-        authorize_reading(&caller, self.chain.as_ref().map(OrgId::as_str), search.app.as_deref())?;
+        let (caller, filter) =
+            (self.authenticator.refresh(&self.caller).await?, self.filter.clone());
+        authorize_reading(
+            &caller,
+            self.chain.as_ref().map(OrgId::as_str),
+            filter.search.app.as_deref(),
+        )?;
         let page =
             AuditPage { chain: self.chain.clone(), entries: Vec::new(), left: self.left.clone() };
         let fill = move |reader: &dyn Reader| {
-            page.fill(reader, false, EXPORT_PAGE_ENTRIES, |entry| search.matches(entry))
+            page.fill(reader, false, EXPORT_PAGE_ENTRIES, |entry| filter.matches(reader, entry))
         };
         let page = self.store.read_local().await?.read_long(fill).await?.value;
         self.left = page.left.clone();
@@ -234,44 +275,16 @@ impl AuditPage {
         reader: &dyn Reader,
         newest_first: bool,
         limit: usize,
-        is_wanted: impl Fn(&AuditEntry) -> bool,
+        is_wanted: impl Fn(&AuditEntry) -> Result<bool, ReadError>,
     ) -> Result<Self, Error> {
         let (Range { start, end }, mut scanned) = (std::mem::take(&mut self.left), 0);
-        query::scan_audit(reader, self.chain.as_ref(), start..end, newest_first, &mut |entry| {
+        scan(reader, self.chain.as_ref(), (start..end, newest_first), |entry| {
             scanned += 1;
             self.left = if newest_first { start..entry.number } else { entry.number + 1..end };
-            self.entries.extend(Some(entry).filter(&is_wanted));
-            self.entries.len() < limit && scanned < SCANNED_ENTRIES_MAX
+            self.entries.extend(is_wanted(&entry)?.then_some(entry));
+            Ok(self.entries.len() < limit && scanned < SCANNED_ENTRIES_MAX)
         })?;
         Ok(self)
-    }
-}
-
-impl Search {
-    fn is_only_a_range(&self) -> bool {
-        let Self { from, until, after, before, .. } = *self;
-        *self == Self { from, until, after, before, ..Self::default() }
-    }
-
-    fn matches(&self, entry: &AuditEntry) -> bool {
-        let is_rejected = !matches!(entry.result.as_str(), "done" | "decided");
-        (self.actions.is_empty() || self.actions.contains(&entry.effective_action()))
-            && self.app.as_ref().is_none_or(|app| formation_of(&entry.target) == Some(app))
-            && self.target.as_ref().is_none_or(|target| is_within(&entry.target, target))
-            && self
-                .result
-                .as_ref()
-                .is_none_or(|result| *result == entry.result || result == "refused" && is_rejected)
-            && self.from.is_none_or(|from| entry.time >= from)
-            && self.until.is_none_or(|until| entry.time < until)
-            && self.request_id.as_ref().is_none_or(|id| *id == entry.actor.request_id)
-            && self.actor.as_ref().is_none_or(|part| {
-                let names = entry.detail(AuditDetail::ACTOR_ID).into_iter();
-                names
-                    .chain([entry.actor.principal.as_str()])
-                    .any(|name| name.to_lowercase().contains(part))
-            })
-            && self.text.as_ref().is_none_or(|part| mentions(entry, part))
     }
 }
 
@@ -280,25 +293,17 @@ fn last_imported(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<Option<u6
     Ok(chain.map(|org| query::last_imported_entry(reader, org)).transpose()?.flatten())
 }
 
-/// Returns the formation in a target such as `formation/acme/alpha` or `certificate/acme/alpha/drone-7`.
-fn formation_of(target: &str) -> Option<&str> {
-    let mut parts = target.split_once(": ").map_or(target, |(path, _note)| path).split('/');
-    let (kind, app) = (parts.next()?, parts.nth(1)?);
-    // A sink ID appears in the same position and may look like a formation ID.
-    (kind == "formation" || kind != "sink" && parts.next().is_some()).then_some(app)
-}
-
-/// Returns whether a target is `parent` or is nested under it. A colon precedes a document's ID, and the note
-/// in a sink's target.
-fn is_within(target: &str, parent: &str) -> bool {
-    let rest = target.strip_prefix(parent.trim_end_matches('/'));
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', ':']))
-}
-
-fn mentions(entry: &AuditEntry, part: &str) -> bool {
-    let details = entry.details.iter().flatten();
-    let texts =
-        details.flat_map(|detail| [&detail.name, &detail.value].into_iter().chain(&detail.before));
-    texts.chain([&entry.target]).any(|text| text.to_lowercase().contains(part))
-        || entry.hash.to_string() == part
+/// Visits a range of entries until `visit` returns `false` or fails.
+fn scan(
+    reader: &dyn Reader,
+    chain: Option<&OrgId>,
+    (numbers, newest_first): (Range<u64>, bool),
+    mut visit: impl FnMut(AuditEntry) -> Result<bool, ReadError>,
+) -> Result<(), ReadError> {
+    let mut last = Ok(true);
+    query::scan_audit(reader, chain, numbers, newest_first, &mut |entry| {
+        last = visit(entry);
+        matches!(last, Ok(true))
+    })?;
+    last.map(drop)
 }

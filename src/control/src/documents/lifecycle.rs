@@ -3,7 +3,7 @@
 use peat_gateway_api_types::{DocumentStatus, DocumentTotalsView, PoliciesBody, PoliciesView};
 use peat_gateway_state::command::{ChangeDocument, Extension, SetPolicies};
 use peat_gateway_state::ids::{DocumentKey, Hash32};
-use peat_gateway_state::record::{DocumentAction, Formation, may_remove_more};
+use peat_gateway_state::record::{DocumentAction, Formation};
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::Documents;
@@ -53,13 +53,7 @@ impl Documents {
         };
         let (scope, policies) =
             (FormationRef::parse(org, app)?, body.to_policies().map_err(invalid)?);
-        let snapshot = self.store.read_linearizable(0).await?;
-        let stored = query::collection_policies(snapshot.reader(), &scope.org, &scope.app)?;
-        if scope.formation(&snapshot)?.documents > 0 && may_remove_more(&stored.policies, &policies)
-        {
-            authorize(&call.caller, Operation::ChangeRetention, Resource::Formation(org, app))?;
-        }
-        drop(snapshot);
+        scope.formation(&self.store.read_linearizable(0).await?)?;
         let mut view = PoliciesView::default();
         view.policies = policies.iter().cloned().map(Into::into).collect();
         let command = SetPolicies::new((scope.org, scope.app), expected_revision, policies);

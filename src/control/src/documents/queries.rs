@@ -200,7 +200,7 @@ pub(super) fn known(as_of: AsOf, app: &str, key: &DocumentKey) -> Result<Documen
         _ => {
             let detail = format!(
                 "the version that {key} had at that time wasn't kept; to keep versions from now on, run \
-                 `formation policy set {app} COLLECTION --keep-versions 7d`"
+                 `formation policy update {app} COLLECTION --keep-versions 7d`"
             );
             Err(Error::new(Kind::NotFound, "version_not_kept", detail))
         }

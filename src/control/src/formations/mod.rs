@@ -8,6 +8,7 @@ mod joining;
 mod ports;
 pub(crate) mod rotation;
 mod rotation_status;
+pub(crate) mod settings;
 mod shared_port;
 mod static_peers;
 mod transfers;
@@ -35,7 +36,7 @@ use crate::specs::check_usage;
 use crate::store::Store;
 use crate::unit_checks::check_enrollment;
 use crate::vitals::Nodes;
-use crate::{Call, Error, Page, Reply, app_id, org_id, unexpected};
+use crate::{Call, Error, Kind, Page, Reply, app_id, org_id, unexpected};
 
 /// Maximum number of attempts for an update that conflicts with concurrent updates.
 const UPDATE_ATTEMPTS_MAX: usize = 8;
@@ -241,7 +242,15 @@ impl Formations {
         app: &str,
     ) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::DeleteFormation, Resource::Formation(org, app))?;
-        let command = Extension::SendDeletions(SendDeletions::new(org_id(org)?, app_id(app)?));
+        let (org, app) = (org_id(org)?, app_id(app)?);
+        if query::formation(self.store.read_linearizable(0).await?.reader(), &org, &app)?.is_some()
+        {
+            let detail = format!(
+                "could not send the deletions of the formation '{app}', because it still exists; delete it first"
+            );
+            return Err(Error::new(Kind::Conflict, "formation_exists", detail));
+        }
+        let command = Extension::SendDeletions(SendDeletions::new(org, app));
         Ok(self.store.propose(call, command.into()).await?.map(drop))
     }
 

@@ -58,6 +58,7 @@ impl Formations {
         }
         start.previous_authority = body.authority.then(|| PublicKey(old.authority_public_key()));
         start.is_emergency = body.emergency;
+        start.is_secret_chosen = body.shared_key.is_some().then_some(true);
         let signing = tokio::task::spawn_blocking(move || reissue_all(&certificates, &old, &new));
         start.reissued = signing.await.map_err(Error::internal)??;
         let started = self.change_trust(call, &scope, TrustChange::StartRotation(start.into()));

@@ -10,19 +10,24 @@ mod sender;
 mod tracker;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use peat_gateway_api_types::{
     NotifierBody, NotifierTest, NotifierView, OpenProblem, SinkOptions, WebhookSink,
 };
+use peat_gateway_cdc::attempt_log;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_cdc::sinks::{Destination, NodeSettings, OpenContext, SinkType};
+use peat_gateway_cdc::sinks::{Delivery, Destination, NodeSettings, OpenContext, SinkType};
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry, TenantProblem};
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
-use peat_gateway_state::audit::chain_name;
+use peat_gateway_state::audit::{chain_name, chain_target};
 use peat_gateway_state::command::{Extension, SetNotifier};
 use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::internal::AuditName;
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::{Notifier, NotifierFormat, NotifierSettings, SealedSecret};
+use peat_gateway_state::record::{
+    AuditAction, Notifier, NotifierFormat, NotifierSettings, SealedSecret,
+};
 use peat_gateway_state::{keys, query};
 use serde::{Deserialize, Serialize};
 use url::Url;
@@ -30,6 +35,7 @@ use zeroize::Zeroizing;
 
 pub use self::sender::{NodeProblem, PROBLEMS_QUERY};
 use crate::access::{Operation, Resource, authorize};
+use crate::audit::accesses::AccessLog;
 use crate::scope::Scope;
 use crate::sinks::encryption::{checked_settings, complete};
 use crate::sinks::sink_credentials;
@@ -60,6 +66,7 @@ pub struct Notifiers {
     keyring: Keyring,
     nodes: Nodes,
     sink_settings: Arc<NodeSettings>,
+    access_log: AccessLog,
 }
 
 impl Notifiers {
@@ -68,8 +75,9 @@ impl Notifiers {
         keyring: Keyring,
         nodes: Nodes,
         sink_settings: Arc<NodeSettings>,
+        access_log: AccessLog,
     ) -> Self {
-        Self { store, keyring, nodes, sink_settings }
+        Self { store, keyring, nodes, sink_settings, access_log }
     }
 
     /// Lists the current problems of the organizations in `scope` that the caller may see, as this node knows them.
@@ -202,8 +210,10 @@ impl Notifiers {
         let snapshot = self.store.read_linearizable(0).await?;
         let (notifier, index) = (existing(&snapshot, owner.as_ref(), &name)?, snapshot.index());
         let mut value = NotifierTest::default();
-        let webhook = self.open(snapshot, &notifier).await?;
-        value.failure = webhook.send(message::test(&notifier)).await.err();
+        let target = format!("{}: notifier {name}", chain_target(owner.as_ref()));
+        let name = (AuditAction::TestSink, Some(AuditName::TestNotifier));
+        self.access_log.record_named(call, snapshot.reader(), owner.as_ref(), name, target)?;
+        value.failure = self.open(snapshot, &notifier).await?.test(message::test(&notifier)).await;
         Ok(Reply { value, index })
     }
 
@@ -277,30 +287,26 @@ impl Notifiers {
         let opened = webhook(endpoint.url.expose()).open(&context);
         let destination =
             opened.map_err(|invalid| Error::field(code::INVALID_SETTINGS, "/url", invalid.why))?;
-        let path = Url::parse(endpoint.url.expose()).map_err(Error::internal)?.path().to_owned();
-        Ok(Webhook { destination, path: SecretText::new(path) })
+        Ok(Webhook { destination })
     }
 }
 
 /// A notifier's open destination.
 struct Webhook {
     destination: Arc<dyn Destination>,
-    path: SecretText,
 }
 
 impl Webhook {
-    /// Makes one attempt. The error is for operators.
-    async fn send(&self, message: peat_gateway_cdc::sinks::Delivery) -> Result<(), String> {
-        // An error page may repeat the path.
-        let mask = |reason: String| match self.path.expose() {
-            "/" => reason,
-            path => reason.replace(path, "/[redacted]"),
-        };
-        self.destination
-            .deliver(&[message])
-            .await
-            .map(drop)
-            .map_err(|failure| mask(failure.to_string()))
+    /// Makes one attempt. The error is for operators and the log, so it lacks the endpoint's own words.
+    async fn send(&self, message: Delivery) -> Result<(), String> {
+        self.destination.deliver(&[message]).await.map(drop).map_err(|failure| failure.to_string())
+    }
+
+    /// Like [`Webhook::send`], with the endpoint's response for the operator who is testing it.
+    async fn test(&self, message: Delivery) -> Option<String> {
+        let messages = [message];
+        let result = self.destination.deliver(&messages).await;
+        result.is_err().then(|| attempt_log::attempt(&messages, &result, Duration::ZERO).answer)
     }
 }
 

@@ -6,6 +6,7 @@ use peat_gateway_api_types::{
 use peat_gateway_cdc::coverage::{self, Gap};
 use peat_gateway_state::command::{ChangeCoverage, CoverageChange, Extension};
 use peat_gateway_state::ids::{AppId, DocumentKey};
+use peat_gateway_state::internal::without_response;
 use peat_gateway_state::record::{
     Backfill, BackfillScope, Document, EventKind, Sink, Skip, SkipReason,
 };
@@ -198,7 +199,9 @@ fn explain(
     } else if !cursor.covers(answer.sequence) {
         let why = match (sink.enabled, &cursor.trouble) {
             (false, _) => "the sink is stopped".to_owned(),
-            (true, Some(failure)) => format!("the sink is retrying: {}", failure.reason),
+            (true, Some(failure)) => {
+                format!("the sink is retrying: {}", without_response(&failure.reason))
+            }
             (true, None) => "the sink hasn't reached the change yet".to_owned(),
         };
         ("pending", format!("pending, because {why}"))

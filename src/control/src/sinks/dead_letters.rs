@@ -4,6 +4,7 @@ use peat_gateway_state::command::{DiscardDeadLetters, RedriveDeadLetters};
 use peat_gateway_state::record::{AuditAction, DeadLetter, DeadLetterSelector, DeadLetterState};
 use peat_gateway_state::{Command, Outcome, query};
 
+use super::responses::Responses;
 use super::{existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::audit::accesses::AccessLog;
@@ -48,11 +49,17 @@ impl DeadLetters {
         limit: usize,
     ) -> Result<Reply<Page<DeadLetter>>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
+        let responses = Responses::of(call, org);
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
         let snapshot = self.store.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
         // Reading all dead letters is safe, because their number per sink is bounded.
         let mut letters = query::dead_letters(snapshot.reader(), &org, &sink, after, usize::MAX)?;
+        // Before the selection, which would otherwise reveal what a response contains.
+        for letter in &mut letters {
+            responses.filter(&mut letter.answer);
+            letter.answer_headers.take_if(|_| !responses.are_visible);
+        }
         letters.retain(|letter| choice.matches(letter));
         Ok(Reply { value: Page::cut(letters, limit), index: snapshot.index() })
     }

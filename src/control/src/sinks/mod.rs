@@ -10,6 +10,7 @@ pub(super) mod ownership;
 pub(super) mod payload;
 mod preview;
 pub(crate) mod request;
+mod responses;
 pub mod status;
 mod test_delivery;
 mod update;

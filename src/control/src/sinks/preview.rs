@@ -1,6 +1,7 @@
 //! Describes what an update would expose, drop or resume, before it is made. (ADR 0064)
 
-use peat_gateway_api_types::{SinkOptions, SinkSpec, SinkUpdatePreview, SpecUsage};
+use peat_gateway_api_types::{SinkSpec, SinkUpdatePreview, SpecUsage};
+use peat_gateway_auth::internal::{Added, REDIRECTS_PLAINTEXT, added, earlier_deletion, exposures};
 use peat_gateway_cdc::sinks::{Settings, SinkType};
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
@@ -50,7 +51,7 @@ fn preview(
     sink: &Sink,
     changes: SinkRequest,
 ) -> Result<SinkUpdatePreview, Error> {
-    let SinkRequest { sink_type, filter, spec, .. } = changes;
+    let SinkRequest { sink_type, filter, credentials, spec, .. } = changes;
     let cursor = query::cursor(reader, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
     let before = Settings::read(&sink.sink_type).map_err(Error::internal)?;
     let sink_type = SinkType::read(sink_type.as_ref().unwrap_or(&sink.sink_type));
@@ -62,6 +63,14 @@ fn preview(
 
     let mut preview = SinkUpdatePreview::default();
     preview.warnings = exposures((&old_fields, &before.options), (&new_fields, &after.options));
+    preview.warnings.extend(earlier_deletion(&before.options, &after.options));
+    let redirects = after.stored() != before.stored()
+        || *filter != sink.filter
+        || credentials.is_some()
+        || new_fields != old_fields;
+    if redirects && query::sink_decoding(reader, &sink.org_id, &sink.sink_id)?.decrypt {
+        preview.warnings.push(REDIRECTS_PLAINTEXT.to_owned());
+    }
     let widened = widenings(&sink.filter, filter);
     if !widened.is_empty() {
         preview.warnings.push(format!("widens the filter to {}", widened.join(", and to ")));
@@ -92,58 +101,6 @@ fn preview(
     let reason = reasons.into_iter().find(|(applies, _)| *applies && cursor.highest() > 0);
     preview.backfill_reason = reason.map(|(_, reason)| reason.to_owned());
     Ok(preview)
-}
-
-/// Describes each way in which a destination may learn more about a field than under the old settings.
-pub(super) fn exposures(
-    (old, old_options): (&Redaction, &SinkOptions),
-    (new, new_options): (&Redaction, &SinkOptions),
-) -> Vec<String> {
-    let mut found = Vec::new();
-    for field in old.drop.iter().chain(&old.hash).filter(|field| !new.drop.contains(field)) {
-        match (old.drop.contains(field), new.hash.contains(field)) {
-            (true, true) => found.push(format!(
-                "delivers a hash of the field '{field}', which is currently dropped"
-            )),
-            (true, false) => {
-                found.push(format!("exposes the field '{field}', which is currently dropped"))
-            }
-            (false, false) => {
-                found.push(format!("exposes the field '{field}', which is currently hashed"))
-            }
-            (false, true) => {}
-        }
-    }
-    match added(&old_options.keep_fields, &new_options.keep_fields, PartialEq::eq) {
-        Added::Nothing => {}
-        Added::All => {
-            found.push("exposes all fields, of which only some are currently kept".to_owned())
-        }
-        Added::Some(fields) => found.extend(
-            fields
-                .iter()
-                .map(|field| format!("exposes the field '{field}', which currently isn't kept")),
-        ),
-    }
-    found
-}
-
-/// What a new list selects beyond an old one, if an empty list selects everything.
-enum Added<'l, T> {
-    Nothing,
-    Some(Vec<&'l T>),
-    All,
-}
-
-fn added<'l, T>(old: &[T], new: &'l [T], includes: impl Fn(&T, &T) -> bool) -> Added<'l, T> {
-    let others: Vec<&T> =
-        new.iter().filter(|new| !old.iter().any(|old| includes(old, new))).collect();
-    match (old, new) {
-        ([], _) => Added::Nothing,
-        (_, []) => Added::All,
-        _ if others.is_empty() => Added::Nothing,
-        _ => Added::Some(others),
-    }
 }
 
 /// Names what the `new` filter selects and the `old` one doesn't.

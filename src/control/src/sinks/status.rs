@@ -9,6 +9,7 @@ use peat_gateway_state::record::{Attempt, Cursor, DeadLetterState, HaltCause, Si
 use peat_gateway_state::{ReadError, Reader, query};
 use serde::Serialize;
 
+use super::responses::Responses;
 use super::{Sinks, existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply, org_id};
@@ -109,7 +110,9 @@ impl Sinks {
     /// # Errors
     /// `not_found`.
     pub async fn status(&self, call: &Call, of: (&str, &str)) -> Result<Reply<SinkStatus>, Error> {
-        self.read_sink(call, of, status).await
+        let mut reply = self.read_sink(call, of, status).await?;
+        reply.value.reason.iter_mut().for_each(|reason| Responses::of(call, of.0).filter(reason));
+        Ok(reply)
     }
 
     /// Returns a sink's most recent delivery attempts, oldest first.
@@ -121,10 +124,13 @@ impl Sinks {
         call: &Call,
         of: (&str, &str),
     ) -> Result<Reply<Vec<Attempt>>, Error> {
-        self.read_sink(call, of, |reader, sink| {
+        let read = |reader: &dyn Reader, sink: &Sink| {
             Ok(query::sink_history(reader, &sink.org_id, &sink.sink_id)?.attempts)
-        })
-        .await
+        };
+        let (mut reply, responses) =
+            (self.read_sink(call, of, read).await?, Responses::of(call, of.0));
+        reply.value.iter_mut().for_each(|attempt| responses.filter(&mut attempt.answer));
+        Ok(reply)
     }
 
     pub(super) async fn read_sink<T>(

@@ -12,7 +12,6 @@ use peat_gateway_state::record::SinkKind;
 use super::encryption::{StoredSink, authorize_destination, checked_settings};
 use super::ownership::require_own;
 use super::payload::PayloadSettings;
-use super::preview::exposures;
 use super::request::SinkRequest;
 use super::{Sinks, WrittenSink, checked_name, sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
@@ -46,14 +45,6 @@ impl Sinks {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let (org_id, sink_id) = (org_id(org)?, sink_id(sink_text)?);
         let spec = changes.spec;
-        if changes.sink_type.is_some()
-            || changes.filter.is_some()
-            || changes.credentials.is_some()
-            || spec.redact.is_some()
-            || spec.options.is_some()
-        {
-            self.authorize_redirection(call, &org_id, &sink_id).await?;
-        }
         let is_constrained = spec.payload.is_some()
             || spec.redact.is_some()
             || spec.order.is_some()
@@ -119,6 +110,13 @@ impl Sinks {
         credentials: &mut Option<SinkCredentials>,
     ) -> Result<Option<Settings>, Error> {
         let old = stored.map(Settings::read).transpose().map_err(Error::internal)?;
+        if old.as_ref().is_some_and(|old| old.options.s3.is_some())
+            && options.as_ref().is_some_and(|new| new.s3.is_none() && new.file.is_none())
+        {
+            let detail = "options replace all stored ones, and without s3 the sink would write to the leader's disk; \
+                          repeat s3, or confirm the move with the option file, which can be empty";
+            return Err(Error::field("invalid_sink_type", "/options/s3", detail));
+        }
         let (given, options) = match (sink_type, options, stored.zip(old)) {
             (None, None, _) | (None, _, None) => return Ok(None),
             (Some(given), options, None) => (given, options.unwrap_or_default()),
@@ -160,10 +158,7 @@ impl Sinks {
             && credentials.as_ref().is_some_and(|given| given.hash_key.is_some());
         let before = Settings::read(&old.sink_type).map_err(Error::internal)?;
         let after = settings.as_ref().unwrap_or(&before);
-        let new_fields = command.redaction.as_ref().unwrap_or(&old_fields);
-        if sets_key
-            || !exposures((&old_fields, &before.options), (new_fields, &after.options)).is_empty()
-        {
+        if sets_key {
             authorize_destination(call, old.org_id.as_str(), &old.sink_type)?;
         }
         result.check(after)?;

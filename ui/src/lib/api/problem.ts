@@ -8,6 +8,8 @@ export class Problem extends Error {
     detail: string,
     readonly requestId = '',
     readonly fields: Schemas['FieldProblem'][] = [],
+    /** The approval that the two-person rule demands. */
+    readonly approval?: Schemas['RequiredApproval'],
   ) {
     super(detail);
   }
@@ -31,6 +33,7 @@ export class Problem extends Error {
       body.detail ?? `A proxy in front of the gateway returned status ${response.status}.`,
       body.request_id,
       body.errors,
+      body.approval,
     );
   }
 

@@ -28,9 +28,10 @@
       : readAudit(org_id, query),
   );
 
-  /** A snapshot is stored as a denial that succeeded, which every cluster version supports. */
-  function effectiveAction({ action, result }: AuditEntry): string {
-    return action === 'refused' && result === 'done' ? 'save_snapshot' : action;
+  /** Newer operations are stored under a more general action, and a snapshot as a denial that succeeded. */
+  function effectiveAction({ action, result, details }: AuditEntry): string {
+    if (action === 'refused' && result === 'done') return 'save_snapshot';
+    return details?.find(({ name }) => name === 'operation')?.value ?? action;
   }
 
   /** Formats the target, showing a sink by name. Omits the target's kind, which the action already includes. */

@@ -15,7 +15,9 @@ const IRREGULAR: Record<string, string> = {
   redrive: 'redrove',
   transfer: 'transferred',
   put: 'set',
+  send: 'sent',
   set: 'set',
+  stop: 'stopped',
   withdraw: 'withdrew',
 };
 const PHRASES: Record<string, string> = {
@@ -31,6 +33,10 @@ const PHRASES: Record<string, string> = {
   discard_commands: 'discarded commands',
   refresh_providers: 'refreshed identity providers',
   export_audit: 'exported the log',
+  hand_over_organization: 'handed the organization over',
+  issue_scim_token: 'issued a SCIM token',
+  disable_scim: 'disabled SCIM',
+  set_scim_trust: 'changed the trust in a SCIM directory',
 };
 
 /** Turns an action such as `revoke_certificate` into "revoked a certificate". */

@@ -6,7 +6,6 @@ import { RIGHTS_FIELDS, rightsOf } from '$lib/devices/rights';
 import { formationPage } from '$lib/formations/acts';
 import type { Act } from '$lib/forms/acts.svelte';
 import { REASON } from '$lib/forms/fields';
-import { withApproval } from '$lib/organizations/approvals';
 import { asSentence, nameWarnings, withMarks } from '$lib/text/names';
 import { commandLine } from '$lib/text/shell';
 import { counted } from '$lib/text/units';
@@ -120,8 +119,7 @@ export function revokeCertificate(
           'public-key': public_key,
         }),
     },
-    run: (form) =>
-      withApproval(org_id, { kind: 'eject_node', app_id, node_id }, async () => {
+    async run(form) {
         const { others } = await send(
           'post',
           '/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/revoke',
@@ -131,6 +129,6 @@ export function revokeCertificate(
         return {
           message: `Revoked ${withMarks(node_id)}${others ? ` and ${counted(others, 'other')}` : ''}.`,
         };
-      }),
+      },
   };
 }

@@ -10,7 +10,6 @@ import { addressFault, demoCommand, peatNodeCommand, peersToml } from '$lib/devi
 import { issueToken } from '$lib/devices/tokens';
 import type { Act, Outcome } from '$lib/forms/acts.svelte';
 import type { Entered, FieldSpec } from '$lib/forms/fields';
-import { withApproval } from '$lib/organizations/approvals';
 import { DAY_MS } from '$lib/text/units';
 
 export const KINDS = {
@@ -152,6 +151,6 @@ export function connectDevice(
     label: kind === 'peat-protocol' ? 'Get the configuration' : 'Get the command',
     permission: kind === 'demo' ? 'token:create' : 'formation:export-credentials',
     scope,
-    run: (form) => withApproval(org_id, { kind: 'export_credentials', app_id }, () => prepare(form)),
+    run: prepare,
   };
 }

@@ -8,7 +8,6 @@ import type { Act } from '$lib/forms/acts.svelte';
 import { Entered, type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
 import { changedFields } from '$lib/forms/merge';
 import { ID_HINT, whatGoes } from '$lib/organizations/acts';
-import { withApproval } from '$lib/organizations/approvals';
 import { commandLine } from '$lib/text/shell';
 import { TIME_UNITS, exactQuantity } from '$lib/text/units';
 
@@ -215,8 +214,7 @@ export function showCredentials({ org_id, app_id }: InFormation): Act {
       text: 'Anyone with these credentials can join the formation. Viewing them is recorded in the audit log.',
       command: () => commandLine('formation credentials', [app_id], { org: org_id }),
     },
-    run: () =>
-      withApproval(org_id, { kind: 'export_credentials', app_id }, async () => {
+    async run() {
         const { credentials } = await readOnce('/orgs/{org_id}/formations/{app_id}/credentials', {
           org_id,
           app_id,
@@ -229,7 +227,7 @@ export function showCredentials({ org_id, app_id }: InFormation): Act {
             file: `${app_id}.credentials`,
           },
         };
-      }),
+      },
   };
 }
 
@@ -261,12 +259,11 @@ export function deleteFormation(formation: Formation): Act {
           ...reasonOption(form),
         }),
     },
-    run: (form) =>
-      withApproval(org_id, { kind: 'delete_formation', app_id }, async () => {
+    async run(form) {
         await send('delete', ROUTE, formation, { revision, reason: form.text('reason') });
         if (form.flag('send_deletions'))
           await send('post', '/orgs/{org_id}/formations/{app_id}/deletions', formation);
         return { message: `Deleted ${app_id}.`, address: to`/orgs/${org_id}` };
-      }),
+      },
   };
 }

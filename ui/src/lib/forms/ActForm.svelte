@@ -15,7 +15,7 @@
   import { type Act, type ActDialog, type Finding, acts } from '$lib/forms/acts.svelte';
   import { Entered, type FieldSpec, type Values } from '$lib/forms/fields';
   import { mergeValues } from '$lib/forms/merge';
-  import { withApprovalOfChange } from '$lib/organizations/approvals';
+  import { withApproval } from '$lib/organizations/approvals';
   import { withMarks } from '$lib/text/names';
 
   const PASSWORD_IN_URL = /:\/\/[^/]*:.*@|password\s*=/;
@@ -110,7 +110,7 @@
       warnings = await dialog.warnings(form, new Entered(base));
       if (warnings.length) return;
     }
-    const outcome = await withApprovalOfChange(() => act.run(form, new Entered(base)));
+    const outcome = await withApproval(() => act.run(form, new Entered(base)));
     close();
     await acts.finish(outcome);
   }

@@ -8,7 +8,7 @@ import { connection } from '$lib/api/connection.svelte';
 import { Problem } from '$lib/api/problem';
 import { type Scope, session, whyDenied } from '$lib/api/session.svelte';
 import { Entered, type FieldSpec, type Values } from '$lib/forms/fields';
-import { withApprovalOfChange } from '$lib/organizations/approvals';
+import { withApproval } from '$lib/organizations/approvals';
 
 export interface Act {
   /** The button's text. */
@@ -97,7 +97,7 @@ class Acts {
       return;
     }
     try {
-      await this.finish(await withApprovalOfChange(() => act().run(new Entered({}), new Entered({}))));
+      await this.finish(await withApproval(() => act().run(new Entered({}), new Entered({}))));
     } catch (error) {
       this.toast = { problem: Problem.from(error) };
     }

@@ -5,7 +5,6 @@ import { whoIsDisconnected } from '$lib/devices/disconnections';
 import type { Act } from '$lib/forms/acts.svelte';
 import { Entered, REASON, reasonOption, toValues } from '$lib/forms/fields';
 import { changedFields } from '$lib/forms/merge';
-import { withApproval } from '$lib/organizations/approvals';
 import { inWords } from '$lib/text/names';
 import { commandLine } from '$lib/text/shell';
 import { BYTE_UNITS, counted, exactQuantity } from '$lib/text/units';
@@ -117,10 +116,9 @@ export function deleteOrganization({ org_id, revision }: Organization): Act {
         send('delete', '/orgs/{org_id}', { org_id }, { query: { dry_run: true } }).then(whatGoes),
       command: (form) => commandLine('org delete', [org_id], reasonOption(form)),
     },
-    run: (form) =>
-      withApproval(org_id, { kind: 'delete_organization' }, async () => {
+    async run(form) {
         await send('delete', '/orgs/{org_id}', { org_id }, { revision, reason: form.text('reason') });
         return { message: `Deleted ${org_id}.`, address: to`/orgs` };
-      }),
+      },
   };
 }

@@ -21,32 +21,14 @@ export function guardedActName(act: GuardedAct): string {
   return `${inWords(kind)} ${Object.values(target).filter(Boolean).join('/')}`.trim();
 }
 
-/** Runs an action. If the two-person rule blocks it, continues with a request for approval. */
-export async function withApproval(
-  org_id: string,
-  act: GuardedAct,
-  run: () => Promise<Outcome>,
-): Promise<Outcome> {
+/** Runs an action. If the two-person rule blocks it, continues with a request for the approval that it lacks. */
+export async function withApproval(run: () => Promise<Outcome | void>): Promise<Outcome | void> {
   try {
     return await run();
   } catch (error) {
-    if (Problem.from(error).code !== 'approval_required') throw error;
-    return { next: requestApproval(org_id, act) };
-  }
-}
-
-/**
- * Runs any action. If the two-person rule blocks it as a change to access, continues with a request for approval of
- * the change that the gateway describes.
- */
-export async function withApprovalOfChange(run: () => Promise<Outcome | void>): Promise<Outcome | void> {
-  try {
-    return await run();
-  } catch (error) {
-    const { code, message } = Problem.from(error);
-    const described = /^the change `(.*)` requires [^`]* in '([^'`]+)';[^`]*$/s.exec(message);
-    if (code !== 'approval_required' || !described) throw error;
-    return { next: requestApproval(described[2], { kind: 'change', description: described[1] }) };
+    const { approval } = Problem.from(error);
+    if (!approval) throw error;
+    return { next: requestApproval(approval.org_id, approval.act) };
   }
 }
 
@@ -122,10 +104,9 @@ export function switchTwoPersonRule(org_id: string, enabled: boolean): Act {
       text: "Disabling the rule also requires a second person's approval.",
       command: () => commandLine('approval rule', [enabled ? 'on' : 'off'], { org: org_id }),
     },
-    run: () =>
-      withApproval(org_id, { kind: 'lift_rule' }, async () => {
+    async run() {
         await send('put', '/orgs/{org_id}/two-person-rule', { org_id }, { body: { enabled } });
         return {};
-      }),
+      },
   };
 }

@@ -5,7 +5,6 @@ import { Problem } from '$lib/api/problem';
 import type { Schemas } from '$lib/api/routes';
 import type { Act } from '$lib/forms/acts.svelte';
 import { type Entered, REASON, reasonOption, toValues } from '$lib/forms/fields';
-import { withApproval } from '$lib/organizations/approvals';
 import { retentionOf, retentionOptions } from '$lib/organizations/retention';
 import { commandLine } from '$lib/text/shell';
 import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '$lib/text/units';
@@ -53,11 +52,9 @@ export function setRetention(org_id: string, { retention, revision }: History): 
       const body = retentionOf(form);
       if (body.max_age_ms === undefined && body.max_bytes === undefined)
         throw Problem.ofField('max_age_ms', 'Enter an age, a size or both.');
-      return withApproval(org_id, { kind: 'limit_history', retention: body }, async () => {
-        const reason = form.text('reason');
+      const reason = form.text('reason');
         await send('put', '/orgs/{org_id}/history/retention', { org_id }, { body, revision, reason });
         return { message: 'Saved.' };
-      });
     },
   };
 }

@@ -13,7 +13,6 @@ import {
 } from '$lib/forms/fields';
 import { changedFields } from '$lib/forms/merge';
 import { whatGoes } from '$lib/organizations/acts';
-import { withApproval } from '$lib/organizations/approvals';
 import { backfillSink } from '$lib/sinks/coverage';
 import {
   HASH_KEY_FIELD,
@@ -304,13 +303,11 @@ export function seekSink(sink: Sink): Act {
           : choice === 'sequence'
             ? { sequence: form.integer('sequence') ?? 0 }
             : choice;
-      return withApproval(sink.org_id, { kind: 'skip_events', sink_id: sink.sink_id }, async () => {
-        await send('post', '/orgs/{org_id}/sinks/{sink_id}/seek', sink, {
+      await send('post', '/orgs/{org_id}/sinks/{sink_id}/seek', sink, {
           body: { to: position },
           revision: sink.revision,
         });
         return { message: 'The sink continues from the new position.' };
-      });
     },
   };
 }
@@ -330,10 +327,9 @@ export function deleteSink(sink: Sink): Act {
       command: (form) =>
         commandLine('sink delete', [sink.sink_id], { org: sink.org_id, ...reasonOption(form) }),
     },
-    run: (form) =>
-      withApproval(sink.org_id, { kind: 'delete_sink', sink_id: sink.sink_id }, async () => {
+    async run(form) {
         await send('delete', ROUTE, sink, { revision: sink.revision, reason: form.text('reason') });
         return { message: `Deleted ${sinkName(sink)}.`, address: to`/orgs/${sink.org_id}/sinks` };
-      }),
+      },
   };
 }

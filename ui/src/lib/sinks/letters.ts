@@ -2,7 +2,6 @@ import { send } from '$lib/api/client';
 import { type Schemas, urlOf } from '$lib/api/routes';
 import type { Act } from '$lib/forms/acts.svelte';
 import { REASON } from '$lib/forms/fields';
-import { withApproval } from '$lib/organizations/approvals';
 import { type Sink, sinkName } from '$lib/sinks/states';
 import { commandLine, curlLine } from '$lib/text/shell';
 import { amount, counted } from '$lib/text/units';
@@ -98,11 +97,10 @@ export function discardLetters(sink: Sink, which: Which, label: string): Act {
       preview: async () =>
         `${counted(await countLetters(sink, which), 'event')} will never be delivered to this sink.`,
     },
-    run: (form) =>
-      withApproval(sink.org_id, { kind: 'discard_dead_letters', sink_id: sink.sink_id }, async () => {
+    async run(form) {
         const body = { which, reason: form.text('reason') };
         const { letters } = await send('post', DISCARD, sink, { body });
         return { message: `Discarded ${counted(letters, 'dead letter')}.` };
-      }),
+      },
   };
 }

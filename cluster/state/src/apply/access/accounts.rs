@@ -26,6 +26,14 @@ pub(super) fn confirm(work: &mut ApplyContext<'_>, person: &Person, at: u64) -> 
 /// Suspends a person's API tokens until the provider confirms the person again.
 pub(super) fn suspend(work: &mut ApplyContext<'_>, person: &Person) -> Decided<()> {
     let account = Account { suspended_at: work.entry.now, ..account(work, person)? };
+    if !query::relocations(&work.rows)?.is_empty() {
+        let creator = Some(Identity::Person(person.id()));
+        for token in within_reach::<ApiToken>(work, &person.provider)? {
+            if token.creator == creator {
+                crate::apply::relocation::record_revocation(work, token.id.org.as_ref())?;
+            }
+        }
+    }
     store(work, &account)
 }
 

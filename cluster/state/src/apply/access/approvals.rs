@@ -4,6 +4,7 @@
 use super::{parties, rows};
 use crate::apply::work::{ApplyContext, Decided, found, reject};
 use crate::command::{Actor, Command, Guard};
+use crate::description::{Approval as Needed, Request, describe};
 use crate::ids::{OrgId, ScopedId};
 use crate::outcome::Outcome;
 use crate::record::{APPROVALS_MAX, Approval, GuardedAction, Identity, Provider, REASON_BYTES_MAX};
@@ -27,26 +28,17 @@ pub(in crate::apply) fn consume_approval(
     {
         consume(work, actor, org, action)?;
     }
-    // These actions are guarded in every cluster version, whatever the proposer specifies.
-    let (org, act) = match command {
-        Command::DeleteOrganization(c) => (&c.org_id, GuardedAction::DeleteOrganization),
-        Command::ExportCredentials(c) => {
-            (&c.org_id, GuardedAction::ExportCredentials(c.app_id.clone()))
-        }
-        Command::RevokeCertificate(c) if c.eject => (
-            &c.org_id,
-            GuardedAction::EjectNode { app_id: c.app_id.clone(), node_id: c.node_id.clone() },
-        ),
-        Command::SetHistoryRetention(c) => {
-            let stored = query::organization(&work.rows, &c.org_id)?;
-            let current = stored.and_then(|organization| organization.history_retention);
-            match c.retention.filter(|retention| retention.is_stricter_than(current)) {
-                Some(retention) => (&c.org_id, GuardedAction::LimitHistory(retention)),
-                None => return Ok(()),
-            }
-        }
-        _ => return Ok(()),
+    let Some(Request { target, approval: Needed::InApply(act), .. }) = describe(command).request()
+    else {
+        return Ok(());
     };
+    let Some(org) = target.org else { return Ok(()) };
+    if let GuardedAction::LimitHistory(retention) = act {
+        let stored = query::organization(&work.rows, org)?;
+        if !retention.is_stricter_than(stored.and_then(|stored| stored.history_retention)) {
+            return Ok(());
+        }
+    }
     consume(work, actor, org, &act)
 }
 
@@ -88,12 +80,7 @@ fn is_requester(work: &ApplyContext<'_>, actor: &Actor, approval: &Approval) -> 
         && (origin.identity != Identity::Admin || approval.requested_by == actor.principal))
 }
 
-pub(super) fn set_rule(
-    work: &mut ApplyContext<'_>,
-    actor: &Actor,
-    org: &OrgId,
-    enabled: bool,
-) -> Decided {
+pub(super) fn set_rule(work: &mut ApplyContext<'_>, org: &OrgId, enabled: bool) -> Decided {
     if enabled {
         let value = match (work.origin, query::two_person_rule_index(&work.rows, org)?) {
             (None, _) => Vec::new(),
@@ -102,7 +89,6 @@ pub(super) fn set_rule(
         };
         work.rows.put(Space::TwoPersonRule, keys::organization(org), value)?;
     } else {
-        consume(work, actor, org, &GuardedAction::LiftRule)?;
         work.rows.delete(Space::TwoPersonRule, keys::organization(org))?;
     }
     Ok(Outcome::Done)

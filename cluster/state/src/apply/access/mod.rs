@@ -13,7 +13,6 @@ mod roles;
 mod rows;
 mod rules;
 mod sessions;
-mod subject;
 
 pub(super) use approvals::consume_approval;
 pub(super) use directory_trust::{change_directory, trust_all_directories};
@@ -22,7 +21,6 @@ pub(super) use parties::accountable;
 pub(super) use providers::refresh_providers;
 pub(super) use roles::delete_grants;
 pub(super) use rules::{change_rule, check_attestation, delete_rules};
-pub(super) use subject::{path, subject};
 
 use super::work::{ApplyContext, Decided};
 use crate::command::{Actor, ChangeAccess};
@@ -54,7 +52,7 @@ pub(super) fn decide(work: &mut ApplyContext<'_>, actor: &Actor, change: ChangeA
         EndSession(id) => rows::delete::<Session>(work, &id),
         EndOwnSessions(owner) => sessions::revoke_own(work, owner.as_ref(), &actor.principal),
         EndProviderSessions(command) => sessions::revoke_at_provider(work, &command),
-        SetTwoPersonRule { org_id, enabled } => approvals::set_rule(work, actor, &org_id, enabled),
+        SetTwoPersonRule { org_id, enabled } => approvals::set_rule(work, &org_id, enabled),
         RequestApproval { id, act, reason } => approvals::request(work, actor, id, act, reason),
         Approve(id) => approvals::approve(work, actor, &id),
         DeleteApproval(id) => rows::delete::<Approval>(work, &id),

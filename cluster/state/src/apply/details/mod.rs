@@ -17,6 +17,8 @@ use crate::command::{
     ChangeAccess, ChangeLifecycle, Command, Entitlement, Extension, IDENTITY_FROM, LinkChange,
     MoveStep, Origin, StartJob,
 };
+use crate::description::{AuditName, OPERATION_DETAIL};
+use crate::internal::DESCRIPTIONS_FROM;
 use crate::outcome::Outcome;
 use crate::record::{AuditDetail, AuditMark, DocumentAction};
 use crate::rejection::Verdict;
@@ -40,14 +42,23 @@ impl Draft {
     /// Captures a request's details; `None` if the cluster version doesn't support details yet.
     pub(super) fn of(
         overlay: &Overlay<'_>,
-        command: &Command,
+        (command, name): (&Command, Option<AuditName>),
         origin: Option<&Origin>,
         reason: Option<String>,
     ) -> Result<Option<Self>, ReadError> {
-        if version::current(overlay)? < IDENTITY_FROM {
+        if let Command::ImportResource(import) = command {
+            let draft = Self::of(overlay, (&import.create, name), origin, reason)?;
+            return Ok(draft.map(|draft| draft.imported(import)));
+        }
+        let version = version::current(overlay)?;
+        if version < IDENTITY_FROM {
             return Ok(None);
         }
         let mut given = given(command);
+        if version >= DESCRIPTIONS_FROM {
+            given.splice(..0, name.map(|name| AuditDetail::new(OPERATION_DETAIL, name.word())));
+            given.extend(recovery::chosen_secret(command));
+        }
         given.extend(reason.map(|reason| AuditDetail::new("reason", reason)));
         given.extend(origin.and_then(|origin| origin.identity.person()).map(AuditDetail::actor_id));
         given.retain(|detail| !detail.value.is_empty());
@@ -59,13 +70,14 @@ impl Draft {
     }
 
     /// Adds the details of an import to those of the command that it wraps.
-    pub(super) fn mark_as_imported(&mut self, import: &crate::command::ImportResource) {
+    fn imported(mut self, import: &crate::command::ImportResource) -> Self {
         self.given.push(AuditDetail::new("imported", true));
         self.given.extend(import.created_at.map(|at| AuditDetail::new("original_created_at", at)));
         if let Some(usage) = import.usage {
             self.given.push(AuditDetail::new("original_uses", usage.uses));
             self.given.push(AuditDetail::new("original_revoked", usage.revoked));
         }
+        self
     }
 
     /// Completes the details after the request at log index `index` is applied, calls `append` to write the
@@ -204,6 +216,14 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
         }
         Extension::ChangeCoverage(c) => {
             c.change.details().into_iter().map(|(name, value)| detail(name, value)).collect()
+        }
+        Extension::ChangeFormationSettings(c) => {
+            let or_default =
+                |value: &Option<String>| value.clone().unwrap_or_else(|| "default".to_owned());
+            c.changes
+                .iter()
+                .map(|(name, value)| AuditDetail::new(name, or_default(value)))
+                .collect()
         }
         Extension::SendDeletions(_) => vec![detail("deletions", "sent".to_owned())],
         Extension::ChangeDirectory(c) => recovery::of_directory(&c.change),

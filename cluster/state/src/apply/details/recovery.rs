@@ -1,6 +1,6 @@
 //! The details of requests about rotations, relearning and the trust in a directory.
 
-use crate::command::{DirectoryChange, Relearned, TrustChange};
+use crate::command::{Command, DirectoryChange, Extension, Relearned, TrustChange};
 use crate::record::AuditDetail;
 
 pub(super) fn of_directory(change: &DirectoryChange) -> Vec<AuditDetail> {
@@ -30,6 +30,13 @@ pub(super) fn of_trust(change: &TrustChange) -> Vec<AuditDetail> {
         }
         TrustChange::SetRenewalGrace(ms) => vec![AuditDetail::new("renewal_grace_ms", ms)],
     }
+}
+
+/// Returns the detail of a rotation whose caller supplied the new secret.
+pub(super) fn chosen_secret(command: &Command) -> Option<AuditDetail> {
+    let Command::Extension(Extension::ChangeTrust(trust)) = command else { return None };
+    let TrustChange::StartRotation(start) = &trust.change else { return None };
+    start.is_secret_chosen.map(|is_chosen| AuditDetail::new("secret_chosen", is_chosen))
 }
 
 pub(super) fn of_relearned(signed: &Relearned) -> Vec<AuditDetail> {

@@ -52,8 +52,9 @@ fn start(
     principal: &str,
 ) -> Decided<Rotation> {
     let FormationScope { org, app } = scope;
-    let RotationStart { genesis, previous_genesis, previous_authority, is_emergency, reissued } =
-        new;
+    let RotationStart {
+        genesis, previous_genesis, previous_authority, is_emergency, reissued, ..
+    } = new;
     if before.is_in_progress() && !is_emergency {
         return reject(Message::RotationInProgress);
     }

@@ -3,6 +3,7 @@
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{ChangeLinks, Extension, Fence, LinkChange, ReportLinks};
 use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::internal::ChangeFormationSettings;
 use peat_gateway_state::record::{DeviceLinkSettings, LinkReport, LinkSettings};
 
 use super::Samples;
@@ -31,4 +32,8 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     let change = Extension::ChangeLinks(change);
     samples.add_variants(&[change.clone(), Extension::ReportLinks(reports)]);
     samples.add_variants(&[Command::Extension(change)]);
+    let changes = vec![("a_ms".to_owned(), Some("1".to_owned())), ("b".to_owned(), None)];
+    let settings = ChangeFormationSettings { org_id: org("acme"), app_id: app("alpha"), changes };
+    samples.add("full", &settings);
+    samples.add_variants(&[Extension::ChangeFormationSettings(settings)]);
 }

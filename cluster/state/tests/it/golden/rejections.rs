@@ -255,5 +255,6 @@ fn messages() -> Vec<Message> {
         MoveLeavesThisCluster { org: org("acme") },
         WrongReceipt,
         WrongReleaseCode,
+        MoveSnapshotOutdated { org: org("acme") },
     ]
 }

@@ -12,6 +12,8 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     let mut relocation = Relocation::new(org("acme"), ([1; 16], 2), 3);
     (relocation.phase, relocation.is_pruned) = (HandedOver([2; 16]), true);
     samples.add("full", &relocation);
+    relocation.revoked_at = Some(4);
+    samples.add("revoked", &relocation);
     samples.add("full", &Successor::new([2; 16], [1; 16]));
     samples.add_variants(&[
         MoveStep::Begin,

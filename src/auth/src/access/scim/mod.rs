@@ -12,6 +12,7 @@ use peat_gateway_state::record::{Directory, EntryKind, Provider};
 use peat_gateway_state::{Actor, query};
 
 use super::api_tokens::{DAY_MS, validity};
+use super::caller::{has_moved, organization_moved};
 use super::{Authenticator, Operation, Purpose, Resource, Secret, authorize};
 use crate::store::Store;
 use crate::{Call, Error, Kind, Reply};
@@ -126,6 +127,11 @@ impl Scim {
         let principal = format!("idp/{provider}");
         if stored.secret.until <= unix_ms() {
             return Err(rejected().presented_by(&principal, secret.id.org.as_ref()));
+        }
+        if let Some(org) = &secret.id.org
+            && has_moved(snapshot.reader(), org)?
+        {
+            return Err(organization_moved(org));
         }
         let trust = query::directory_trust(snapshot.reader(), &secret.id)?;
         drop(snapshot);

@@ -98,13 +98,25 @@ impl Sql {
     fn failure(&self, attempt: &str, error: &Error) -> Failure {
         let cause = error.as_db_error();
         let is_rejection = cause.is_some_and(is_about_a_row);
-        let mut reason =
-            format!("could not {attempt} in schema {}: {}", self.schema, error_message(error));
+        // An error about a row, or from a trigger, may quote values.
+        let quoting = cause.filter(|cause| is_rejection || cause.where_().is_some());
+        let mut reason = format!("could not {attempt} in schema {}", self.schema);
+        reason += &match quoting {
+            Some(cause) => format!(" (SQLSTATE {})", cause.code().code()),
+            None => format!(": {}", error_message(error)),
+        };
         if let Some(remedy) = cause.filter(|_| !is_rejection).and_then(remedy) {
             reason = format!("{reason}; {remedy}");
         }
         let class = if is_rejection { FailureClass::Rejected } else { FailureClass::Down };
-        Failure::new(class, reason).ambiguous(!cause.is_some_and(affects_all_rows))
+        let failure = Failure::new(class, reason).ambiguous(!cause.is_some_and(affects_all_rows));
+        match quoting {
+            Some(cause) => {
+                let words = [Some(cause.message()), cause.hint()].into_iter().flatten();
+                failure.with_response(words.collect::<Vec<_>>().join("; hint: "))
+            }
+            None => failure,
+        }
     }
 }
 

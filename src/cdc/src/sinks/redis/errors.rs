@@ -27,7 +27,8 @@ pub(super) fn is_denied(error: &RedisError) -> bool {
 pub(super) fn failure(attempted: &str, error: &RedisError, sink: &RedisSink) -> Failure {
     let message = describe(error);
     let remedy = remedy(error, &message, sink).map(|remedy| format!("; {remedy}"));
-    let message = message.trim_end_matches('.');
+    // The server repeats the arguments of a command that it doesn't know, which are the events.
+    let message = message.split(", with args").next().unwrap_or_default().trim_end_matches('.');
     // A server closes the connection if a request exceeds one of its limits.
     Failure::down(format!("could not {attempted}: {message}{}", remedy.unwrap_or_default()))
         .ambiguous(error.is_io_error() || message.contains("Protocol error"))

@@ -9,13 +9,14 @@ use peat_gateway_host::causes::chain;
 use peat_gateway_net::guard::Guard;
 use peat_gateway_net::proxy;
 use peat_gateway_state::ids::OrgId;
+use percent_encoding::percent_decode_str;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
 use reqwest::{Client, Response, StatusCode, Url};
 use zeroize::Zeroizing;
 
 use super::body::Body;
 use super::{WebhookSink, headers, response_headers, retry_after, signature};
-use crate::sinks::credentials::SinkCredentials;
+use crate::sinks::credentials::{SecretText, SinkCredentials};
 use crate::sinks::tls::Tls;
 use crate::sinks::{
     Delivery, DeliveryLimits, Destination, Failure, FailureClass, Invalid, Open, OpenContext,
@@ -28,8 +29,11 @@ const ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const DRAIN_BODY_TIMEOUT: Duration = Duration::from_millis(50);
 /// Maximum bytes read from a response body, after which the connection is closed.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
-/// Maximum number of characters logged from an error response body.
+/// Maximum number of characters kept of an error response body.
 const EXCERPT_CHARACTERS: usize = 200;
+/// Minimum size in bytes of a path segment or query value that is masked in responses. Masking shorter ones would garble
+/// ordinary words.
+const URL_SECRET_BYTES_MIN: usize = 8;
 /// Maximum bytes of events per batch. Even with CloudEvents envelopes, the body stays below 1 MiB, a common
 /// server limit.
 const BATCH_BYTES_MAX: usize = 512 << 10;
@@ -61,12 +65,14 @@ impl Open for WebhookSink {
             headers.entry("x-peat-org-id").or_insert(org);
         }
         let (client, guard) = WebhookDestination::client(&url, context)?;
+        let mut credentials = headers::for_redaction(context.credentials);
+        credentials.signing_secrets.extend(secrets_in(&url));
         Ok(Arc::new(WebhookDestination {
             client,
             url,
             settings: self.clone(),
             org: context.org.clone(),
-            credentials: headers::for_redaction(context.credentials),
+            credentials,
             signing_keys: signature::keys(context.credentials)?,
             headers,
             guard,
@@ -145,6 +151,21 @@ impl Destination for WebhookDestination {
     }
 }
 
+/// Returns the parts of a URL that may be secrets, as an error page may repeat them: raw and decoded.
+fn secrets_in(url: &Url) -> impl Iterator<Item = SecretText> {
+    let parts = url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '=']));
+    let decoded = |part| percent_decode_str(part).decode_utf8_lossy().into_owned();
+    parts
+        .filter(|part| part.len() >= URL_SECRET_BYTES_MIN)
+        .flat_map(move |part| [part.to_owned(), decoded(part)])
+        .chain(
+            url.query_pairs()
+                .map(|(_, value)| value.into_owned())
+                .filter(|value| value.len() >= URL_SECRET_BYTES_MIN),
+        )
+        .map(SecretText::new)
+}
+
 /// Reads a bounded part of the response and classifies it.
 async fn classify_response(
     mut response: Response,
@@ -172,15 +193,15 @@ async fn classify_response(
     };
     let hint = if status.is_redirection() { " (redirects are not followed)" } else { "" };
     let text = credentials.redact(&String::from_utf8_lossy(&body));
-    let excerpt: String = text.chars().take(EXCERPT_CHARACTERS).collect();
-    let reason = format!("the endpoint returned {status}{hint}: {excerpt:?}");
+    let excerpt = text.chars().take(EXCERPT_CHARACTERS).collect();
+    let reason = format!("the endpoint returned {status}{hint}");
     let headers = Some(response_headers::sanitize(response.headers(), credentials));
     Err(Failure {
         status: Some(status.as_u16()),
         headers,
         retry_after,
         is_ambiguous: true,
-        ..Failure::new(class, reason)
+        ..Failure::new(class, reason).with_response(excerpt)
     })
 }
 

@@ -3,7 +3,7 @@
 //! The platform administrator may perform every operation and is not listed. `open` specifies whether a
 //! gateway that allows unauthenticated access permits the operation for any client that can reach its port.
 
-use peat_gateway_state::record::Role;
+use crate::record::Role;
 
 macro_rules! operations {
     ($($(#[$doc:meta])* $name:ident = $permission:literal, open: $open:literal, [$($role:ident),*];)*) => {

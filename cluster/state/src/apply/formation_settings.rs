@@ -1,0 +1,26 @@
+//! Stores a formation's settings in one row, which is deleted with the formation.
+
+use super::work::{ApplyContext, Decided};
+use crate::internal::{ChangeFormationSettings, formation_settings};
+use crate::keys;
+use crate::outcome::Outcome;
+use crate::space::Space;
+
+pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangeFormationSettings) -> Decided {
+    let ChangeFormationSettings { org_id: org, app_id: app, changes } = command;
+    work.parent_formation(&org, &app)?;
+    let mut settings = formation_settings(&work.rows, &org, &app)?;
+    for (name, value) in changes {
+        match value {
+            Some(value) => settings.insert(name, value),
+            None => settings.remove(&name),
+        };
+    }
+    let key = keys::formation_settings(&org, &app);
+    match settings.is_empty() {
+        true => work.rows.delete(Space::Peer, key)?,
+        false => work.rows.put_record(Space::Peer, key, &settings)?,
+    }
+    work.effects.configuration = true;
+    Ok(Outcome::Done)
+}

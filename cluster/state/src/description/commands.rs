@@ -1,0 +1,354 @@
+//! The descriptions of the commands of cluster version 8, except for changes to access.
+
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
+use super::Approval::{Always, InApply, Never, Reviewed};
+use super::Audit::{As, Named, Skipped};
+use super::Effect::{Coordinates, DestroysData, EndsAccess, ExposesData, FreesSpace, Grows};
+use super::Permission::{Credential, OfTarget, Role};
+use super::target::Stored;
+use super::{
+    AuditName as Name, Change, Description, Operation, Proposer, Target, access, change, client,
+    describe_extension, leader,
+};
+use crate::apply::truncated;
+use crate::audit::chain_name;
+use crate::command::{
+    ChangeIngress, Command, Entitlement, Fence, IngressChange, RuleChange, SeekTarget,
+    SequencedEvent, StartJob, UpdateFormation, UpdateSink,
+};
+use crate::ids::OrgId;
+use crate::record::{AuditAction as Action, FormationStatus, GuardedAction, SinkStart};
+
+/// Returns what a command does, and what it needs.
+pub fn describe(command: &Command) -> Description<'_> {
+    use Command::*;
+    let platform = |path: &str| Target::new(None, path);
+    match command {
+        CreateOrganization(c) => {
+            let audit = (As(Action::CreateOrganization), Target::organization(&c.org_id));
+            client(Grows, audit, Role(Operation::CreateOrganization), Never)
+        }
+        UpdateOrganization(c) => {
+            let effect = if c.quotas.max_journal_bytes.is_some() { FreesSpace } else { Grows };
+            let audit = (As(Action::UpdateOrganization), Target::organization(&c.org_id));
+            client(effect, audit, Role(Operation::UpdateOrganization), Never)
+        }
+        SetHistoryRetention(c) => {
+            let audit = Named(Action::UpdateOrganization, Name::SetHistoryRetention);
+            let approval = c.retention.map(GuardedAction::LimitHistory).map_or(Never, InApply);
+            let target = Target::organization(&c.org_id);
+            client(DestroysData, (audit, target), Role(Operation::ChangeRetention), approval)
+        }
+        DeleteOrganization(c) => {
+            let audit = (As(Action::DeleteOrganization), Target::organization(&c.org_id));
+            let approval = InApply(GuardedAction::DeleteOrganization);
+            client(DestroysData, audit, Role(Operation::DeleteOrganization), approval)
+        }
+        CreateFormation(c) => {
+            let audit = (As(Action::CreateFormation), Target::formation(&c.org_id, &c.app_id));
+            client(Grows, audit, Role(Operation::CreateFormation), Never)
+        }
+        UpdateFormation(c) => update_formation(c),
+        DeleteFormation(c) => {
+            let audit = (As(Action::DeleteFormation), Target::formation(&c.org_id, &c.app_id));
+            let approval = Always(GuardedAction::DeleteFormation(c.app_id.clone()));
+            client(DestroysData, audit, Role(Operation::DeleteFormation), approval)
+        }
+        ExportCredentials(c) => {
+            let audit = (As(Action::ExportCredentials), Target::formation(&c.org_id, &c.app_id));
+            let approval = InApply(GuardedAction::ExportCredentials(c.app_id.clone()));
+            client(ExposesData, audit, Role(Operation::ExportCredentials), approval)
+        }
+        // A new sink decrypts nothing, and shows its creator only what a read would.
+        CreateSink(c) => {
+            let audit = (As(Action::CreateSink), Target::sink(&c.org_id, &c.sink_id));
+            client(Grows, audit, Role(Operation::CreateSink), Never)
+        }
+        UpdateSink(c) => update_sink(c),
+        DeleteSink(c) => {
+            let audit = (As(Action::DeleteSink), Target::sink(&c.org_id, &c.sink_id));
+            let approval = Always(GuardedAction::DeleteSink(c.sink_id.clone()));
+            client(DestroysData, audit, Role(Operation::DeleteSink), approval)
+        }
+        RedriveLetters(c) => {
+            let audit = (As(Action::RedriveLetters), Target::sink(&c.org_id, &c.sink_id));
+            client(FreesSpace, audit, Role(Operation::UpdateSink), Never)
+        }
+        DiscardLetters(c) => {
+            // The entry is the only remaining record of the discarded dead letters and the reason.
+            let target = Target::sink(&c.org_id, &c.sink_id).noting(c.reason.trim());
+            let approval = Always(GuardedAction::DiscardDeadLetters(c.sink_id.clone()));
+            let audit = (As(Action::DiscardLetters), target);
+            client(DestroysData, audit, Role(Operation::UpdateSink), approval)
+        }
+        SeekSink(c) => {
+            let to = match c.to {
+                SeekTarget::Start(SinkStart::Now) => "end".to_owned(),
+                SeekTarget::Start(SinkStart::Earliest) => "beginning".to_owned(),
+                SeekTarget::Start(SinkStart::Snapshot) => "snapshot".to_owned(),
+                SeekTarget::Sequence(sequence) => sequence.to_string(),
+            };
+            let audit = (As(Action::SeekSink), Target::sink(&c.org_id, &c.sink_id).noting(to));
+            client(DestroysData, audit, Role(Operation::UpdateSink), Reviewed(Change::Seek(c)))
+        }
+        UpdateSettings(c) if c.releases_restored.is_some() => {
+            let audit = (As(Action::ReleaseCluster), platform("cluster"));
+            client(Coordinates, audit, Role(Operation::ReleaseCluster), Never)
+        }
+        UpdateSettings(_) => {
+            let audit = (As(Action::UpdateSettings), platform("settings"));
+            client(FreesSpace, audit, Role(Operation::UpdateSettings), Never)
+        }
+        IssueCertificate(c) => {
+            let permission = match c.entitlement {
+                Entitlement::Operator => Role(Operation::IssueCertificate),
+                Entitlement::Request => Role(Operation::DecideEnrollment),
+                Entitlement::Open
+                | Entitlement::Token { .. }
+                | Entitlement::Delegate
+                | Entitlement::Provider { .. }
+                | Entitlement::Adopted
+                | Entitlement::Unsigned(_) => Credential,
+            };
+            let target = Target::certificate(&c.org_id, &c.app_id, &c.certificate.node_id);
+            client(Grows, (As(Action::IssueCertificate), target), permission, Never)
+        }
+        RenewCertificate(c) => {
+            let target = Target::certificate(&c.org_id, &c.app_id, &c.certificate.node_id);
+            client(Grows, (As(Action::RenewCertificate), target), Credential, Never)
+        }
+        RevokeCertificate(c) => {
+            let (app_id, node_id) = (c.app_id.clone(), c.node_id.clone());
+            let (action, approval) = match c.eject {
+                true => (Action::EjectNode, InApply(GuardedAction::EjectNode { app_id, node_id })),
+                false => (Action::RevokeCertificate, Never),
+            };
+            let audit = (As(action), Target::certificate(&c.org_id, &c.app_id, &c.node_id));
+            client(EndsAccess, audit, Role(Operation::RevokeCertificate), approval)
+        }
+        CreateToken(c) => {
+            let target = Target::in_formation("token", &c.org_id, &c.app_id, c.token_id.as_str());
+            client(Grows, (As(Action::CreateToken), target), Role(Operation::CreateToken), Never)
+        }
+        RevokeToken(c) => {
+            let target = Target::stored(Stored::Token(&c.org_id, &c.token_id));
+            client(EndsAccess, (As(Action::RevokeToken), target), OfTarget, Never)
+        }
+        DeleteToken(c) => {
+            let target = Target::stored(Stored::Token(&c.org_id, &c.token_id));
+            client(EndsAccess, (As(Action::DeleteToken), target), OfTarget, Never)
+        }
+        ChangeRule(c) => {
+            let (action, allows) = match &c.change {
+                RuleChange::Create(terms) => (Action::CreateRule, terms.allows),
+                RuleChange::Replace(terms) => (Action::ReplaceRule, terms.allows),
+                RuleChange::Delete => (Action::DeleteRule, None),
+            };
+            let effect = if allows.is_some() { Grows } else { EndsAccess };
+            let audit = (As(action), Target::within("rule", &c.org_id, &c.rule_id));
+            client(effect, audit, Role(Operation::ChangeRule), Never)
+        }
+        RequestEnrollment(c) => {
+            let target = Target::certificate(&c.org_id, &c.app_id, &c.node_id);
+            client(Grows, (As(Action::RequestEnrollment), target), Credential, Never)
+        }
+        DenyEnrollment(c) => {
+            let target = Target::certificate(&c.org_id, &c.app_id, c.subject);
+            let audit = (As(Action::DenyEnrollment), target);
+            client(EndsAccess, audit, Role(Operation::DecideEnrollment), Never)
+        }
+        ReopenEnrollment(c) => {
+            let target = Target::certificate(&c.org_id, &c.app_id, c.subject);
+            let audit = (As(Action::ReopenEnrollment), target);
+            client(Grows, audit, Role(Operation::DecideEnrollment), Never)
+        }
+        ReportKeys(c) => {
+            let audit = (As(Action::ReportKeys), platform(&format!("node/{}", c.node)));
+            client(Coordinates, audit, Credential, Never)
+        }
+        BeginRewrap(c) => {
+            let audit = (As(Action::BeginRewrap), platform(&format!("key/{}", truncated(&c.key))));
+            client(Grows, audit, Role(Operation::RotateKeys), Never)
+        }
+        RecordRefusals(_) => {
+            client(Grows, (As(Action::Refused), platform("refusals")), Credential, Never)
+        }
+        RecordAccesses(_) => client(Grows, (Skipped, platform("")), Credential, Never),
+        SignAudit(c) => client(Grows, (Skipped, Target::chain(c.org_id.as_ref())), OfTarget, Never),
+        SetForwarding(c) => {
+            let (effect, audit) = match c.settings {
+                Some(_) => (ExposesData, As(Action::ChangeForwarding)),
+                None => (EndsAccess, Named(Action::ChangeForwarding, Name::StopForwarding)),
+            };
+            let (target, approval) =
+                (Target::chain(c.org_id.as_ref()), Reviewed(Change::Forwarding(c)));
+            client(effect, (audit, target), Role(Operation::ForwardAudit), approval)
+        }
+        StartJob(c) => start_job(c),
+        CancelJob(c) => {
+            let audit = (Named(Action::ChangeJob, Name::CancelJob), jobs(c.org_id.as_ref()));
+            client(FreesSpace, audit, OfTarget, Never)
+        }
+        ChangeIngress(c) => change_ingress(c),
+        ChangeAccess(c) => access::describe(c),
+        // An import deletes nothing, and its providers can't authenticate people.
+        ImportResource(c) => {
+            let Description { mut proposer, .. } = describe(&c.create);
+            match &mut proposer {
+                Proposer::Client(request) => {
+                    (request.permission, request.approval) = (Role(Operation::Import), Never);
+                    Description { effect: Grows, proposer }
+                }
+                // `apply` rejects this.
+                Proposer::Leader(_) => {
+                    client(Grows, (Skipped, platform("")), Role(Operation::Import), Never)
+                }
+            }
+        }
+        ImportAudit(c) => {
+            let audit = (As(Action::ImportAudit), Target::chain(Some(&c.source.org_id)));
+            client(Grows, audit, Role(Operation::Import), Never)
+        }
+        InitializeCluster(c) => leader(Coordinates, Fence { term: c.term, epoch: None }),
+        ClaimEpoch(c) => leader(Coordinates, Fence { term: c.term, epoch: None }),
+        AppendChanges(c) => {
+            // The gateway's own deletions carry out erasures and expiries, which are how operators free space.
+            let is_deletion = |event: &SequencedEvent| match event {
+                SequencedEvent::Inline(event) => event.deletion().is_some(),
+                SequencedEvent::Staged { .. } => false,
+            };
+            let mut events = c.batches.iter().flat_map(|batch| &batch.events).peekable();
+            let only_deletes = events.peek().is_some() && events.all(is_deletion);
+            leader(if only_deletes { DestroysData } else { Grows }, c.fence)
+        }
+        StagePart(c) => leader(Grows, c.fence),
+        CompactDocument(c) => leader(FreesSpace, c.fence),
+        CommitCursors(c) => leader(Coordinates, c.fence),
+        TrimJournal(c) => leader(FreesSpace, c.fence),
+        RememberPeers(c) => leader(Coordinates, c.fence),
+        RaiseVersion(c) => leader(Coordinates, c.fence),
+        RecordMembership(c) => leader(Coordinates, c.fence),
+        SettleLetters(c) => leader(Coordinates, c.fence),
+        ReportSink(c) => leader(Coordinates, c.fence),
+        RewrapSecrets(c) => leader(Coordinates, c.fence),
+        ReportForwarding(c) => leader(Coordinates, c.fence),
+        ReportJob(c) => leader(Coordinates, c.fence),
+        CheckpointDocument(c) => leader(FreesSpace, c.fence),
+        TrimHistory(c) => leader(DestroysData, c.fence),
+        ForgetChanges(c) => leader(FreesSpace, c.fence),
+        PurgeReplacedChanges(c) => leader(FreesSpace, c.fence),
+        ReportHistoryUsage(c) => leader(Coordinates, c.fence),
+        ReportIngress(c) => leader(Coordinates, c.fence),
+        Extension(c) => describe_extension(c),
+    }
+}
+
+fn jobs(owner: Option<&OrgId>) -> Target<'_> {
+    Target::new(owner, format!("jobs/{}", chain_name(owner)))
+}
+
+fn update_formation(c: &UpdateFormation) -> Description<'_> {
+    let UpdateFormation {
+        org_id,
+        app_id,
+        expected_revision: _,
+        status,
+        enrollment_policy,
+        static_peers,
+        enrollment,
+    } = c;
+    let has_more = enrollment_policy.is_some() || static_peers.is_some() || enrollment.is_some();
+    let (effect, audit) = match status.filter(|_| !has_more) {
+        Some(FormationStatus::Suspended) => {
+            (EndsAccess, Named(Action::UpdateFormation, Name::SuspendFormation))
+        }
+        Some(FormationStatus::Active) => {
+            (Grows, Named(Action::UpdateFormation, Name::ResumeFormation))
+        }
+        None => (Grows, As(Action::UpdateFormation)),
+    };
+    client(
+        effect,
+        (audit, Target::formation(org_id, app_id)),
+        Role(Operation::UpdateFormation),
+        Never,
+    )
+}
+
+fn update_sink(c: &UpdateSink) -> Description<'_> {
+    let only_enables = matches!(
+        c,
+        UpdateSink {
+            org_id: _,
+            sink_id: _,
+            expected_revision: _,
+            enabled: _,
+            sink_type: None,
+            filter: None,
+            credentials: None,
+            order: None,
+            attempts_max: None,
+            name: None,
+            unwrap_value: None,
+            payload: None,
+            redaction: None,
+        }
+    );
+    let (effect, audit, approval) = match c.enabled.filter(|_| only_enables) {
+        Some(false) => (EndsAccess, Named(Action::UpdateSink, Name::PauseSink), Never),
+        // A sink that delivers lets the journal be trimmed.
+        Some(true) => (FreesSpace, Named(Action::UpdateSink, Name::ResumeSink), Never),
+        None => (ExposesData, As(Action::UpdateSink), Reviewed(Change::Sink(c))),
+    };
+    client(
+        effect,
+        (audit, Target::sink(&c.org_id, &c.sink_id)),
+        Role(Operation::UpdateSink),
+        approval,
+    )
+}
+
+fn start_job(c: &StartJob) -> Description<'_> {
+    let operation = match c {
+        StartJob::Verify(Some(_)) => Operation::ReadAudit,
+        StartJob::Verify(None) => Operation::ReadClusterAudit,
+        StartJob::Backup => Operation::SaveSnapshot,
+        StartJob::VerifySink { .. } => Operation::UpdateSink,
+    };
+    client(
+        Grows,
+        (Named(Action::ChangeJob, Name::StartJob), jobs(c.owner())),
+        Role(operation),
+        Never,
+    )
+}
+
+fn change_ingress(
+    ChangeIngress { org_id: org, change: command }: &ChangeIngress,
+) -> Description<'_> {
+    let letters = |id: &Option<u64>| {
+        let id = id.map_or_else(|| "*".to_owned(), |id| id.to_string());
+        Target::new(Some(org), format!("ingress/{org}/{id}"))
+    };
+    match command {
+        IngressChange::Replay(id) => {
+            let audit = (As(Action::ReplayCommands), letters(id));
+            client(Grows, audit, Role(Operation::ChangeIngress), Never)
+        }
+        IngressChange::Discard(id) => {
+            let approval = change(match id {
+                Some(id) => format!("discard the ingress dead letter {id}"),
+                None => "discard all ingress dead letters".to_owned(),
+            });
+            let audit = (As(Action::DiscardCommands), letters(id));
+            client(DestroysData, audit, Role(Operation::ChangeIngress), approval)
+        }
+        IngressChange::RefreshProviders(id) => {
+            let target =
+                Target::new(Some(org), format!("idp/{org}/{}", id.as_deref().unwrap_or("*")));
+            let audit = (As(Action::RefreshProviders), target);
+            client(EndsAccess, audit, Role(Operation::ChangeProvider), Never)
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! The descriptions of the commands that were added after cluster version 8.
+
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
+use super::Approval::{Never, Reviewed};
+use super::Audit::{Named, Skipped};
+use super::Effect::{Coordinates, DestroysData, EndsAccess, ExposesData, Grows};
+use super::Permission::{Credential, Role};
+use super::{
+    AuditName as Name, Change, Description, Operation, Target, change, client, leader, of_owner,
+    quoted,
+};
+use crate::apply::truncated;
+use crate::command::{
+    ChangeTrust, CoverageChange, DirectoryChange, Extension, LinkChange, MoveStep, Relearned,
+    RotationStart, TrustChange,
+};
+use crate::record::{AuditAction as Action, DocumentAction};
+
+pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
+    use Extension::*;
+    let formation =
+        |name, org, app| (Named(Action::UpdateFormation, name), Target::formation(org, app));
+    let sink = |name, org, id| (Named(Action::UpdateSink, name), Target::sink(org, id));
+    match command {
+        ChangeLinks(c) => {
+            let name = match c.change {
+                LinkChange::SetBudget(_) => Name::SetLinkBudget,
+                LinkChange::Check => Name::CheckDevices,
+                LinkChange::Dismiss => Name::DismissOutstandingDocuments,
+            };
+            let audit = formation(name, &c.org_id, &c.app_id);
+            client(Grows, audit, Role(Operation::UpdateFormation), Never)
+        }
+        ChangePresence(c) => {
+            let audit = formation(Name::ChangePresenceSettings, &c.org_id, &c.app_id);
+            client(Grows, audit, Role(Operation::UpdateFormation), Never)
+        }
+        ChangeFormationSettings(c) => {
+            let audit = formation(Name::ChangeFormationSettings, &c.org_id, &c.app_id);
+            client(Grows, audit, Role(Operation::UpdateFormation), Never)
+        }
+        SetPolicies(c) => {
+            let audit = formation(Name::SetPolicies, &c.org_id, &c.app_id);
+            let approval = Reviewed(Change::Policies(c));
+            client(DestroysData, audit, Role(Operation::UpdateFormation), approval)
+        }
+        ChangeDocument(c) => {
+            let key = c.document.as_str();
+            let target = Target::in_formation("document", &c.org_id, &c.app_id, key);
+            match c.action {
+                DocumentAction::Erase => {
+                    let audit = (Named(Action::UpdateFormation, Name::EraseDocument), target);
+                    let approval =
+                        change(format!("erase the document {} of {}", quoted(key), c.app_id));
+                    client(DestroysData, audit, Role(Operation::ChangeRetention), approval)
+                }
+                // This picks one of the versions that the devices hold, as any device's next write could.
+                DocumentAction::Resolve(_) => {
+                    let audit = (Named(Action::UpdateFormation, Name::ResolveDivergence), target);
+                    client(Grows, audit, Role(Operation::UpdateFormation), Never)
+                }
+            }
+        }
+        // A stored key decrypts nothing until a sink's decoding says so, which is what needs the approval.
+        SetApplicationKey(c) => {
+            let (effect, name) = match c.key {
+                Some(_) => (Grows, Name::SetApplicationKey),
+                None => (EndsAccess, Name::RemoveApplicationKey),
+            };
+            let audit = formation(name, &c.org_id, &c.app_id);
+            client(effect, audit, Role(Operation::ExportCredentials), Never)
+        }
+        ChangeTrust(c) => change_trust(c),
+        SendDeletions(c) => {
+            let audit = Named(Action::DeleteFormation, Name::SendDeletions);
+            let target = Target::formation(&c.org_id, &c.app_id);
+            client(Grows, (audit, target), Role(Operation::DeleteFormation), Never)
+        }
+        Relearn(c) => {
+            let (effect, audit, node) = match &c.signed {
+                Relearned::Certificate(signed) => (
+                    Grows,
+                    Named(Action::IssueCertificate, Name::RelearnCertificate),
+                    &signed.node_id,
+                ),
+                Relearned::Revocation { node_id, .. } => {
+                    (EndsAccess, Named(Action::RevokeCertificate, Name::RelearnRevocation), node_id)
+                }
+            };
+            client(
+                effect,
+                (audit, Target::certificate(&c.org_id, &c.app_id, node)),
+                Credential,
+                Never,
+            )
+        }
+        SetSinkDecoding(c) => {
+            let operation = if c.decoding.decrypt {
+                Operation::ExportCredentials
+            } else {
+                Operation::UpdateSink
+            };
+            let audit = sink(Name::SetSinkDecoding, &c.org_id, &c.sink_id);
+            client(ExposesData, audit, Role(operation), Reviewed(Change::Decoding(c)))
+        }
+        ChangeCoverage(c) => {
+            let name = match c.change {
+                CoverageChange::Backfill { .. } => Name::BackfillSink,
+                CoverageChange::Dismiss => Name::DismissSinkGaps,
+                CoverageChange::Repair(_) => Name::DecideRepair,
+            };
+            client(Grows, sink(name, &c.org_id, &c.sink_id), Role(Operation::UpdateSink), Never)
+        }
+        SetAuditRetention(c) => {
+            let owner = c.org_id.as_ref();
+            let audit = (Named(of_owner(owner), Name::SetAuditRetention), Target::chain(owner));
+            let approval = Reviewed(Change::AuditRetention(c));
+            client(DestroysData, audit, Role(Operation::ForwardAudit), approval)
+        }
+        SetNotifier(c) => {
+            let owner = c.org_id.as_ref();
+            let (effect, name) = match c.settings {
+                Some(_) => (Grows, Name::SetNotifier),
+                None => (EndsAccess, Name::DeleteNotifier),
+            };
+            let target = Target::chain(owner).noting(format!("notifier {}", truncated(&c.name)));
+            let operation =
+                owner.map_or(Operation::UpdateSettings, |_| Operation::UpdateOrganization);
+            client(effect, (Named(of_owner(owner), name), target), Role(operation), Never)
+        }
+        ChangeDirectory(c) => {
+            let target = Target::scoped("idp", &c.provider);
+            match c.change {
+                DirectoryChange::Contact => {
+                    client(Coordinates, (Skipped, target), Credential, Never)
+                }
+                DirectoryChange::Configure { .. } => {
+                    let audit =
+                        (Named(Action::ChangeScim, Name::SetScimTrust), target.noting("trust"));
+                    client(
+                        Grows,
+                        audit,
+                        Role(Operation::ChangeProvider),
+                        Reviewed(Change::Directory(c)),
+                    )
+                }
+            }
+        }
+        MoveOrganization(c) => {
+            let (name, approval) = match c.step {
+                MoveStep::Begin => (Name::StartMove, Reviewed(Change::Move(&c.org_id))),
+                MoveStep::Cancel => (Name::CancelMove, Never),
+                MoveStep::HandOver { .. } => (Name::HandOverOrganization, Never),
+                MoveStep::Accept(_) => (Name::AcceptOrganization, Never),
+            };
+            let audit = (Named(Action::UpdateOrganization, name), Target::organization(&c.org_id));
+            client(Coordinates, audit, Role(Operation::ReleaseCluster), approval)
+        }
+        ReportLinks(c) => leader(Coordinates, c.fence),
+        ContinueErasure(c) => leader(DestroysData, c.fence),
+        TrimAudit(c) => leader(DestroysData, c.fence),
+        ReportCoverage(c) => leader(Coordinates, c.fence),
+        ReportPresence(c) => leader(Coordinates, c.fence),
+        ReportNotifier(c) => leader(Coordinates, c.fence),
+        TrimPastVersions(c) => leader(DestroysData, c.fence),
+        ConfirmStop(c) => leader(Coordinates, c.fence),
+    }
+}
+
+fn change_trust(
+    ChangeTrust { org_id, app_id: app, change: trust }: &ChangeTrust,
+) -> Description<'_> {
+    let audit = |name| (Named(Action::UpdateFormation, name), Target::formation(org_id, app));
+    match trust {
+        TrustChange::StartRotation(start) => {
+            let approval = change(rotation(start, app.as_str()));
+            client(
+                EndsAccess,
+                audit(Name::StartRotation),
+                Role(Operation::ExportCredentials),
+                approval,
+            )
+        }
+        TrustChange::FinishRotation(generation) => {
+            let approval =
+                change(format!("finish the rotation of {app} to generation {generation}"));
+            client(
+                EndsAccess,
+                audit(Name::FinishRotation),
+                Role(Operation::ExportCredentials),
+                approval,
+            )
+        }
+        TrustChange::SetRenewalGrace(_) => {
+            client(Grows, audit(Name::SetRenewalGrace), Role(Operation::UpdateFormation), Never)
+        }
+    }
+}
+
+fn rotation(start: &RotationStart, app: &str) -> String {
+    let RotationStart {
+        genesis: _,
+        reissued: _,
+        previous_genesis,
+        previous_authority,
+        is_emergency,
+        is_secret_chosen,
+    } = start;
+    let what = match (previous_genesis, previous_authority) {
+        (Some(_), Some(_)) => "secret and authority",
+        (Some(_), None) => "secret",
+        (None, _) => "authority",
+    };
+    let whose = match is_secret_chosen {
+        Some(true) => ", to a secret that the requester has chosen and therefore knows",
+        Some(false) | None => "",
+    };
+    let how = if *is_emergency { ", and end the old credentials at once" } else { "" };
+    format!("rotate the {what} of {app}{whose}{how}")
+}

@@ -1,0 +1,211 @@
+//! One description per command, from which every guard derives (ADR 0070).
+//!
+//! ```text
+//!                          ┌─ effect ─────► a full disk, a move
+//!   Command ──describe──►  ├─ permission ─► the service's check before it proposes
+//!                          ├─ approval ───► the two-person rule
+//!                          └─ audit ──────► the entry's action, true name and target
+//! ```
+//!
+//! The tables in `commands`, `access` and `extension` have no wildcard arm and their rows have no defaults, so a new command
+//! doesn't compile until it has answered every question. `apply` reads the description, so changing a row's audit
+//! fields, or a client command's effect, requires a new cluster version.
+
+mod access;
+mod commands;
+mod extension;
+mod name;
+mod permission;
+mod target;
+
+pub use commands::describe;
+pub use name::{AuditName, OPERATION_DETAIL, audit_name};
+pub use permission::Operation;
+pub use target::{RESOURCE_NAME_DETAIL, Target, resource_name};
+
+pub(crate) use extension::describe_extension;
+pub(crate) use name::of_owner;
+
+use crate::command::{
+    ChangeDirectory, CreateApiToken, Fence, PutProvider, RotateApiToken, SeekSink,
+    SetAuditRetention, SetForwarding, SetPolicies, SetSinkDecoding, UpdateSink,
+};
+use crate::ids::OrgId;
+use crate::record::{AuditAction, Grant, Grantee, GuardedAction};
+
+/// What a command does, and what it needs.
+#[derive(Debug)]
+pub struct Description<'c> {
+    /// What the command does.
+    pub effect: Effect,
+    /// Who proposes the command.
+    pub proposer: Proposer<'c>,
+}
+
+impl<'c> Description<'c> {
+    /// Returns what a client request needs; `None` for a leader-only command.
+    pub fn request(self) -> Option<Request<'c>> {
+        match self.proposer {
+            Proposer::Client(request) => Some(*request),
+            Proposer::Leader(_) => None,
+        }
+    }
+
+    /// Returns the fence of a leader-only command; `None` for a client request.
+    pub fn fence(&self) -> Option<Fence> {
+        match self.proposer {
+            Proposer::Client(_) => None,
+            Proposer::Leader(fence) => Some(fence),
+        }
+    }
+}
+
+/// What a command does. If several apply, the first one counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Revokes or suspends the access of a person, a program, a device or a destination.
+    EndsAccess,
+    /// Changes a small record without which nobody could act, such as a session, an approval or a cursor. A move
+    /// leaves a client's records of this kind behind.
+    Coordinates,
+    /// Deletes stored content or undelivered events, or may make the gateway delete them.
+    DestroysData,
+    /// Lets the gateway release space that it uses for itself.
+    FreesSpace,
+    /// Reveals a secret, or changes where content goes or how much of it.
+    ExposesData,
+    /// Adds or changes any other record.
+    Grows,
+}
+
+impl Effect {
+    /// Whether the leader accepts the command while disks are nearly full. Operators must be able to respond to an
+    /// incident, and to free space.
+    pub const fn is_accepted_on_full_disk(self) -> bool {
+        match self {
+            Self::EndsAccess | Self::Coordinates | Self::DestroysData | Self::FreesSpace => true,
+            Self::ExposesData | Self::Grows => false,
+        }
+    }
+
+    /// Whether an organization accepts the request while it moves, and in the copy that the move leaves behind.
+    pub const fn is_accepted_while_moving(self) -> bool {
+        match self {
+            Self::EndsAccess | Self::Coordinates => true,
+            Self::DestroysData | Self::FreesSpace | Self::ExposesData | Self::Grows => false,
+        }
+    }
+}
+
+/// Who proposes a command.
+#[derive(Debug)]
+pub enum Proposer<'c> {
+    /// Any node, for a client or for itself.
+    Client(Box<Request<'c>>),
+    /// Only the leader that holds this fence. Such a command writes its own audit entries, if any.
+    Leader(Fence),
+}
+
+/// What a client request needs, and how it is audited.
+#[derive(Debug)]
+pub struct Request<'c> {
+    /// The request's audit entry.
+    pub audit: Audit,
+    /// The resource that the request acts on.
+    pub target: Target<'c>,
+    /// What allows the request.
+    pub permission: Permission,
+    /// What the two-person rule demands.
+    pub approval: Approval<'c>,
+}
+
+/// How a request appears in the audit log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Audit {
+    /// It has no entry, because it only records a use or writes entries of its own.
+    Skipped,
+    /// Under this action.
+    As(AuditAction),
+    /// Under a more general action, because released consumers know no other, with its true name in the details.
+    Named(AuditAction, AuditName),
+}
+
+/// What allows a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Permission {
+    /// A role that allows this operation on the target.
+    Role(Operation),
+    /// A role that depends on the stored target, such as a job's kind or a token's formation. The proposer looks it up.
+    OfTarget,
+    /// A credential that the proposer has verified: a device's proof, a provider's token or the caller's own session.
+    /// This also covers what a node proposes for itself.
+    Credential,
+}
+
+/// What the two-person rule demands of a request.
+#[derive(Debug)]
+pub enum Approval<'c> {
+    /// Nothing.
+    Never,
+    /// An approval of this action, which the proposer names in the command's origin.
+    Always(GuardedAction),
+    /// An approval of this action. It predates origins, so `apply` demands it whatever the proposer says.
+    InApply(GuardedAction),
+    /// It depends on how the request differs from the stored state, which the proposer reviews.
+    Reviewed(Change<'c>),
+}
+
+/// A change that needs an approval, and perhaps a further permission, if it goes beyond what is stored.
+#[derive(Clone, Copy, Debug)]
+pub enum Change<'c> {
+    /// May skip undelivered events.
+    Seek(&'c SeekSink),
+    /// May weaken a redaction, redirect decrypted content, or delete files sooner.
+    Sink(&'c UpdateSink),
+    /// May start decryption, or move fields away from a redaction.
+    Decoding(&'c SetSinkDecoding),
+    /// May delete documents or versions, or keep versions beyond the organization's limit.
+    Policies(&'c SetPolicies),
+    /// May hide later actions from those who watch the audit log.
+    Forwarding(&'c SetForwarding),
+    /// May remove audit entries sooner.
+    AuditRetention(&'c SetAuditRetention),
+    /// Starts a move, unless it has already begun.
+    Move(&'c OrgId),
+    /// May trust a directory for longer, or exempt more people from it.
+    Directory(&'c ChangeDirectory),
+    /// May change who can sign in.
+    Provider(&'c PutProvider),
+    /// May create another approver.
+    Role(&'c Grantee, &'c Grant),
+    /// May create a token that manages access.
+    NewToken(&'c CreateApiToken),
+    /// May take over such a token.
+    TokenRotation(&'c RotateApiToken),
+}
+
+/// Returns the row of a client request.
+fn client<'c>(
+    effect: Effect,
+    (audit, target): (Audit, Target<'c>),
+    permission: Permission,
+    approval: Approval<'c>,
+) -> Description<'c> {
+    let request = Box::new(Request { audit, target, permission, approval });
+    Description { effect, proposer: Proposer::Client(request) }
+}
+
+/// Returns the row of a leader-only command.
+fn leader(effect: Effect, fence: Fence) -> Description<'static> {
+    Description { effect, proposer: Proposer::Leader(fence) }
+}
+
+/// Returns the approval of exactly the change that has this text.
+fn change(text: String) -> Approval<'static> {
+    Approval::Always(GuardedAction::Change(text))
+}
+
+/// Quotes text for an approver. A backtick is escaped, because error messages put the whole change between two.
+pub fn quoted(text: &str) -> String {
+    format!("{text:?}").replace('`', "\\u{60}")
+}

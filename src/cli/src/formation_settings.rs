@@ -1,0 +1,71 @@
+//! `formation settings`: shows and changes whatever fields [`FormationSettings`] has.
+
+use clap::Args;
+use peat_gateway_api_types::FormationSettings;
+use peat_gateway_client::requests;
+use peat_gateway_host::saved_text::trim;
+use serde_json::{Map, Value, json};
+use utoipa::PartialSchema as _;
+
+use super::output::{self, Format};
+use super::{Context, Failure, amount, input};
+
+#[derive(Args, Debug)]
+pub(crate) struct Arguments {
+    /// Formation ID
+    formation: String,
+    /// Settings to change; the others stay as they are, and an empty value restores the default
+    #[arg(value_name = "NAME=VALUE")]
+    changes: Vec<String>,
+}
+
+/// Changes the given settings, and prints all of them.
+///
+/// # Errors
+/// A change is malformed, or the gateway rejects the request or is unreachable.
+pub(crate) async fn run(context: &Context, org: &str, arguments: Arguments) -> Result<(), Failure> {
+    let patch: Map<_, _> =
+        arguments.changes.iter().map(|one| change(one)).collect::<Result<_, _>>()?;
+    let request = match patch.is_empty() {
+        true => requests::get_formation_settings(org, &arguments.formation),
+        false => requests::update_formation_settings(
+            org,
+            &arguments.formation,
+            &FormationSettings::default(),
+        )
+        .body(&patch),
+    };
+    let settings = context.client.send(request).await?.into_json();
+    if context.format == Format::Json {
+        return Ok(output::write(&output::json(&settings))?);
+    }
+    let schema = json!(FormationSettings::schema());
+    let row = |(name, value): (&String, &Value)| {
+        let value = match (value, value.as_u64()) {
+            (Value::Null, _) => json!("default"),
+            (_, Some(ms)) if name.ends_with("_ms") => json!(amount::format_duration(ms)),
+            (other, _) => other.clone(),
+        };
+        let meaning = schema["properties"][name]["description"].as_str().unwrap_or_default();
+        json!({ "name": name, "value": value, "meaning": meaning.replace('\n', " ") })
+    };
+    let rows: Vec<Value> = settings.as_object().into_iter().flatten().map(row).collect();
+    context.print_rows(&[("SETTING", "/name"), ("VALUE", "/value"), ("MEANING", "/meaning")], &rows)
+}
+
+fn change(text: &str) -> Result<(String, Value), Failure> {
+    let (name, value) = text
+        .split_once('=')
+        .ok_or_else(|| input::invalid(format!("expected NAME=VALUE, not {text:?}")))?;
+    let name = trim(name).to_lowercase().replace('-', "_");
+    let invalid = |why| input::invalid(format!("invalid value for {name}: {why}"));
+    let value = match trim(value) {
+        "" => Value::Null,
+        // As in the files of `apply`, a bare number has the unit of the name.
+        value if name.ends_with("_ms") && value.parse::<u64>().is_err() => {
+            amount::milliseconds(value).map_err(invalid)?.into()
+        }
+        value => serde_json::from_str(value).unwrap_or_else(|_| value.into()),
+    };
+    Ok((name, value))
+}

@@ -1,0 +1,110 @@
+//! Decides which audit entries a search matches.
+
+use peat_gateway_state::internal::{AuditName, RESOURCE_NAME_DETAIL, audit_name, resource_name};
+use peat_gateway_state::record::{AuditDetail, AuditEntry};
+use peat_gateway_state::{ReadError, Reader};
+
+use super::Audit;
+use super::search::Search;
+
+/// The details that hold a name of an entry's target.
+const NAMING_DETAILS: [&str; 3] = [RESOURCE_NAME_DETAIL, "name", "label"];
+
+/// A search that can also select entries by their true names.
+#[derive(Clone, Debug, Default)]
+pub struct Filter {
+    /// The conditions.
+    pub search: Search,
+    /// Further alternatives to [`Search::actions`].
+    pub names: Vec<AuditName>,
+}
+
+/// The searches of an [`Audit`], with a [`Filter`].
+#[derive(Clone, Copy)]
+pub struct Searches<'a>(pub &'a Audit);
+
+impl From<Search> for Filter {
+    fn from(search: Search) -> Self {
+        Self { search, names: Vec::new() }
+    }
+}
+
+impl Filter {
+    pub(super) fn is_only_a_range(&self) -> bool {
+        let Search { from, until, after, before, .. } = self.search;
+        self.names.is_empty()
+            && self.search == Search { from, until, after, before, ..Search::default() }
+    }
+
+    pub(super) fn matches(
+        &self,
+        reader: &dyn Reader,
+        entry: &AuditEntry,
+    ) -> Result<bool, ReadError> {
+        let Search { app, actor, actions, target, result, request_id, text, from, until, .. } =
+            &self.search;
+        let is_rejected = !matches!(entry.result.as_str(), "done" | "decided");
+        let has_action = actions.is_empty() && self.names.is_empty()
+            || actions.contains(&entry.effective_action())
+            || audit_name(entry).is_some_and(|name| self.names.contains(&name));
+        let is_candidate = has_action
+            && app.as_ref().is_none_or(|app| formation_of(&entry.target) == Some(app))
+            && result
+                .as_ref()
+                .is_none_or(|result| *result == entry.result || result == "refused" && is_rejected)
+            && from.is_none_or(|from| entry.time >= from)
+            && until.is_none_or(|until| entry.time < until)
+            && request_id.as_ref().is_none_or(|id| *id == entry.actor.request_id)
+            && actor.as_ref().is_none_or(|part| {
+                let names = entry.detail(AuditDetail::ACTOR_ID).into_iter();
+                names
+                    .chain([entry.actor.principal.as_str()])
+                    .any(|name| name.to_lowercase().contains(part))
+            });
+        if !is_candidate || target.is_none() && text.is_none() {
+            return Ok(is_candidate);
+        }
+        let targets = targets(reader, entry)?;
+        Ok(target.as_ref().is_none_or(|parent| targets.iter().any(|one| is_within(one, parent)))
+            && text.as_ref().is_none_or(|part| mentions(entry, &targets, part)))
+    }
+}
+
+/// Returns an entry's target, and the same with each name that its resource has or had in place of a generated ID.
+fn targets(reader: &dyn Reader, entry: &AuditEntry) -> Result<Vec<String>, ReadError> {
+    let mut targets = vec![entry.target.clone()];
+    if let Some((id, current)) = resource_name(reader, &entry.target)? {
+        let details = entry.details.iter().flatten();
+        let naming = details.filter(|detail| NAMING_DETAILS.contains(&detail.name.as_str()));
+        let recorded = naming.flat_map(|detail| detail.before.iter().chain([&detail.value]));
+        // An API token's name is the note in its target, which may continue with its role.
+        let note = entry.target.strip_prefix("api-token/").and_then(|rest| rest.split_once(": "));
+        let noted = note.map(|(_, note)| note.rsplit_once(" as ").map_or(note, |(name, _)| name));
+        let names = recorded.chain(&current).map(String::as_str).chain(noted);
+        targets.extend(names.map(|name| entry.target.replacen(id, name, 1)));
+    }
+    Ok(targets)
+}
+
+/// Returns the formation in a target such as `formation/acme/alpha` or `certificate/acme/alpha/drone-7`.
+fn formation_of(target: &str) -> Option<&str> {
+    let mut parts = target.split_once(": ").map_or(target, |(path, _note)| path).split('/');
+    let (kind, app) = (parts.next()?, parts.nth(1)?);
+    // A sink ID appears in the same position and may look like a formation ID.
+    (kind == "formation" || kind != "sink" && parts.next().is_some()).then_some(app)
+}
+
+/// Returns whether a target is `parent` or is nested under it. A colon precedes a document's ID, and the note
+/// in a sink's target.
+fn is_within(target: &str, parent: &str) -> bool {
+    let rest = target.strip_prefix(parent.trim_end_matches('/'));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', ':']))
+}
+
+fn mentions(entry: &AuditEntry, targets: &[String], part: &str) -> bool {
+    let details = entry.details.iter().flatten();
+    let texts =
+        details.flat_map(|detail| [&detail.name, &detail.value].into_iter().chain(&detail.before));
+    texts.chain(targets).any(|text| text.to_lowercase().contains(part))
+        || entry.hash.to_string() == part
+}
