@@ -82,7 +82,7 @@ test('the first steps lead to a delivered document, with each kind of device', a
 
   const other = await page.context().newPage();
   await other.goto(`${spare.url}/_/`);
-  await other.getByRole('link', { name: /is incomplete.*the device has no certificate/ }).click();
+  await other.getByRole('link', { name: /is incomplete.*without a valid certificate/ }).click();
   await expect(other.getByText('The device has no certificate')).toBeVisible();
   await other.close();
 

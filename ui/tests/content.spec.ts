@@ -179,7 +179,7 @@ test('a formation over its document quota shows as incomplete, also on the overv
 
     await user.enter(site);
     await user.sees(`Formation ${org_id}/hill is incomplete`);
-    await user.sees(`Formation ${org_id}/hill uses 1 of its 1 document`);
+    await user.sees(`Formation ${org_id}/hill is at or near its quota of documents`);
     await expect(page.getByText('Nothing needs attention.')).toHaveCount(0);
   } finally {
     // An incomplete formation would show on the overview of later tests.

@@ -69,19 +69,17 @@ test('the overview, lists and search cover all organizations', async ({ user, sp
   await user.sees('Shaded: delivery errors');
   await inspect(user, 'charts');
 
-  // A problem that only /health reports, and a source that can't be read.
-  const [member] = await spare.api('GET', '/cluster/health');
-  member.health.problems = [
-    'keys: the key provider is unreachable',
-    'disk_forecast: at the current rate, the disk will be full in about 3 days',
-  ];
-  await page.route('**/cluster/health', (route) => route.fulfill({ json: [member] }));
-  await page.route('**/enrollments/counts', (route) =>
+  // The overview shows whatever the gateway lists, and says so if it can't.
+  const problem = { org_id: '', app_id: null, kind: 'disk_forecast', subject: '', link: '/_/cluster' };
+  const title = 'node-1: The disk is filling up';
+  const message = 'at the current rate, the disk will be full in about 3 days';
+  await page.route('**/problems', (route) =>
     route.fulfill({ status: 500, json: { code: 'internal', detail: 'failed to read' } }),
   );
   await page.goto(`${spare.url}/_/`);
-  await user.sees('The key provider is unreachable.');
-  await expect(user.link(/^The disk of node-1 is filling up At the current rate/)).toBeVisible();
-  await user.sees('Failed to check: enrollments');
+  await user.sees('Failed to check: problems');
+  await page.route('**/problems', (route) => route.fulfill({ json: [{ ...problem, title, message }] }));
+  await page.goto(`${spare.url}/_/`);
+  await expect(user.link(/^node-1: The disk is filling up At the current rate/)).toBeVisible();
   await inspect(user, 'overview-health');
 });

@@ -347,3 +347,15 @@ groups:
           summary: "Failed commands over NATS of {{ or $labels.org \"all organizations\" }}: {{ $value }}."
           description: "Inspect them with `peat-gateway ingress dead-letters --org ORG`, then replay or discard them."
           runbook_url: "RUNBOOK#commands-over-nats-have-failed"
+      - alert: PeatGatewayProblem
+        expr: |-
+          max by (namespace, service, kind) (
+            peat_problems{SCOPE} and on (pod) peat_cluster_is_ready{SCOPE} == 1
+          ) > 0
+          and on (kind) peat_problems{kind=~"access|audit_forwarding|diverged_documents|history|ingress_degraded|keys|mesh|mesh keys|moving_organizations|pending_enrollments|restored|trusted_proxy_names"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Problems of the kind {{ $labels.kind }}: {{ $value }}."
+          description: "`peat-gateway problems` shows the cause and the remedy of each."
+          runbook_url: "RUNBOOK#problems-and-notifiers"

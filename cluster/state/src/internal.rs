@@ -17,3 +17,5 @@ pub const DELETION_REASONS_FROM: u16 = 10;
 pub const DESCRIPTIONS_FROM: u16 = 10;
 /// The cluster version since which a formation has settings that are stored by name.
 pub const FORMATION_SETTINGS_FROM: u16 = 10;
+/// The cluster version since which a notified problem has a link, and says how it ended.
+pub const PROBLEM_ENDINGS_FROM: u16 = 10;

@@ -32,8 +32,8 @@ struct NotifierPath {
     notifier: String,
 }
 
-/// Lists the current problems of the organizations that the caller can read. Those of the cluster and its nodes are in
-/// `/cluster/health`.
+/// Lists the current problems that the caller can read: those of organizations and, unless one is selected, those of the
+/// cluster and its nodes.
 #[utoipa::path(get, path = "/problems", tag = "notifiers", params(ScopeQuery), responses((status = 200, body = [OpenProblem])))]
 async fn list_problems(
     State(api): State<Api>,

@@ -95,11 +95,13 @@ const COLUMNS: &[Column] = &[
 ];
 const PROBLEM_COLUMNS: &[Column] = columns! { OpenProblem:
     ("ORGANIZATION", org_id),
+    ("NODE", node),
     ("KIND", kind),
+    ("SINCE", since),
     ("PROBLEM", message),
 };
 
-/// Lists the organizations' problems.
+/// Lists the current problems.
 ///
 /// # Errors
 /// The gateway rejects the request or is unreachable.

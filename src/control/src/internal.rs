@@ -6,3 +6,6 @@ pub use crate::audit::filter::{Filter as AuditFilter, Searches as AuditSearches}
 pub use crate::formations::settings::{
     get as formation_settings, update as update_formation_settings,
 };
+pub use crate::problems::{
+    Entry as ProblemEntry, of_node as problems_of_node, shared as shared_problems,
+};

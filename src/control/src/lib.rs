@@ -48,6 +48,7 @@ pub mod notifiers;
 pub mod organizations;
 pub mod port_range;
 pub mod presence;
+mod problems;
 pub mod removal;
 pub mod restored;
 pub mod rewrap;

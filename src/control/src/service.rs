@@ -220,6 +220,7 @@ impl Resources {
         let store = Store::new(cluster.clone());
         let cpu_pool = CpuPool::default();
         let rule_sets = Arc::<RuleSetCache>::default();
+        let public_url = settings.providers.public_url.clone();
         let mesh_node_name = Arc::<str>::from(settings.mesh_node_name);
         let mesh_addresses = Arc::new(settings.mesh);
         let sink_settings = Arc::new(settings.sinks);
@@ -276,6 +277,7 @@ impl Resources {
                 nodes.clone(),
                 sink_settings.clone(),
                 access_log.clone(),
+                &public_url,
             ),
             disconnections: Disconnections::new(store.clone()),
             completeness: Completeness::new(store.clone(), nodes.clone(), port_range.clone()),

@@ -195,6 +195,8 @@ where
         providers: service.providers.clone(),
         devices: service.devices.clone(),
         documents: service.documents.clone(),
+        backups: backups.control.clone(),
+        api_certificate: api_settings.certificate.clone(),
         peer_ca: config.cluster.peer_ca.clone(),
         registry: registry.clone(),
         problems: problems.clone(),

@@ -10,10 +10,11 @@ use peat_gateway_backup::{BackupControl, BackupStatus, Backups};
 use peat_gateway_cluster::{Handle, PeerQueryHandler};
 use peat_gateway_config::{Config, recent_problems};
 use peat_gateway_control::formations::BoundPorts;
+use peat_gateway_control::internal::problems_of_node;
 use peat_gateway_control::notifiers::{NodeProblem, PROBLEMS_QUERY};
 use peat_gateway_control::providers::Providers;
 use peat_gateway_control::vitals::{MemberQuery, Vitals};
-use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry, Scope};
+use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_observer::{Gaps, Observer, Peers};
 
 /// Maximum size of the metrics in diagnostics, which must fit in a peer message. Larger metrics are omitted.
@@ -90,14 +91,9 @@ impl LocalQueryHandler {
         Some(self.backups.as_ref()?.status(self.handle.cluster_id()?, self.handle.node_id()))
     }
 
-    /// Returns this node's own problems. A failed backup is one, although it doesn't degrade `/health`.
+    /// Returns this node's own problems.
     fn problems(&self) -> Vec<NodeProblem> {
-        let failure = self.backup_status().and_then(|status| status.failure);
-        let backup = failure.map(|one| {
-            Problem::new(ProblemKind::BACKUPS, format!("the last backup failed: {}", one.reason))
-        });
-        let own = self.problems.current(|kind| kind.scope == Scope::Node);
-        own.into_iter().chain(backup).map(NodeProblem::from).collect()
+        problems_of_node(&self.problems).into_iter().map(NodeProblem::from).collect()
     }
 
     fn diagnostics(&self) -> Diagnostics {

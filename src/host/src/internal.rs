@@ -4,6 +4,9 @@ use std::any::Any;
 
 use tokio::task::{JoinError, JoinHandle};
 
+pub use crate::problems::details::{Details, INVALID_CERTIFICATES, nodes_down, since};
+pub use crate::problems::kind::{Guide, all_kinds, kind_named, kinds};
+
 type Output = Box<dyn Any + Send>;
 
 /// Starts `work` on a blocking thread, and returns its result. Dropping the future doesn't stop the work.

@@ -42,12 +42,19 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportNotifier) -> De
         return Ok(Outcome::Done);
     };
     match (update, notifier.pending.as_ref().map(|pending| pending.index)) {
-        (NotifierUpdate::Queue(open), None) => {
+        (NotifierUpdate::Queue(queued), None) => {
+            let (open, ended): (Vec<_>, Vec<_>) =
+                queued.into_iter().partition(|one| one.ending.is_none());
+            let mut resolved = difference(&notifier.open, &open);
+            for problem in &mut resolved {
+                let ended = ended.iter().find(|one| one.identity() == problem.identity());
+                problem.ending = ended.and_then(|one| one.ending.clone());
+            }
             notifier.pending = Some(Notification {
                 index: work.entry.index,
                 at: work.entry.now,
                 raised: difference(&open, &notifier.open),
-                resolved: difference(&notifier.open, &open),
+                resolved,
             });
             notifier.open = open;
         }

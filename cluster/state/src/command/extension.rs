@@ -6,13 +6,13 @@ use super::formation_settings::ChangeFormationSettings;
 use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM, PRESENCE_FROM, RECOVERY_FROM};
 use super::{
     ChangeCoverage, ChangeDirectory, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust,
-    Command, ConfirmStop, ContinueErasure, MoveOrganization, Relearn, ReportCoverage, ReportLinks,
-    ReportNotifier, ReportPresence, SendDeletions, SetApplicationKey, SetAuditRetention,
-    SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
+    Command, ConfirmStop, ContinueErasure, MoveOrganization, NotifierUpdate, Relearn,
+    ReportCoverage, ReportLinks, ReportNotifier, ReportPresence, SendDeletions, SetApplicationKey,
+    SetAuditRetention, SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
 };
 use crate::description::describe_extension;
 use crate::ids::OrgId;
-use crate::internal::FORMATION_SETTINGS_FROM;
+use crate::internal::{FORMATION_SETTINGS_FROM, PROBLEM_ENDINGS_FROM};
 
 /// The content of [`Command::Extension`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -78,6 +78,12 @@ impl Extension {
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
             Self::ChangeFormationSettings(_) => FORMATION_SETTINGS_FROM,
+            Self::ReportNotifier(ReportNotifier {
+                update: NotifierUpdate::Queue(problems),
+                ..
+            }) if problems.iter().any(|one| one.link.is_some() || one.ending.is_some()) => {
+                PROBLEM_ENDINGS_FROM
+            }
             Self::ChangeLinks(_) | Self::ReportLinks(_) => LINKS_FROM,
             Self::ChangeDirectory(_)
             | Self::ChangeTrust(_)

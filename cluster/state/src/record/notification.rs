@@ -73,6 +73,13 @@ pub struct NotifiedProblem {
     /// Unix time in ms at which the leader first saw it.
     #[n(5)]
     pub since: u64,
+    /// The address of the page that shows it. Since cluster version 10.
+    #[n(6)]
+    pub link: Option<String>,
+    /// How it ended, unless it was fixed, such as `muted`. A queued problem with an ending isn't open, and only describes
+    /// the resolution of an open one. Since cluster version 10.
+    #[n(7)]
+    pub ending: Option<String>,
 }
 
 /// One message. It is committed before it is sent, so that every leader sends the same. A heartbeat has no problems.

@@ -6,21 +6,41 @@ use utoipa::ToSchema;
 use super::secrets::redacted_debug;
 use crate::{Credentials, SecretText};
 
-/// A current problem of an organization.
+/// A current problem of an organization, the cluster or a node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct OpenProblem {
-    /// The organization's ID.
+    /// The organization's ID; empty for a problem of the platform.
     pub org_id: String,
     /// The formation's ID, if the problem is a formation's.
     pub app_id: Option<String>,
-    /// `silent_devices`, `formation_lost`, `quota`, `completeness`, `sinks`, `history`, `notifiers` or `moving_organizations`.
-    /// More may be added.
+    /// The name of the node, if the problem is a node's.
+    #[serde(default)]
+    pub node: Option<String>,
+    /// The problem's stable name, such as `silent_devices`, `sinks` or `node_down`. More may be added.
     pub kind: String,
-    /// Distinguishes an organization's problems of one kind.
+    /// Distinguishes the problems of one kind that an organization or a node has.
     pub subject: String,
     /// What is wrong and what to do.
     pub message: String,
+    /// A headline.
+    #[serde(default)]
+    pub title: String,
+    /// What is wrong.
+    #[serde(default)]
+    pub cause: String,
+    /// What to do.
+    #[serde(default)]
+    pub remedy: String,
+    /// The path of the page in the admin UI that shows it.
+    #[serde(default)]
+    pub link: String,
+    /// When it began, in Unix ms. If the state doesn't record that, when the node first saw it.
+    #[serde(default)]
+    pub since: u64,
+    /// Whether data is being missed or delayed indefinitely, or the cluster has lost redundancy.
+    #[serde(default)]
+    pub critical: bool,
 }
 
 /// The settings of a webhook that is told about problems.

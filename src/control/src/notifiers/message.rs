@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 /// Maximum number of problems of one kind that a chat message lists.
 const LINES_PER_KIND_MAX: usize = 5;
 /// Size of a chat message's section at which further lines are only counted. Mattermost splits posts at 16,383 characters.
-const SECTION_BYTES_MAX: usize = 6000;
+const SECTION_BYTES_MAX: usize = 4000;
 
 /// Returns a queued message.
 pub(super) fn queued(notifier: &Notifier, notification: &Notification) -> Delivery {
@@ -59,25 +59,43 @@ fn encode(notifier: &Notifier, kind: &'static str, notification: &Notification) 
 }
 
 fn problem_json(problem: &NotifiedProblem) -> Value {
-    let NotifiedProblem { kind, org_id, node, subject, message, since, .. } = problem;
-    json!({"kind": kind, "org_id": org_id, "node": node, "subject": subject, "message": message, "since": since})
+    let NotifiedProblem { kind, org_id, node, subject, message, since, link, ending, .. } = problem;
+    let mut json = json!({"kind": kind, "org_id": org_id, "node": node, "subject": subject, "message": message, "since": since});
+    // A message that an earlier release has queued keeps its bytes.
+    for (name, value) in [("link", link), ("ending", ending)] {
+        if let Some(value) = value {
+            json[name] = value.as_str().into();
+        }
+    }
+    json
 }
 
 fn chat_text(notifier: &Notifier, kind: &str, notification: &Notification) -> String {
     let owner = notifier.org_id.as_ref().map_or_else(String::new, |org| format!(" ({org})"));
-    let (raised, resolved) = (&notification.raised, &notification.resolved);
+    let raised = &notification.raised;
+    let (resolved, unfixed): (Vec<_>, Vec<_>) =
+        notification.resolved.iter().cloned().partition(|one| one.ending.is_none());
     let headline = match kind {
         "test" => "this is a test message".to_owned(),
         "heartbeat" => "heartbeat".to_owned(),
-        _ => format!("{} new, {} resolved", raised.len(), resolved.len()),
+        _ if unfixed.is_empty() => format!("{} new, {} resolved", raised.len(), resolved.len()),
+        _ => format!(
+            "{} new, {} resolved, {} ended without a fix",
+            raised.len(),
+            resolved.len(),
+            unfixed.len()
+        ),
     };
     let open = if notifier.open.len() == 1 {
         "1 problem is".to_owned()
     } else {
         format!("{} problems are", notifier.open.len())
     };
-    let sections =
-        [section(":red_circle: New", raised), section(":white_check_mark: Resolved", resolved)];
+    let sections = [
+        section(":red_circle: New", raised),
+        section(":white_check_mark: Resolved", &resolved),
+        section(":large_yellow_circle: Ended without a fix", &unfixed),
+    ];
     format!("peat-gateway{owner}: {headline}; {open} open.{}", sections.concat())
 }
 
@@ -94,7 +112,12 @@ fn section(title: &str, problems: &[NotifiedProblem]) -> String {
         *count += 1;
         let place =
             problem.org_id.as_ref().or(problem.node.as_ref()).map_or("cluster", String::as_str);
-        text.extend([&inert(&format!("{place}: {}", problem.message)), "\n"]);
+        let line = match (&problem.ending, &problem.link) {
+            (Some(ending), _) => format!("{place} ({ending}): {}", problem.message),
+            (None, Some(link)) => format!("{place}: {} {link}", problem.message),
+            (None, None) => format!("{place}: {}", problem.message),
+        };
+        text.extend([&inert(&line), "\n"]);
     }
     text.extend(
         unlisted.iter().map(|(kind, count)| format!("and {count} more: {}\n", inert(kind))),

@@ -18,7 +18,7 @@ use peat_gateway_api_types::{
 use peat_gateway_cdc::attempt_log;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{Delivery, Destination, NodeSettings, OpenContext, SinkType};
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry, TenantProblem};
+use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::{chain_name, chain_target};
 use peat_gateway_state::command::{Extension, SetNotifier};
@@ -33,15 +33,16 @@ use serde::{Deserialize, Serialize};
 use url::Url;
 use zeroize::Zeroizing;
 
-pub use self::sender::{NodeProblem, PROBLEMS_QUERY};
 use crate::access::{Operation, Resource, authorize};
 use crate::audit::accesses::AccessLog;
+use crate::problems::{self, Entry};
+pub use crate::problems::{NodeProblem, PROBLEMS_QUERY};
 use crate::scope::Scope;
 use crate::sinks::encryption::{checked_settings, complete};
 use crate::sinks::sink_credentials;
 use crate::store::Store;
 use crate::vitals::Nodes;
-use crate::{Call, Error, Reply, Snapshot, existing_organization, org_id, seal_domain};
+use crate::{Call, Caller, Error, Reply, Snapshot, existing_organization, org_id, seal_domain};
 
 /// The default of [`NotifierSettings::delay_ms`].
 const DELAY_MS_DEFAULT: u64 = 30_000;
@@ -67,6 +68,8 @@ pub struct Notifiers {
     nodes: Nodes,
     sink_settings: Arc<NodeSettings>,
     access_log: AccessLog,
+    /// The gateway's address, for links in messages.
+    public_url: Arc<str>,
 }
 
 impl Notifiers {
@@ -76,11 +79,13 @@ impl Notifiers {
         nodes: Nodes,
         sink_settings: Arc<NodeSettings>,
         access_log: AccessLog,
+        public_url: &str,
     ) -> Self {
-        Self { store, keyring, nodes, sink_settings, access_log }
+        Self { store, keyring, nodes, sink_settings, access_log, public_url: public_url.into() }
     }
 
-    /// Lists the current problems of the organizations in `scope` that the caller may see, as this node knows them.
+    /// Lists the current problems in `scope` that the caller may see. Without an organization, those of the cluster and
+    /// its nodes come first.
     ///
     /// # Errors
     /// The caller isn't allowed to read any formation in `scope`.
@@ -90,29 +95,32 @@ impl Notifiers {
         scope: Scope,
         registry: &ProblemRegistry,
     ) -> Result<Reply<Vec<OpenProblem>>, Error> {
-        scope.authorize(&call.caller, Operation::ReadFormation)?;
+        if scope.org.is_some() || matches!(call.caller, Caller::Anonymous) {
+            scope.authorize(&call.caller, Operation::ReadFormation)?;
+        }
         // A node without a quorum has stale problems, so the read must fail there like any other.
         let index = self.store.read(call).await?.index();
-        let is_visible = |one: &TenantProblem| {
-            let operation = match one.problem.kind {
-                ProblemKind::SINKS => Operation::ReadSink,
-                ProblemKind::SILENT_DEVICES => Operation::ReadCertificate,
-                _ if one.app.is_some() => Operation::ReadFormation,
-                _ => Operation::ReadOrganization,
-            };
-            let resource = one
-                .app
-                .as_ref()
-                .map_or(Resource::Organization(&one.org), |app| Resource::Formation(&one.org, app));
-            scope.is_visible(&call.caller, operation, resource)
-        };
-        let view = |TenantProblem { org, app, problem, .. }| {
-            let mut view = OpenProblem::default();
-            (view.org_id, view.app_id, view.kind) = (org, app, problem.kind.name.to_owned());
-            (view.subject, view.message) = (problem.subject, problem.message);
-            view
-        };
-        Ok(Reply { value: registry.of_tenants(is_visible).into_iter().map(view).collect(), index })
+        let mut entries = problems::shared(registry);
+        if scope.org.is_none() && call.caller.may(Operation::ReadCluster, Resource::Platform) {
+            entries.extend(problems::of_members(&self.nodes, registry).await?);
+        }
+        entries.retain(|entry @ Entry { view, .. }| {
+            let operation = entry.operation();
+            entry.is_open()
+                && match (view.org_id.as_str(), &view.app_id) {
+                    ("", _) => {
+                        scope.org.is_none() && call.caller.may(operation, Resource::Platform)
+                    }
+                    (org, None) => {
+                        scope.is_visible(&call.caller, operation, Resource::Organization(org))
+                    }
+                    (org, Some(app)) => {
+                        scope.is_visible(&call.caller, operation, Resource::Formation(org, app))
+                    }
+                }
+        });
+        entries.sort_by_key(|entry| !entry.view.org_id.is_empty());
+        Ok(Reply { value: entries.into_iter().map(|entry| entry.view).collect(), index })
     }
 
     /// Lists the notifiers of an organization, or of the platform.

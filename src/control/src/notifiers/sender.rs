@@ -5,24 +5,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
-use peat_gateway_cluster::MemberResponse;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::{Activation, Periodic};
-use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry, Scope, TenantProblem};
+use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{Extension, NotifierUpdate, ReportNotifier};
+use peat_gateway_state::internal::PROBLEM_ENDINGS_FROM;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Notification, NotifiedProblem, Notifier};
-use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::tracker::Tracker;
 use super::{Notifiers, message};
 use crate::moves::is_moving;
+use crate::problems::{self, Entry};
 
-/// The query to which a member responds with its [`NodeProblem`]s, as a JSON string.
-pub const PROBLEMS_QUERY: &str = "Problems";
 /// Interval between two collections, and the initial retry delay.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// With many problems or notifiers, the pause is this multiple of the time that a collection takes, up to the maximum.
@@ -33,25 +31,7 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 /// Maximum size of a problem's subject and message, which keeps a notifier's problems within one command.
 const TEXT_BYTES_MAX: usize = 512;
 
-/// A problem of one member. Other builds read it, so new fields must be optional.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct NodeProblem {
-    kind: String,
-    subject: String,
-    message: String,
-}
-
-impl From<Problem> for NodeProblem {
-    fn from(problem: Problem) -> Self {
-        Self {
-            kind: problem.kind.name.to_owned(),
-            subject: problem.subject,
-            message: problem.message,
-        }
-    }
-}
-
-/// The current problems by organization, with those of the cluster and its nodes under `None`.
+/// The current problems and the endings of former ones by organization, with those of the cluster and its nodes under `None`.
 type Collected = Arc<BTreeMap<Option<String>, Vec<NotifiedProblem>>>;
 
 impl Notifiers {
@@ -91,50 +71,31 @@ impl Notifiers {
         registry: &ProblemRegistry,
         has_platform: bool,
     ) -> Result<Collected, crate::Error> {
-        let mut collected = BTreeMap::<_, Vec<_>>::new();
-        for TenantProblem { org, problem, .. } in registry.of_tenants(|_| true) {
-            collected.entry(Some(org.clone())).or_default().push(notified(
-                problem.into(),
-                Some(org),
-                None,
-            ));
-        }
+        let mut entries = problems::shared(registry);
         if has_platform {
-            let shared =
-                registry.current(|kind| kind.scope == Scope::Cluster && !kind.is_summary());
-            let mut own: Vec<_> =
-                shared.into_iter().map(|problem| notified(problem.into(), None, None)).collect();
-            for MemberResponse { name, answer, .. } in
-                self.nodes.query_all(PROBLEMS_QUERY).await?.value
-            {
-                let down = |why| {
-                    vec![
-                        Problem::new(
-                            ProblemKind::NODE_DOWN,
-                            format!("the node doesn't respond: {why}"),
-                        )
-                        .into(),
-                    ]
-                };
-                let problems: Vec<NodeProblem> = answer.unwrap_or_else(down);
-                own.extend(
-                    problems.into_iter().map(|problem| notified(problem, None, Some(name.clone()))),
-                );
-            }
-            collected.insert(None, own);
+            entries.extend(problems::of_members(&self.nodes, registry).await?);
+        }
+        let has_links = self.store.cluster_version() >= PROBLEM_ENDINGS_FROM;
+        let mut collected = BTreeMap::<_, Vec<_>>::new();
+        for entry in entries.into_iter().filter(|entry| entry.details.quiet_until <= unix_ms()) {
+            let problem = notified(entry, has_links.then_some(&self.public_url));
+            collected.entry(problem.org_id.clone()).or_default().push(problem);
         }
         Ok(Arc::new(collected))
     }
 }
 
-fn notified(problem: NodeProblem, org_id: Option<String>, node: Option<String>) -> NotifiedProblem {
+fn notified(Entry { view, details }: Entry, public_url: Option<&str>) -> NotifiedProblem {
     let cut = |mut text: String| {
         text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
         text
     };
     let mut notified = NotifiedProblem::default();
-    (notified.kind, notified.org_id, notified.node) = (problem.kind, org_id, node);
-    (notified.subject, notified.message) = (cut(problem.subject), cut(problem.message));
+    notified.org_id = Some(view.org_id).filter(|org| !org.is_empty());
+    (notified.kind, notified.node, notified.since) = (view.kind, view.node, view.since);
+    (notified.subject, notified.message) = (cut(view.subject), cut(view.message));
+    notified.link = public_url.map(|url| cut(format!("{url}{}", view.link)));
+    notified.ending = details.ending.map(str::to_owned);
     notified
 }
 
@@ -174,6 +135,8 @@ impl Sender {
             Some(_) => collected.get(&owner).into_iter().flatten().collect(),
             None => collected.values().flatten().collect(),
         };
+        self.tracker.reports_endings =
+            self.resource.store.cluster_version() >= PROBLEM_ENDINGS_FROM;
         if let Some(open) = self.tracker.observe(&self.notifier, &current, unix_ms()) {
             self.report(NotifierUpdate::Queue(open)).await?;
         }

@@ -15,6 +15,8 @@ type Identity = (Option<String>, String, Option<String>, String);
 
 /// What one leader has seen of a notifier's problems. All times are Unix ms.
 pub(super) struct Tracker {
+    /// Whether messages can say how a problem ended. Otherwise, one that ends without a fix stays open.
+    pub(super) reports_endings: bool,
     leading_since: u64,
     /// When each problem that isn't open yet appeared.
     appeared: BTreeMap<Identity, u64>,
@@ -27,6 +29,7 @@ pub(super) struct Tracker {
 impl Tracker {
     pub(super) fn new(leading_since: u64) -> Self {
         Self {
+            reports_endings: true,
             leading_since,
             appeared: BTreeMap::new(),
             disappeared: BTreeMap::new(),
@@ -34,7 +37,8 @@ impl Tracker {
         }
     }
 
-    /// Takes note of the current problems. Returns the open problems to queue, if a message is due.
+    /// Takes note of the current problems. If a message is due, returns what to queue: the open problems, and those that
+    /// have ended without a fix.
     pub(super) fn observe(
         &mut self,
         notifier: &Notifier,
@@ -42,6 +46,17 @@ impl Tracker {
         now: u64,
     ) -> Option<Vec<NotifiedProblem>> {
         let delay_ms = notifier.settings.delay_ms;
+        let (current, endings): (Vec<&NotifiedProblem>, Vec<_>) =
+            current.iter().partition(|one| one.ending.is_none());
+        let ending = |problem: &NotifiedProblem| {
+            let covers = |one: &&&NotifiedProblem| {
+                (&one.org_id, &one.kind) == (&problem.org_id, &problem.kind)
+                    && (one.subject == problem.subject
+                        || one.subject.ends_with('/') && problem.subject.starts_with(&one.subject))
+            };
+            endings.iter().find(covers).and_then(|one| one.ending.clone())
+        };
+        let mut ended = Vec::new();
         let mut new: BTreeMap<Identity, &NotifiedProblem> =
             current.iter().map(|one| (identity(one), *one)).collect();
         let down = current.iter().filter(|one| one.kind == ProblemKind::NODE_DOWN.name);
@@ -58,7 +73,16 @@ impl Tracker {
             self.disappeared.insert(id, gone_at);
             let is_unsettled =
                 problem.since < self.leading_since && now < self.leading_since + SETTLE_MS;
-            open.extend((now < gone_at + delay_ms || is_unsettled).then(|| problem.clone()));
+            let mut problem = problem.clone();
+            match ending(&problem) {
+                _ if now < gone_at + delay_ms || is_unsettled => open.push(problem),
+                Some(_) if !self.reports_endings => open.push(problem),
+                how @ Some(_) => {
+                    problem.ending = how;
+                    ended.push(problem);
+                }
+                None => {}
+            }
         }
         self.appeared = new
             .keys()
@@ -90,7 +114,7 @@ impl Tracker {
             && self.changed_at.is_none_or(|at| now >= at + delay_ms)
         {
             self.changed_at = Some(now);
-            return Some(open);
+            return Some([open, ended].concat());
         }
         let is_overdue = |interval_ms| {
             notifier.delivered_at.is_none_or(|at| now >= at.saturating_add(interval_ms))

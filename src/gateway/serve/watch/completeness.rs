@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use peat_gateway_control::completeness::{CompletenessStatus, FormationCompleteness, GapReason};
+use peat_gateway_host::internal::INVALID_CERTIFICATES;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog};
@@ -92,7 +93,17 @@ fn tenant_problem(one: &FormationCompleteness, includes_unknown: bool) -> Option
     };
     let message =
         format!("formation {0} {state}; see `peat-gateway formation completeness {0}`", one.app_id);
-    let problem = Problem::new(ProblemKind::COMPLETENESS, message).about(one.app_id.clone());
+    let mut problem = Problem::new(ProblemKind::COMPLETENESS, message).about(one.app_id.clone());
+    let (details, name) = (&mut problem.details, format!("{}/{}", one.org_id, one.app_id));
+    details.is_critical = one.status == CompletenessStatus::Incomplete;
+    details.title = Some(match details.is_critical {
+        true => format!("Formation {name} is incomplete"),
+        false => format!("The completeness of {name} is unknown"),
+    });
+    details.since = one.gaps.iter().map(|gap| gap.since).min();
+    let rejects_devices =
+        one.gaps_by_reason.iter().any(|(reason, _)| *reason == GapReason::DeviceRejected);
+    details.shared_cause = rejects_devices.then_some(INVALID_CERTIFICATES);
     Some(problem.of_tenant(&one.org_id, Some(&one.app_id)))
 }
 

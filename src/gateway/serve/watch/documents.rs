@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use peat_gateway_api_types::DocumentTotalsView;
 use peat_gateway_control::documents::lifecycle::totals;
+use peat_gateway_host::internal::kinds;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::ProblemKind;
+use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog, register};
 use peat_gateway_state::query;
 
@@ -50,12 +51,28 @@ pub(super) async fn watch(Context { registry, problems, handle, documents, .. }:
         let count = all.iter().filter(|one| one.near_quota).count();
         near_quota.set(count as i64);
         problems.report(ProblemKind::DOCUMENT_QUOTA, (count > 0).then(|| problem(count)));
+        problems.report_of_tenants(
+            kinds::DIVERGED_DOCUMENTS,
+            all.iter().filter_map(diverged_problem).collect(),
+        );
         Ok(())
     };
     Periodic::new("count documents", INTERVAL)
         .throttled(IDLE_FACTOR, INTERVAL_MAX)
         .run(refresh)
         .await;
+}
+
+fn diverged_problem(totals: &DocumentTotalsView) -> Option<TenantProblem> {
+    let DocumentTotalsView { org_id: org, app_id: app, diverged, .. } = totals;
+    let documents =
+        super::counted(usize::try_from(*diverged).ok()?, "document is", "documents are");
+    let message = format!(
+        "{documents} diverged in formation {app}, because devices hold conflicting versions"
+    );
+    let mut problem = Problem::new(kinds::DIVERGED_DOCUMENTS, message).about(app.clone());
+    problem.details.title = Some(format!("{documents} diverged in {org}/{app}"));
+    (*diverged > 0).then(|| problem.of_tenant(org, Some(app)))
 }
 
 fn problem(count: usize) -> String {

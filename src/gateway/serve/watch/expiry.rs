@@ -1,11 +1,14 @@
-//! Publishes the expiration of device certificates and of the peer CA bundle in the metrics.
+//! Publishes the expiration of device certificates and of the peer CA bundle in the metrics, and describes
+//! TLS certificates that are about to expire.
 
 use std::path::Path;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::kinds;
 use peat_gateway_host::pem;
 use peat_gateway_host::periodic::Periodic;
+use peat_gateway_host::problems::Problem;
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::query;
 use tokio::task::spawn_blocking;
@@ -14,6 +17,8 @@ use super::Context;
 
 /// Certificates that expire within this time (7 days) are counted.
 const WARNING_PERIOD_MS: u64 = 7 * 86_400_000;
+/// A TLS certificate that expires within this time (14 days) is a problem.
+const TLS_WARNING_MS: u64 = 14 * 86_400_000;
 /// How often expiring certificates are counted.
 const INTERVAL: Duration = Duration::from_secs(60);
 
@@ -37,8 +42,21 @@ pub(super) async fn watch(Context { registry, handle, peer_ca, .. }: Context) {
 }
 
 /// Returns the earliest expiration of a bundle's certificates, in Unix seconds.
-fn first_expiration(bundle: &Path) -> Option<u64> {
+pub(super) fn first_expiration(bundle: &Path) -> Option<u64> {
     let certificates = pem::parse_certificates(&pem::read_file(bundle).ok()?).ok()?;
     let periods = certificates.iter().filter_map(|one| pem::validity_period(one).ok());
     Some(periods.map(|period| period.end).min()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
+}
+
+/// Returns the problems of a node's TLS certificates, given when each expires.
+pub(super) fn tls_problems(certificates: [(&str, Option<SystemTime>); 3]) -> Vec<Problem> {
+    let problem = |(name, expires): (&str, Option<SystemTime>)| {
+        let expires_at =
+            u64::try_from(expires?.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()?;
+        let verb = if expires_at <= unix_ms() { "expired" } else { "expires" };
+        let message = format!("the {name} certificate {verb} at {}", super::timestamp(expires_at));
+        let is_due = expires_at <= unix_ms() + TLS_WARNING_MS;
+        is_due.then(|| Problem::new(kinds::TLS_EXPIRY, message).about(name.to_owned()))
+    };
+    certificates.into_iter().filter_map(problem).collect()
 }

@@ -1,21 +1,29 @@
 //! The periodic tasks that publish the state in every node's metrics and problems.
 
+mod certificates;
 mod completeness;
 mod crls;
 mod disk;
 mod documents;
+mod enrollments;
 mod expiry;
 mod history;
 mod moves;
+mod node;
 mod notifiers;
 mod presence;
+mod problems;
 mod providers;
 mod quotas;
 mod sinks;
 mod tokens;
 
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
+use peat_gateway_api::ServerCertificate;
+use peat_gateway_backup::BackupControl;
 use peat_gateway_cluster::Handle;
 use peat_gateway_control::completeness::Completeness;
 use peat_gateway_control::devices::Devices;
@@ -25,6 +33,9 @@ use peat_gateway_host::problems::ProblemRegistry;
 use prometheus::Registry;
 use tokio::task::JoinSet;
 
+/// How long an expired credential is remembered as the ending of its problem, in ms. It outlasts a notifier's longest delay.
+const ENDING_KEPT_MS: u64 = 2 * 86_400_000;
+
 /// What the tasks read, and where they publish it.
 #[derive(Clone)]
 pub(super) struct Context {
@@ -33,6 +44,8 @@ pub(super) struct Context {
     pub providers: Providers,
     pub devices: Devices,
     pub documents: Documents,
+    pub backups: Option<Arc<BackupControl>>,
+    pub api_certificate: Option<ServerCertificate>,
     pub peer_ca: Option<PathBuf>,
     pub registry: Registry,
     pub problems: ProblemRegistry,
@@ -40,6 +53,10 @@ pub(super) struct Context {
 
 pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(completeness::watch(context.clone()));
+    tasks.spawn(certificates::watch(context.clone()));
+    tasks.spawn(enrollments::watch(context.clone()));
+    tasks.spawn(problems::watch(context.clone()));
+    tasks.spawn(node::watch(context.clone()));
     tasks.spawn(crls::watch(context.clone()));
     tasks.spawn(expiry::watch(context.clone()));
     tasks.spawn(documents::watch(context.clone()));
@@ -52,4 +69,20 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(quotas::watch(context.clone()));
     tasks.spawn(sinks::watch(context.clone()));
     tasks.spawn(tokens::watch(context.clone()));
+}
+
+/// Formats a time for a problem's message.
+fn timestamp(unix_ms: u64) -> String {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string()
+}
+
+/// Formats a number with the singular or the plural of what follows it.
+fn counted(count: usize, singular: &str, plural: &str) -> String {
+    format!("{count} {}", if count == 1 { singular } else { plural })
+}
+
+/// Returns when a credential is due for replacement: shortly before it expires, and not before three quarters of its
+/// life have passed, so that a short-lived one isn't a problem from the start.
+fn due_at((issued_at, expires_at): (u64, u64), warning_ms: u64) -> u64 {
+    expires_at - warning_ms.min(expires_at.saturating_sub(issued_at) / 4)
 }

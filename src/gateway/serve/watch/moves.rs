@@ -29,8 +29,11 @@ pub(super) async fn watch(Context { problems, handle, .. }: Context) {
 
 fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
     let mut stopped = Vec::new();
-    for Relocation { org_id, phase, .. } in query::relocations(view)? {
+    for Relocation { org_id, phase, began_at, revoked_at, .. } in query::relocations(view)? {
         let message = match phase {
+            RelocationPhase::HandedOver(_) if revoked_at.is_some() => {
+                "access was revoked in this cluster after the organization had moved, so repeat that on the target"
+            }
             RelocationPhase::HandedOver(_) => {
                 "the organization has moved to another cluster, and this copy is outdated"
             }
@@ -40,10 +43,13 @@ fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
         };
         if query::has_organization(view, &org_id)? {
             let message = format!("{message}; see `peat-gateway org move status {org_id}`");
-            stopped.push(
-                Problem::new(ProblemKind::MOVING_ORGANIZATIONS, message)
-                    .of_tenant(org_id.as_str(), None),
-            );
+            let mut problem = Problem::new(ProblemKind::MOVING_ORGANIZATIONS, message);
+            problem.details.since = Some(began_at);
+            // Notifiers send a problem with another subject again.
+            if matches!(phase, RelocationPhase::HandedOver(_)) && revoked_at.is_some() {
+                problem.subject = "revocation".to_owned();
+            }
+            stopped.push(problem.of_tenant(org_id.as_str(), None));
         }
     }
     Ok(stopped)

@@ -5,6 +5,7 @@ use std::time::Duration;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind};
 use peat_gateway_metrics::{catalog, register};
+use peat_gateway_state::internal::without_response;
 use peat_gateway_state::query;
 
 use super::Context;
@@ -25,9 +26,17 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
         let notice = format!("{} failing; see `peat-gateway notifier list`", failing.len());
         problems.report(ProblemKind::NOTIFIERS, (!failing.is_empty()).then_some(notice));
         let of_tenants = failing.into_iter().filter_map(|notifier| {
-            let message = format!("notifier {} fails: {}", notifier.name, notifier.failure?);
-            let problem = Problem::new(ProblemKind::NOTIFIERS, message).about(notifier.name);
-            Some(problem.of_tenant(notifier.org_id?.as_str(), None))
+            let message = format!(
+                "notifier {} fails: {}",
+                notifier.name,
+                without_response(notifier.failure.as_ref()?)
+            );
+            let org = notifier.org_id.as_ref().map(|org| org.as_str());
+            let title =
+                format!("Notifier {} ({}) is failing", notifier.name, org.unwrap_or("platform"));
+            let mut problem = Problem::new(ProblemKind::NOTIFIERS, message).about(notifier.name);
+            problem.details.title = Some(title);
+            Some(problem.of_tenant(org.unwrap_or_default(), None))
         });
         problems.report_of_tenants(ProblemKind::NOTIFIERS, of_tenants.collect());
         Ok(())

@@ -1,17 +1,20 @@
 //! Publishes the presence of devices in every node's metrics and problems. `/health` is public, so it gets only a count.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use peat_gateway_api_types::FormationPresence;
-use peat_gateway_control::devices::roster::Roster;
+use peat_gateway_control::devices::roster::{Device, Roster};
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::INVALID_CERTIFICATES;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog, register};
 use peat_gateway_state::command::PRESENCE_FROM;
+use peat_gateway_state::record::PresenceState;
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::Context;
+use super::{Context, timestamp};
 
 /// Interval between two looks at all devices.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -22,7 +25,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 /// The label of each count.
 const STATES: [&str; 6] = ["connected", "disconnected", "silent", "muted", "retired", "never_seen"];
 
-/// The organization and the formation, their summary, and the formation's silent devices.
+/// The organization and the formation, their summary, and the formation's silent devices, muted or not.
 type Sample = ([String; 2], FormationPresence, Vec<TenantProblem>);
 
 /// Keeps the metrics and the problems up to date for as long as it is polled.
@@ -33,7 +36,9 @@ pub(super) async fn watch(Context { registry, problems, handle, devices, .. }: C
     let lost_total = register(&registry, catalog::FORMATIONS_LOST.int_gauge());
     let refresh = async move || {
         let gateway = devices.gateway();
-        let all = handle.query_local(move |view| read(view, &gateway)).await?;
+        let before = problems.of_tenants(|one| one.problem.kind == ProblemKind::SILENT_DEVICES);
+        let before = before.into_iter().map(|one| (one.org, one.problem.subject)).collect();
+        let all = handle.query_local(move |view| read(view, &gateway, &before)).await?;
         let total = |at: usize| all.iter().map(|(_, summary, _)| counts(summary)[at]).sum();
         totals.replace(
             STATES.iter().enumerate().map(|(at, state)| ([(*state).to_owned()], total(at))),
@@ -47,15 +52,17 @@ pub(super) async fn watch(Context { registry, problems, handle, devices, .. }: C
         is_lost.replace(
             all.iter().map(|(ids, summary, _)| (ids.clone(), summary.lost_since.is_some().into())),
         );
-        let lost: Vec<_> = all
+        let mut lost: Vec<_> = all
             .iter()
             .filter_map(|(ids, summary, _)| Some(lost(ids, summary.lost_since?)))
             .collect();
         lost_total.set(lost.len() as i64);
+        lost.extend(all.iter().filter_map(|(ids, summary, _)| still_lost(ids, summary)));
         problems.report_of_tenants(ProblemKind::FORMATION_LOST, lost);
         let silent: Vec<_> = all.into_iter().flat_map(|(.., silent)| silent).collect();
-        let notice = format!("{} overdue; `peat-gateway problems` names them", silent.len());
-        problems.report(ProblemKind::SILENT_DEVICES, (!silent.is_empty()).then_some(notice));
+        let count = silent.iter().filter(|one| one.problem.details.ending.is_none()).count();
+        let notice = format!("{count} overdue; `peat-gateway problems` names them");
+        problems.report(ProblemKind::SILENT_DEVICES, (count > 0).then_some(notice));
         problems.report_of_tenants(ProblemKind::SILENT_DEVICES, silent);
         Ok(())
     };
@@ -74,29 +81,74 @@ fn counts(summary: &FormationPresence) -> [u64; STATES.len()] {
     ]
 }
 
-fn read(view: &dyn Reader, gateway: &str) -> Result<Vec<Sample>, ReadError> {
+/// `before` has the organization and the subject of each device that the last look has listed.
+fn read(
+    view: &dyn Reader,
+    gateway: &str,
+    before: &BTreeSet<(String, String)>,
+) -> Result<Vec<Sample>, ReadError> {
     let mut samples = Vec::new();
     if query::settings(view)?.is_none_or(|settings| settings.version < PRESENCE_FROM) {
         return Ok(samples);
     }
     for formation in query::active_formations(view)? {
         let (org, app) = (formation.org_id.to_string(), formation.app_id.to_string());
+        let ids = (formation.org_id.clone(), formation.app_id.clone());
         let roster = Roster::read(view, formation, gateway, unix_ms())?;
-        let silent = roster.silent().map(|device| {
-            let since = device.last_contact.map_or_else(
-                || "it has never been in contact".to_owned(),
-                |at| format!("its last contact was at {}", timestamp(at)),
-            );
-            let message = format!("{} in formation {app} is silent: {since}", device.name());
-            let problem = Problem::new(ProblemKind::SILENT_DEVICES, message);
-            problem.about(format!("{app}/{}", device.name())).of_tenant(&org, Some(&app))
-        });
-        let silent = silent.collect();
+        let mut silent = Vec::new();
+        for device in &roster.devices {
+            let subject = || format!("{app}/{}", device.name());
+            let mut problem = Problem::new(ProblemKind::SILENT_DEVICES, String::new());
+            problem.details.ending = match roster.state(device) {
+                PresenceState::Silent => roster.expectation(device).muted_until.map(|_| "muted"),
+                PresenceState::Retired => Some("retired"),
+                PresenceState::Connected => continue,
+                _ if roster.expectation(device).interval_ms.is_some() => continue,
+                _ if before.is_empty() || !before.contains(&(org.clone(), subject())) => continue,
+                _ => Some("no longer expected"),
+            };
+            if problem.details.ending.is_none() {
+                let certificate = device
+                    .node_id
+                    .as_ref()
+                    .map(|node| query::certificate(view, &ids.0, &ids.1, node));
+                let expired_at = certificate
+                    .transpose()?
+                    .flatten()
+                    .map(|one| one.expires_at)
+                    .filter(|at| *at <= unix_ms());
+                describe(&mut problem, (&app, device), expired_at);
+            }
+            silent.push(problem.about(subject()).of_tenant(&org, Some(&app)));
+        }
         if !roster.devices.is_empty() {
             samples.push(([org, app], roster.summary(), silent));
         }
     }
     Ok(samples)
+}
+
+fn describe(
+    problem: &mut Problem,
+    (app, device): (&str, &Device),
+    certificate_expired_at: Option<u64>,
+) {
+    let contact = device.last_contact.map_or_else(
+        || "it has never been in contact".to_owned(),
+        |at| format!("its last contact was at {}", timestamp(at)),
+    );
+    let cause = certificate_expired_at.map(|at| {
+        format!(
+            ", and its certificate expired at {}; let it renew, or enroll it again",
+            timestamp(at)
+        )
+    });
+    problem.details.shared_cause = cause.as_ref().map(|_| INVALID_CERTIFICATES);
+    problem.message = format!(
+        "{} in formation {app} is silent: {contact}{}",
+        device.name(),
+        cause.unwrap_or_default()
+    );
 }
 
 fn lost([org, app]: &[String; 2], since: u64) -> TenantProblem {
@@ -105,10 +157,19 @@ fn lost([org, app]: &[String; 2], since: u64) -> TenantProblem {
          `peat-gateway device expect`",
         timestamp(since)
     );
-    Problem::new(ProblemKind::FORMATION_LOST, message).about(app.clone()).of_tenant(org, Some(app))
+    let mut problem = Problem::new(ProblemKind::FORMATION_LOST, message).about(app.clone());
+    problem.details.title = Some(format!("Formation {org}/{app} has lost all its devices"));
+    // If the gateway rejects the devices, that problem says why.
+    (problem.details.since, problem.details.shared_cause) =
+        (Some(since), Some(INVALID_CERTIFICATES));
+    problem.of_tenant(org, Some(app))
 }
 
-fn timestamp(unix_ms: u64) -> String {
-    humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + Duration::from_millis(unix_ms))
-        .to_string()
+/// Returns the ending of a formation's loss if an operator has only explained why no device is connected.
+fn still_lost([org, app]: &[String; 2], summary: &FormationPresence) -> Option<TenantProblem> {
+    let mut problem = Problem::new(ProblemKind::FORMATION_LOST, String::new()).about(app.clone());
+    problem.details.ending =
+        Some(if summary.muted_until.is_some() { "muted" } else { "no longer expected" });
+    (summary.lost_since.is_none() && summary.connected == 0)
+        .then(|| problem.of_tenant(org, Some(app)))
 }

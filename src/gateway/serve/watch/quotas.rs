@@ -41,5 +41,14 @@ fn problem(near: &NearQuota) -> TenantProblem {
         .map_or_else(|| "the organization".to_owned(), |app| format!("formation {app}"));
     let message = format!("{owner} is at {used} of {allowed} in quota {quota}; {consequence}");
     let subject = app.as_ref().map_or_else(|| (*quota).to_owned(), |app| format!("{app}/{quota}"));
-    Problem::new(ProblemKind::QUOTA, message).about(subject).of_tenant(org, app.as_deref())
+    let mut problem = Problem::new(ProblemKind::QUOTA, message).about(subject);
+    let owner = app
+        .as_ref()
+        .map_or_else(|| format!("Organization {org}"), |app| format!("Formation {org}/{app}"));
+    let what = quota.trim_start_matches("max_").trim_end_matches("_per_formation");
+    let what = what.replace("cdc_", "").replace("peers", "devices").replace('_', " ");
+    problem.details.title = Some(format!("{owner} is at or near its quota of {what}"));
+    // All quotas are edited on the organization's page.
+    problem.details.page = Some(format!("/orgs/{org}"));
+    problem.of_tenant(org, app.as_deref())
 }

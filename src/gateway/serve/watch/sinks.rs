@@ -5,8 +5,9 @@ use std::time::Duration;
 use peat_gateway_cdc::SinkState;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{Problem, ProblemKind};
+use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog};
+use peat_gateway_state::internal::without_response;
 use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -26,8 +27,8 @@ const STATES: [SinkState; 6] = [
     SinkState::Off,
 ];
 
-/// A sink, its cursor, the head of its organization's journal, and whether the sink has warnings.
-type SinkSample = (Sink, Cursor, u64, bool);
+/// A sink, its cursor, the head of its organization's journal, and its first warning.
+type SinkSample = (Sink, Cursor, u64, Option<String>);
 
 /// Keeps metrics and problems up to date for as long as it is polled.
 pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
@@ -61,26 +62,9 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
         );
         let states = sinks
             .iter()
-            .map(|(sink, cursor, _, warns)| (SinkState::of(sink, cursor), cursor, *warns));
+            .map(|(sink, cursor, _, warns)| (SinkState::of(sink, cursor), cursor, warns.is_some()));
         problems.report(ProblemKind::SINKS, problem(states, unix_ms()));
-        let of_tenants = sinks.iter().filter_map(|(sink, cursor, _, warns)| {
-            let what = trouble((SinkState::of(sink, cursor), cursor, *warns), unix_ms())?;
-            let (name, id) = (sink.name.as_deref().unwrap_or(sink.sink_id.as_str()), &sink.sink_id);
-            let state = what
-                .strip_prefix("with ")
-                .map_or_else(|| format!("is {what}"), |rest| format!("has {rest}"));
-            let message = format!("sink {name} {state}; see `peat-gateway sink status {id}`");
-            // A sink that gets worse has a new problem, which notifiers then send.
-            let subject = format!(
-                "{id}/{}",
-                what.split(" (").next().unwrap_or(what).replace("with ", "").replace(' ', "_")
-            );
-            Some(
-                Problem::new(ProblemKind::SINKS, message)
-                    .about(subject)
-                    .of_tenant(sink.org_id.as_str(), None),
-            )
-        });
+        let of_tenants = sinks.iter().flat_map(tenant_problems);
         problems.report_of_tenants(ProblemKind::SINKS, of_tenants.collect());
         Ok(())
     };
@@ -92,9 +76,48 @@ fn read(view: &dyn Reader) -> Result<Vec<SinkSample>, ReadError> {
         let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
         let head = query::journal_bounds(view, &sink.org_id)?.last;
         let warnings = query::sink_history(view, &sink.org_id, &sink.sink_id)?.warnings;
-        Ok((sink, cursor, head, warnings.is_some()))
+        Ok((sink, cursor, head, warnings.into_iter().flatten().next()))
     };
     query::all_sinks(view)?.into_iter().map(seen).collect()
+}
+
+/// Returns a sink's problem, and how its other ones have ended unless it has recovered.
+fn tenant_problems((sink, cursor, _, warning): &SinkSample) -> Vec<TenantProblem> {
+    let (state, Sink { org_id: org, sink_id: id, .. }) = (SinkState::of(sink, cursor), sink);
+    let name = sink.name.as_deref().unwrap_or(id.as_str());
+    let lasting = trouble((state, cursor, warning.is_some()), unix_ms());
+    let failure = cursor.trouble.as_ref();
+    // The list shows a failure at once, but notifiers wait, because most failures pass.
+    let what = lasting.or_else(|| (state == SinkState::Waiting).then_some("failing"));
+    let mut ending = Problem::new(ProblemKind::SINKS, String::new()).about(format!("{id}/"));
+    ending.details.ending =
+        if state == SinkState::Paused { Some("paused") } else { what.map(|_| "changed") };
+    let problem = what.map(|what| {
+        let what = what.split(" (").next().unwrap_or(what);
+        let phrase = what
+            .strip_prefix("with ")
+            .map_or_else(|| format!("is {what}"), |rest| format!("has {rest}"));
+        let cause = failure.map(|failure| without_response(&failure.reason)).or(warning.as_deref());
+        let cause =
+            sink.halt.map(|halt| halt.cause.word()).or(cause).map(|cause| format!(": {cause}"));
+        let message = format!(
+            "sink {name} {phrase}{}; see `peat-gateway sink status {id}`",
+            cause.unwrap_or_default()
+        );
+        // A sink that gets worse has a new problem, which notifiers then send.
+        let subject = format!("{id}/{}", what.replace("with ", "").replace(' ', "_"));
+        let mut problem = Problem::new(ProblemKind::SINKS, message).about(subject);
+        let phrase = if state == SinkState::Refusing { "is failing" } else { &phrase };
+        problem.details.title = Some(format!("Sink {name} ({org}) {phrase}"));
+        problem.details.page = Some(format!("/orgs/{org}/sinks/{id}"));
+        problem.details.since =
+            sink.halt.map(|halt| halt.since).or_else(|| failure.map(|failure| failure.since));
+        problem.details.is_critical = matches!(state, SinkState::Suspended | SinkState::Off);
+        problem.details.quiet_until = if lasting.is_some() { 0 } else { u64::MAX };
+        problem
+    });
+    let ending = Some(ending).filter(|ending| ending.details.ending.is_some());
+    problem.into_iter().chain(ending).map(|one| one.of_tenant(org.as_str(), None)).collect()
 }
 
 /// Summarizes how many sinks need an operator; `None` if none do.

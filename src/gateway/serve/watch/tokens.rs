@@ -1,15 +1,17 @@
-//! Publishes when API and SCIM tokens expire in every node's metrics.
+//! Publishes when API and SCIM tokens expire in every node's metrics and problems.
 
 use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::kinds;
 use peat_gateway_host::periodic::Periodic;
+use peat_gateway_host::problems::{Problem, TenantProblem};
 use peat_gateway_metrics::{Series, catalog, register};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{ApiToken, Directory};
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::Context;
+use super::{Context, ENDING_KEPT_MS, due_at, timestamp};
 
 /// Tokens that expire within this time (14 days) are counted.
 const WARNING_PERIOD_MS: u64 = 14 * 86_400_000;
@@ -23,12 +25,18 @@ const INTERVAL_MAX: Duration = Duration::from_secs(60);
 const INTERVAL_FACTOR: u32 = 100;
 
 /// Keeps the metrics up to date for as long as it is polled.
-pub(super) async fn watch(Context { registry, handle, .. }: Context) {
+pub(super) async fn watch(Context { registry, handle, problems, .. }: Context) {
     let mut expiries = Series::register(&registry, &catalog::TOKEN_EXPIRY);
     let expiring = register(&registry, catalog::TOKENS_EXPIRING.int_gauge());
     let refresh = async move || {
         let now = unix_ms();
-        let tokens = handle.query_local(move |view| unexpired(view, now)).await?;
+        let all = handle.query_local(read).await?;
+        problems.report_of_tenants(
+            kinds::TOKEN_EXPIRY,
+            all.iter().filter_map(|one| problem(one, now)).collect(),
+        );
+        let unexpired = all.into_iter().filter(|token| token.until > now);
+        let tokens: Vec<_> = unexpired.map(|token| (token.until, token.labels)).collect();
         let count = tokens.partition_point(|(until, _)| *until < now + WARNING_PERIOD_MS);
         expiring.set(i64::try_from(count).unwrap_or(i64::MAX));
         let first = tokens.into_iter().take(SERIES_MAX);
@@ -39,19 +47,43 @@ pub(super) async fn watch(Context { registry, handle, .. }: Context) {
     schedule.throttled(INTERVAL_FACTOR, INTERVAL_MAX).run(refresh).await;
 }
 
-/// Returns each unexpired token's expiration in Unix ms and its labels, ordered by expiration.
-fn unexpired(view: &dyn Reader, now_ms: u64) -> Result<Vec<(u64, [String; 3])>, ReadError> {
+/// A token's validity in Unix ms, and its organization, kind and name.
+struct Token {
+    issued_at: u64,
+    until: u64,
+    labels: [String; 3],
+}
+
+/// Returns all tokens, ordered by expiration.
+fn read(view: &dyn Reader) -> Result<Vec<Token>, ReadError> {
     let labels = |org: Option<&OrgId>, kind: &str, name: String| {
         [org.map_or("", OrgId::as_str).to_owned(), kind.to_owned(), name]
     };
     let mut tokens = Vec::new();
-    for token in query::all_scoped::<ApiToken>(view)? {
-        tokens.push((token.secret.until, labels(token.id.org.as_ref(), "api", token.name)));
+    for ApiToken { id, name, secret, stamp, .. } in query::all_scoped(view)? {
+        let labels = labels(id.org.as_ref(), "api", name);
+        tokens.push(Token { issued_at: stamp.changed_at, until: secret.until, labels });
     }
-    for Directory { provider, secret, .. } in query::all_scoped::<Directory>(view)? {
-        tokens.push((secret.until, labels(provider.org.as_ref(), "scim", provider.id)));
+    for Directory { provider, secret, stamp, .. } in query::all_scoped(view)? {
+        let labels = labels(provider.org.as_ref(), "scim", provider.id);
+        tokens.push(Token { issued_at: stamp.changed_at, until: secret.until, labels });
     }
-    tokens.retain(|(until, _)| *until > now_ms);
-    tokens.sort_unstable();
+    tokens
+        .sort_unstable_by(|one, other| (one.until, &one.labels).cmp(&(other.until, &other.labels)));
     Ok(tokens)
+}
+
+fn problem(
+    Token { issued_at, until, labels: [org, kind, name] }: &Token,
+    now: u64,
+) -> Option<TenantProblem> {
+    let since = due_at((*issued_at, *until), WARNING_PERIOD_MS);
+    let noun = if kind == "api" { "API token" } else { "SCIM token of" };
+    let message = format!("the {noun} {name} expires at {}", timestamp(*until));
+    let mut problem = Problem::new(kinds::TOKEN_EXPIRY, message).about(format!("{kind}/{name}"));
+    (problem.details.since, problem.details.ending) =
+        (Some(since), (*until <= now).then_some("expired"));
+    (since..until.saturating_add(ENDING_KEPT_MS))
+        .contains(&now)
+        .then(|| problem.of_tenant(org, None))
 }

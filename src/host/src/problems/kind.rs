@@ -1,4 +1,4 @@
-//! The catalog of problems.
+//! The catalog of problems. Each row says everything that the list, the notifiers and the alert rules need.
 
 /// What a problem affects, and therefore whether the reports of two nodes describe the same problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,83 +18,195 @@ pub struct ProblemKind {
     pub name: &'static str,
     /// What problems of this kind affect.
     pub scope: Scope,
+    /// How problems of this kind are presented, and to whom.
+    pub guide: &'static Guide,
+}
+
+/// What is known about every problem of a kind.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Guide {
+    /// The permission to see it in an organization.
+    pub permission: &'static str,
+    /// Its page in the admin UI, relative to that of its organization or formation if it has one.
+    pub page: &'static str,
+    /// The chart's alerts for it, without their prefix. Without any, the alert `Problem` covers it.
+    pub alerts: &'static [&'static str],
+    /// The headline, unless the problem has its own.
+    pub title: &'static str,
+    /// What to do, unless the problem's message says so after a semicolon.
+    pub remedy: &'static str,
+}
+
+macro_rules! kinds {
+    ($(
+        $(#[$doc:meta])*
+        $kind:ident = $name:literal, $scope:ident, $permission:literal, $page:literal, $alerts:expr,
+            $title:literal, $remedy:literal;
+    )*) => {
+        $(
+            $(#[$doc])*
+            pub const $kind: ProblemKind = ProblemKind {
+                name: $name,
+                scope: Scope::$scope,
+                guide: &Guide { permission: $permission, page: $page, alerts: &$alerts, title: $title, remedy: $remedy },
+            };
+        )*
+        pub(super) const ALL: &[ProblemKind] = &[$(ProblemKind {
+            name: $name,
+            scope: Scope::$scope,
+            guide: &Guide { permission: $permission, page: $page, alerts: &$alerts, title: $title, remedy: $remedy },
+        },)*];
+    };
+}
+
+/// Returns all kinds.
+pub fn all_kinds() -> impl Iterator<Item = ProblemKind> {
+    ProblemKind::ALL.iter().chain(kinds::ALL).copied()
+}
+
+/// The kinds that only `/problems` and notifiers have, and `/health` doesn't.
+pub mod kinds {
+    use super::{Guide, ProblemKind, Scope};
+
+    kinds! {
+        /// A node's TLS certificate or CA expires soon. The subject says which.
+        TLS_EXPIRY = "tls_expiry", Node, "cluster:read", "/cluster", ["CertificateExpiring"],
+            "A TLS certificate expires soon", "replace its files, which the node reloads";
+        /// A node responds, but serves no requests.
+        NOT_READY = "not_ready", Node, "cluster:read", "/cluster", ["NodeMissing"],
+            "A node is not ready", "see `peat-gateway cluster status`";
+        /// The node that lists the problems has no `PEAT_BACKUP_DIR`.
+        NO_BACKUPS = "no_backups", Cluster, "cluster:read", "/cluster/backups", ["BackupMissing"],
+            "No backups are scheduled", "set PEAT_BACKUP_DIR to a bucket or a directory";
+        /// An API token or a SCIM token expires soon.
+        TOKEN_EXPIRY = "token_expiry", Cluster, "access:read", "/access", ["TokenExpiring"],
+            "A token expires soon", "rotate it, or delete it if it is no longer needed";
+        /// Devices haven't renewed certificates that expire soon. The subject is the formation's ID.
+        CERTIFICATE_EXPIRY = "certificate_expiry", Cluster, "certificate:read", "/certificates?show=ending", ["DeviceCertificatesExpiring"],
+            "Device certificates expire soon", "let the devices connect and renew them, or issue new ones";
+        /// Devices wait for an operator's approval. The subject is the formation's ID.
+        PENDING_ENROLLMENTS = "pending_enrollments", Cluster, "enrollment:read", "", [],
+            "Devices are waiting for approval", "decide with `peat-gateway enrollment approve` or `deny`";
+        /// Devices hold conflicting versions of documents. The subject is the formation's ID.
+        DIVERGED_DOCUMENTS = "diverged_documents", Cluster, "formation:read", "/documents?diverged=true", [],
+            "Documents are diverged", "choose a version with `peat-gateway document resolve`";
+    }
 }
 
 impl ProblemKind {
-    /// The admin token was used although a user or group administers the platform.
-    pub const ADMIN_TOKEN_USED: Self = Self::node("access");
-    /// The admin token's file can't be reloaded.
-    pub const ADMIN_TOKEN_FILE: Self = Self::node("admin_token");
-    /// An alarm is raised. The subject is the alarm's code.
-    pub const ALARM: Self = Self::node("alarm");
-    /// The API's certificate files can't be reloaded.
-    pub const API_CERTIFICATE_FILE: Self = Self::node("api_certificate");
-    /// Audit entries can't be forwarded.
-    pub const AUDIT_FORWARDING: Self = Self::cluster("audit_forwarding");
-    /// A node's last backup has failed.
-    pub const BACKUPS: Self = Self::node("backups");
-    /// The cluster token's file can't be reloaded.
-    pub const CLUSTER_TOKEN_FILE: Self = Self::node("cluster_token");
-    /// Formations are incomplete, or their status is unknown.
-    pub const COMPLETENESS: Self = Self::cluster("completeness");
-    /// CRLs are missing or out of date.
-    pub const CRLS: Self = Self::node("crls");
-    /// The disk is filling up.
-    pub const DISK_FORECAST: Self = Self::node("disk_forecast");
-    /// Formations are close to their quota of documents.
-    pub const DOCUMENT_QUOTA: Self = Self::cluster("document_quota");
-    /// No device of a formation is connected. The subject is the formation's ID.
-    pub const FORMATION_LOST: Self = Self::cluster("formation_lost");
-    /// Organizations exceed their history size limit.
-    pub const HISTORY: Self = Self::cluster("history");
-    /// Identity providers fail their probes.
-    pub const IDENTITY_PROVIDERS: Self = Self::node("identity_providers");
-    /// The leader isn't consuming commands from NATS.
-    pub const INGRESS: Self = Self::cluster("ingress");
-    /// Commands from NATS have failed.
-    pub const INGRESS_DEAD_LETTERS: Self = Self::cluster("ingress_dead_letters");
-    /// Some organizations' commands are late.
-    pub const INGRESS_DEGRADED: Self = Self::cluster("ingress_degraded");
-    /// A key provider is failing. The subject is the key's name.
-    pub const KEY_PROVIDER: Self = Self::node("key_provider");
-    /// The node lacks a key that the cluster uses.
-    pub const KEYS: Self = Self::node("keys");
-    /// The initial members can't be read from Kubernetes.
-    pub const KUBERNETES_BOOTSTRAP: Self = Self::node("kubernetes_founding");
-    /// The leader label can't be updated.
-    pub const KUBERNETES_LABEL: Self = Self::node("kubernetes_label");
-    /// The membership can't be reconciled with the StatefulSet.
-    pub const KUBERNETES_MEMBERS: Self = Self::node("kubernetes_members");
-    /// A rollout can't be reconciled.
-    pub const KUBERNETES_ROLLOUT: Self = Self::node("kubernetes_rollout");
-    /// The leader can't connect to reachable devices.
-    pub const DEVICE_CONNECTIONS: Self = Self::cluster("mesh");
-    /// A device key is in use at two addresses.
-    pub const DUPLICATE_DEVICE_KEYS: Self = Self::cluster("mesh keys");
-    /// A formation's UDP port isn't exposed.
-    pub const MESH_PORTS: Self = Self::cluster("mesh_ports");
-    /// A move to another cluster has stopped an organization.
-    pub const MOVING_ORGANIZATIONS: Self = Self::cluster("moving_organizations");
-    /// A member doesn't respond to the leader.
-    pub const NODE_DOWN: Self = Self::node("node_down");
-    /// Notifiers fail to deliver their messages.
-    pub const NOTIFIERS: Self = Self::cluster("notifiers");
-    /// The leader's open file limit holds formations back.
-    pub const OPEN_FILES: Self = Self::cluster("open_files");
-    /// The peer certificate files can't be reloaded.
-    pub const PEER_CERTIFICATE_FILES: Self = Self::node("peer_certificates");
-    /// An organization uses most of a quota.
-    pub const QUOTA: Self = Self::cluster("quota");
-    /// A restored cluster is waiting to be released.
-    pub const RESTORED: Self = Self::cluster("restored");
-    /// A rollout is waiting for a pod.
-    pub const ROLLOUT: Self = Self::cluster("rollout");
-    /// Devices have exceeded their contact interval.
-    pub const SILENT_DEVICES: Self = Self::cluster("silent_devices");
-    /// Sinks need an operator.
-    pub const SINKS: Self = Self::cluster("sinks");
-    /// The name of a trusted proxy doesn't resolve.
-    pub const TRUSTED_PROXY_NAMES: Self = Self::node("trusted_proxy_names");
+    kinds! {
+        /// The admin token was used although a user or group administers the platform.
+        ADMIN_TOKEN_USED = "access", Node, "cluster:read", "/access", [],
+            "The admin token is in use", "sign in with your own account, and keep the token for emergencies";
+        /// The admin token's file can't be reloaded.
+        ADMIN_TOKEN_FILE = "admin_token", Node, "cluster:read", "/cluster", ["FileRejected"],
+            "The admin token's file can't be reloaded", "fix the file";
+        /// An alarm is raised. The subject is the alarm's code.
+        ALARM = "alarm", Node, "cluster:read", "/cluster", ["Alarm", "VolumeFilling"],
+            "An alarm is raised", "follow the runbook that `peat-gateway cluster status` names";
+        /// The API's certificate files can't be reloaded.
+        API_CERTIFICATE_FILE = "api_certificate", Node, "cluster:read", "/cluster", ["FileRejected"],
+            "The API's certificate can't be reloaded", "fix the certificate and key files";
+        /// Audit entries can't be forwarded.
+        AUDIT_FORWARDING = "audit_forwarding", Cluster, "cluster:read", "/cluster", [],
+            "Audit entries can't be forwarded", "see `peat-gateway audit forward`";
+        /// A node's last backup has failed.
+        BACKUPS = "backups", Node, "cluster:read", "/cluster/backups", ["BackupFailing", "BackupStale"],
+            "Backups are failing", "check PEAT_BACKUP_DIR";
+        /// The cluster token's file can't be reloaded.
+        CLUSTER_TOKEN_FILE = "cluster_token", Node, "cluster:read", "/cluster", ["FileRejected"],
+            "The cluster token's file can't be reloaded", "fix the file";
+        /// Formations are incomplete, or their status is unknown.
+        COMPLETENESS = "completeness", Cluster, "formation:read", "", ["FormationIncomplete"],
+            "A formation is incomplete", "see `peat-gateway formation completeness`";
+        /// CRLs are missing or out of date.
+        CRLS = "crls", Node, "cluster:read", "/cluster", ["CrlOutdated"],
+            "CRLs are missing or out of date", "import a current CRL, or make its distribution point reachable";
+        /// The disk is filling up.
+        DISK_FORECAST = "disk_forecast", Node, "cluster:read", "/cluster", ["DiskFillingUp"],
+            "The disk is filling up", "limit the history, or enlarge the volume";
+        /// Formations are close to their quota of documents.
+        DOCUMENT_QUOTA = "document_quota", Cluster, "cluster:read", "/orgs", ["DocumentQuota"],
+            "Formations are near their quota of documents", "let documents expire, or raise the quota";
+        /// No device of a formation is connected. The subject is the formation's ID.
+        FORMATION_LOST = "formation_lost", Cluster, "formation:read", "/devices", ["FormationLost"],
+            "A formation has lost all its devices", "check their power and network";
+        /// Organizations exceed their history size limit.
+        HISTORY = "history", Cluster, "organization:read", "", [],
+            "The document history exceeds its limit", "see `peat-gateway org history`";
+        /// Identity providers fail their probes.
+        IDENTITY_PROVIDERS = "identity_providers", Node, "cluster:read", "/cluster", ["IdentityProviderFailing"],
+            "Identity providers are failing", "run `peat-gateway idp check`";
+        /// The leader isn't consuming commands from NATS.
+        INGRESS = "ingress", Cluster, "cluster:read", "/cluster", ["IngressDown"],
+            "Commands over NATS aren't consumed", "see `peat-gateway ingress status`";
+        /// Commands from NATS have failed.
+        INGRESS_DEAD_LETTERS = "ingress_dead_letters", Cluster, "cluster:read", "/cluster", ["IngressDeadLetters"],
+            "Commands over NATS have failed", "see `peat-gateway ingress dead-letters`";
+        /// Some organizations' commands are late.
+        INGRESS_DEGRADED = "ingress_degraded", Cluster, "cluster:read", "/cluster", [],
+            "Commands over NATS are late", "see `peat-gateway ingress status`";
+        /// A key provider is failing. The subject is the key's name.
+        KEY_PROVIDER = "key_provider", Node, "cluster:read", "/cluster", ["KeyProviderDown"],
+            "A key provider is failing", "see `peat-gateway keys status`";
+        /// The node lacks a key that the cluster uses.
+        KEYS = "keys", Node, "cluster:read", "/cluster", [],
+            "A key is missing", "configure the key on this node";
+        /// The initial members can't be read from Kubernetes.
+        KUBERNETES_BOOTSTRAP = "kubernetes_founding", Node, "cluster:read", "/cluster", ["KubernetesFailing"],
+            "The initial members can't be read from Kubernetes", "check the pod's service account";
+        /// The leader label can't be updated.
+        KUBERNETES_LABEL = "kubernetes_label", Node, "cluster:read", "/cluster", ["KubernetesFailing"],
+            "The leader label can't be updated", "check the pod's service account";
+        /// The membership can't be reconciled with the StatefulSet.
+        KUBERNETES_MEMBERS = "kubernetes_members", Node, "cluster:read", "/cluster", ["KubernetesFailing"],
+            "The members don't follow the StatefulSet", "check the pod's service account";
+        /// A rollout can't be reconciled.
+        KUBERNETES_ROLLOUT = "kubernetes_rollout", Node, "cluster:read", "/cluster", ["KubernetesFailing"],
+            "A rollout can't be reconciled", "check the pod's service account";
+        /// The leader can't connect to reachable devices.
+        DEVICE_CONNECTIONS = "mesh", Cluster, "cluster:read", "/cluster", [],
+            "The leader can't connect to devices", "check the firewall for the mesh ports";
+        /// A device key is in use at two addresses.
+        DUPLICATE_DEVICE_KEYS = "mesh keys", Cluster, "cluster:read", "/cluster", [],
+            "A device key is in use twice", "revoke the key, and enroll both devices again";
+        /// A formation's UDP port isn't exposed.
+        MESH_PORTS = "mesh_ports", Cluster, "cluster:read", "/cluster", ["FormationIncomplete"],
+            "A formation's port isn't exposed", "expose more UDP ports";
+        /// A move to another cluster has stopped an organization.
+        MOVING_ORGANIZATIONS = "moving_organizations", Cluster, "organization:read", "", [],
+            "An organization is stopped for a move", "see `peat-gateway org move status`";
+        /// A member doesn't respond to the leader.
+        NODE_DOWN = "node_down", Node, "cluster:read", "/cluster", ["NodeMissing"],
+            "A node is down", "start it, or remove it with `peat-gateway cluster remove`";
+        /// Notifiers fail to deliver their messages.
+        NOTIFIERS = "notifiers", Cluster, "organization:read", "/notifiers", ["NotifierFailing"],
+            "A notifier is failing", "fix its webhook, and run `peat-gateway notifier test`";
+        /// The leader's open file limit holds formations back.
+        OPEN_FILES = "open_files", Cluster, "cluster:read", "/cluster", ["FormationIncomplete"],
+            "The open file limit holds formations back", "raise the limit";
+        /// The peer certificate files can't be reloaded.
+        PEER_CERTIFICATE_FILES = "peer_certificates", Node, "cluster:read", "/cluster", ["FileRejected"],
+            "The peer certificates can't be reloaded", "fix the certificate and key files";
+        /// An organization uses most of a quota.
+        QUOTA = "quota", Cluster, "organization:read", "", ["QuotaNearLimit"],
+            "A quota is nearly used up", "raise the quota";
+        /// A restored cluster is waiting to be released.
+        RESTORED = "restored", Cluster, "cluster:read", "/cluster", [],
+            "The restored cluster delivers nothing until it is released", "run `peat-gateway cluster release`";
+        /// A rollout is waiting for a pod.
+        ROLLOUT = "rollout", Cluster, "cluster:read", "/cluster", ["RolloutWaiting"],
+            "A rollout is waiting for a pod", "see `peat-gateway cluster status`";
+        /// Devices have exceeded their contact interval.
+        SILENT_DEVICES = "silent_devices", Cluster, "certificate:read", "/devices?filter=state:silent", ["DevicesSilent"],
+            "A device is silent", "check the device, or mute or retire it with `peat-gateway device`";
+        /// Sinks need an operator.
+        SINKS = "sinks", Cluster, "sink:read", "/sinks", ["SinkFailing", "SinkDeadLetters"],
+            "A sink needs attention", "see `peat-gateway sink status`";
+        /// The name of a trusted proxy doesn't resolve.
+        TRUSTED_PROXY_NAMES = "trusted_proxy_names", Node, "cluster:read", "/cluster", [],
+            "The name of a trusted proxy doesn't resolve", "check PEAT_TRUSTED_PROXIES and DNS";
+    }
 
     /// Whether a problem of this kind only counts problems that are also reported for each organization.
     pub fn is_summary(self) -> bool {
@@ -110,11 +222,20 @@ impl ProblemKind {
         )
     }
 
+    /// Returns a node's kind of problem that isn't in the catalog.
     pub(crate) const fn node(name: &'static str) -> Self {
-        Self { name, scope: Scope::Node }
+        let guide = &Guide {
+            permission: "cluster:read",
+            page: "/cluster",
+            alerts: &[],
+            title: "A node has a problem",
+            remedy: "see the node's log",
+        };
+        Self { name, scope: Scope::Node, guide }
     }
+}
 
-    const fn cluster(name: &'static str) -> Self {
-        Self { name, scope: Scope::Cluster }
-    }
+/// Returns the kind that has this name, which a node of a later release may have reported.
+pub fn kind_named(name: &str) -> ProblemKind {
+    all_kinds().find(|kind| kind.name == name).unwrap_or_else(|| ProblemKind::node("unknown"))
 }

@@ -9,13 +9,17 @@
 //!
 //! A component that already tracks its own failures registers a source, so that there is no copy to go stale.
 
-mod kind;
+pub(crate) mod details;
+pub(crate) mod kind;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use kind::{ProblemKind, Scope};
+
+use self::details::Details;
+use crate::clock::unix_ms;
 
 /// A current problem. Its kind and subject identify it for as long as it lasts, while its message may change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,12 +31,14 @@ pub struct Problem {
     pub subject: String,
     /// What is wrong and what to do. `/health` shows it without authentication.
     pub message: String,
+    /// What the list of problems shows besides.
+    pub details: Details,
 }
 
 impl Problem {
     /// Creates a problem without a subject.
     pub fn new(kind: ProblemKind, message: String) -> Self {
-        Self { kind, subject: String::new(), message }
+        Self { kind, subject: String::new(), message, details: Details::default() }
     }
 
     /// Sets the subject.
@@ -57,7 +63,7 @@ impl fmt::Display for Problem {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TenantProblem {
-    /// The organization's ID.
+    /// The organization's ID; empty for a problem of the platform that `/health` doesn't show.
     pub org: String,
     /// The formation's ID, if the problem is a formation's.
     pub app: Option<String>,
@@ -74,11 +80,34 @@ impl Problem {
 
 type Source = Arc<dyn Fn() -> Vec<Problem> + Send + Sync>;
 
+/// When this node first saw each current problem of a kind, in Unix ms, by organization and subject.
+type FirstSeen = BTreeMap<(String, String), u64>;
+
 #[derive(Default)]
 struct Entries {
     reported: BTreeMap<&'static str, Problem>,
     sources: Vec<(ProblemKind, Source)>,
     of_tenants: BTreeMap<&'static str, Arc<[TenantProblem]>>,
+    /// By kind, and by whether the problems were reported with the organizations'.
+    first_seen: BTreeMap<(&'static str, bool), FirstSeen>,
+}
+
+impl Entries {
+    /// Records which problems of a kind exist, by organization and subject.
+    fn note<'p>(
+        &mut self,
+        kind: ProblemKind,
+        of_tenants: bool,
+        all: impl Iterator<Item = (&'p str, &'p Problem)>,
+    ) {
+        let before = self.first_seen.remove(&(kind.name, of_tenants)).unwrap_or_default();
+        let seen = all.map(|(org, problem)| {
+            let identity = (org.to_owned(), problem.subject.clone());
+            let at = before.get(&identity).copied().unwrap_or_else(unix_ms);
+            (identity, at)
+        });
+        self.first_seen.insert((kind.name, of_tenants), seen.collect());
+    }
 }
 
 /// A node's current problems. Clones share them.
@@ -88,8 +117,11 @@ pub struct ProblemRegistry(Arc<Mutex<Entries>>);
 impl ProblemRegistry {
     /// Raises or updates the problem of this kind, or resolves it for `None`. Returns `false` if nothing changed.
     pub fn report(&self, kind: ProblemKind, message: Option<String>) -> bool {
-        let reported = &mut self.lock().reported;
-        match message.map(|message| Problem::new(kind, message)) {
+        let (mut entries, problem) =
+            (self.lock(), message.map(|message| Problem::new(kind, message)));
+        entries.note(kind, false, problem.iter().map(|problem| ("", problem)));
+        let reported = &mut entries.reported;
+        match problem {
             Some(problem) => reported.insert(kind.name, problem.clone()) != Some(problem),
             None => reported.remove(kind.name).is_some(),
         }
@@ -97,13 +129,17 @@ impl ProblemRegistry {
 
     /// Replaces all organizations' problems of this kind.
     pub fn report_of_tenants(&self, kind: ProblemKind, problems: Vec<TenantProblem>) {
-        self.lock().of_tenants.insert(kind.name, problems.into());
+        let mut entries = self.lock();
+        let open = problems.iter().filter(|one| one.problem.details.ending.is_none());
+        entries.note(kind, true, open.map(|one| (one.org.as_str(), &one.problem)));
+        entries.of_tenants.insert(kind.name, problems.into());
     }
 
     /// Returns the problems of the selected organizations, ordered by kind.
     pub fn of_tenants(&self, is_selected: impl Fn(&TenantProblem) -> bool) -> Vec<TenantProblem> {
         let kinds: Vec<_> = self.lock().of_tenants.values().cloned().collect();
-        kinds.iter().flat_map(|all| all.iter()).filter(|one| is_selected(one)).cloned().collect()
+        let all = kinds.iter().flat_map(|all| all.iter());
+        all.filter(|one| is_selected(one)).cloned().collect()
     }
 
     /// Sets the function that returns the problems of this kind. It is called on request threads, so it must be fast.
@@ -124,7 +160,11 @@ impl ProblemRegistry {
         // Sources take their own locks, so they are called without this one.
         let sources = self.lock().sources.clone();
         let selected = sources.iter().filter(|(kind, _)| is_selected(*kind));
-        problems.extend(selected.flat_map(|(_, source)| source()));
+        for (kind, source) in selected {
+            let found = source();
+            self.lock().note(*kind, false, found.iter().map(|problem| ("", problem)));
+            problems.extend(found);
+        }
         problems
     }
 

@@ -25,6 +25,8 @@ catalog! { DATA:
             "Devices of all active formations, by state: connected, disconnected, silent, muted, retired or never_seen.";
         FORMATION_DEVICES = GAUGE "peat_formation_devices" [org, formation, state] POPULATED,
             "Devices of a formation, by state. A silent device that is muted counts only as muted.";
+        PROBLEMS = GAUGE "peat_problems" [kind] ALL,
+            "Entries of `peat-gateway problems` by kind: those of the cluster and all organizations, and this node's own.";
         FORMATIONS_LOST = GAUGE "peat_formations_lost" [] ALL,
             "Active formations that have lost all their devices.";
         FORMATION_LOST = GAUGE "peat_formation_lost" [org, formation] POPULATED,

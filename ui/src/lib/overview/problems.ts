@@ -1,10 +1,9 @@
-// Turns the organizations' open problems into entries of "Needs attention".
+// Turns the gateway's open problems into entries of "Needs attention".
 
 import { to } from '$lib/address';
 import type { Schemas } from '$lib/api/routes';
 import { formationName, formationPage } from '$lib/formations/acts';
 import type { Need } from '$lib/overview/needs';
-import { readableResponse } from '$lib/sinks/letters';
 import { asSentence, inWords, shortId, withMarks } from '$lib/text/names';
 import { amount, counted } from '$lib/text/units';
 
@@ -12,16 +11,6 @@ type OpenProblem = Schemas['OpenProblem'];
 
 /** Maximum number of silent devices that an entry names. */
 const NAMES_MAX = 10;
-/** The overview has other sources for these. */
-const LISTED_ELSEWHERE = ['completeness', 'sinks', 'history'];
-const QUOTAS: Record<string, string | undefined> = {
-  max_formations: 'formations',
-  max_cdc_sinks: 'sinks',
-  max_enrollments_per_hour: 'enrollments per hour',
-  max_journal_bytes: 'journal size',
-  max_peers_per_formation: 'devices',
-  max_documents_per_formation: 'documents',
-};
 
 /** The subject of a formation's problem starts with the formation's ID. */
 function subjectOf({ app_id, subject }: OpenProblem): string {
@@ -44,44 +33,21 @@ function silentNeed(problems: OpenProblem[]): Need {
   };
 }
 
-function needOf(problem: OpenProblem): Need {
-  const { org_id, app_id, kind, subject, message } = problem;
-  const owner = app_id ? `Formation ${formationName({ org_id, app_id })}` : `Organization ${org_id}`;
-  const href = app_id ? formationPage({ org_id, app_id }) : to`/orgs/${org_id}`;
-  if (kind === 'formation_lost')
-    return {
-      tone: 'warn',
-      text: `${owner} has lost all its devices`,
-      detail: 'None is connected. If that is normal, set a contact interval.',
-      href: `${href}/devices`,
-    };
-  if (kind === 'notifiers')
-    return {
-      tone: 'warn',
-      text: `Notifier ${subject} (${org_id}) is failing`,
-      detail: readableResponse(message.replace(/^notifier \S+ fails: /, '')),
-      href: `${href}/notifiers`,
-    };
-  const detail = asSentence(message);
-  if (kind !== 'quota') return { tone: 'warn', text: `${owner}: ${inWords(kind)}`, detail, href };
-  const quota = subjectOf(problem);
-  // All quotas are edited on the organization's page.
+/** A node with an older build sends only the kind and the message. */
+function needOf({ kind, message, title, link, since, critical }: OpenProblem): Need {
   return {
-    tone: 'warn',
-    text: `${owner} is at or near its quota of ${QUOTAS[quota] ?? quota}`,
-    detail,
-    href: to`/orgs/${org_id}`,
+    tone: critical ? 'bad' : 'warn',
+    text: withMarks(title || inWords(kind)),
+    detail: asSentence(message).replaceAll('`', ''),
+    since,
+    href: link || to`/orgs`,
   };
 }
 
-/** `nearDocumentQuota` names the formations that already have an entry for their quota of documents. */
-export function problemNeeds(problems: OpenProblem[], nearDocumentQuota: string[]): Need[] {
-  const ownerOf = ({ org_id, app_id }: OpenProblem) => `${org_id}/${app_id}`;
+/** Returns one entry for each problem, and one for all silent devices of a formation. */
+export function problemNeeds(problems: OpenProblem[]): Need[] {
   const silent = problems.filter(({ kind }) => kind === 'silent_devices');
-  const others = problems.filter(
-    (problem) =>
-      ![...LISTED_ELSEWHERE, 'silent_devices'].includes(problem.kind) &&
-      !(subjectOf(problem) === 'max_documents_per_formation' && nearDocumentQuota.includes(ownerOf(problem))),
-  );
-  return [...[...Map.groupBy(silent, ownerOf).values()].map(silentNeed), ...others.map(needOf)];
+  const byFormation = Map.groupBy(silent, ({ org_id, app_id }) => `${org_id}/${app_id}`);
+  const others = problems.filter(({ kind }) => kind !== 'silent_devices');
+  return [...[...byFormation.values()].map(silentNeed), ...others.map(needOf)];
 }

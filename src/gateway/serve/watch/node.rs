@@ -1,0 +1,84 @@
+//! Publishes the problems of this node that don't degrade `/health`: its backups, its certificates and its readiness.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use peat_gateway_api::ServerCertificate;
+use peat_gateway_backup::BackupStatus;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::{kinds, spawn_blocking};
+use peat_gateway_host::periodic::Periodic;
+use peat_gateway_host::problems::{Problem, ProblemKind};
+
+use super::{Context, expiry, timestamp};
+
+/// Interval between two checks.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// The time that a backup may take, besides two intervals, in ms. The alert `PeatGatewayBackupStale` allows the same.
+const BACKUP_ALLOWANCE_MS: u64 = 600_000;
+
+/// Keeps the problems up to date for as long as it is polled.
+pub(super) async fn watch(context: Context) {
+    let refresh = async move || {
+        let context = context.clone();
+        Ok(spawn_blocking(move || check(&context)).await?)
+    };
+    Periodic::new("check this node", INTERVAL).run(refresh).await;
+}
+
+fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &Context) {
+    let report = |kind, found: Vec<Problem>| {
+        problems.report_of_tenants(
+            kind,
+            found.into_iter().map(|one| one.of_tenant("", None)).collect(),
+        );
+    };
+    let ca_expires = peer_ca.as_deref().and_then(expiry::first_expiration);
+    let tls = [
+        ("API's TLS", api_certificate.as_ref().map(ServerCertificate::expires)),
+        ("peer", handle.peer_certificate_expires()),
+        ("peer CA", ca_expires.map(|seconds| UNIX_EPOCH + Duration::from_secs(seconds))),
+    ];
+    report(kinds::TLS_EXPIRY, expiry::tls_problems(tls));
+
+    // An alarm already says why the node isn't ready.
+    let has_alarm = !problems.current(|kind| kind == ProblemKind::ALARM).is_empty();
+    let unready = handle.check_readiness().err().filter(|_| !has_alarm);
+    report(
+        kinds::NOT_READY,
+        Vec::from_iter(unready.map(|why| Problem::new(kinds::NOT_READY, why.to_string()))),
+    );
+
+    let unscheduled = Problem::new(kinds::NO_BACKUPS, "no backups are scheduled".to_owned());
+    report(kinds::NO_BACKUPS, Vec::from_iter(backups.is_none().then_some(unscheduled)));
+    let status = backups
+        .as_ref()
+        .zip(handle.cluster_id())
+        .map(|(backups, id)| backups.status(id, handle.node_id()));
+    let backup = status.and_then(|status| backup(&status, unix_ms()));
+    let backup = backup.map(|(title, message, since)| {
+        let mut problem = Problem::new(ProblemKind::BACKUPS, message);
+        (problem.details.title, problem.details.since) = (Some(title.to_owned()), since);
+        problem
+    });
+    report(ProblemKind::BACKUPS, Vec::from_iter(backup));
+}
+
+/// Returns the title, the message and the start of a node's problem with its scheduled backups.
+fn backup(status: &BackupStatus, now: u64) -> Option<(&'static str, String, Option<u64>)> {
+    if let Some(failure) = &status.failure {
+        return Some((
+            "The last backup failed",
+            format!("the last backup failed: {}", failure.reason),
+            Some(failure.at),
+        ));
+    }
+    let saved_at = status.snapshots.first()?.saved_at.unsigned_abs();
+    let due_at = saved_at + 2 * status.interval_ms + BACKUP_ALLOWANCE_MS;
+    (due_at < now).then(|| {
+        (
+            "The newest backup is stale",
+            format!("the newest backup is from {}", timestamp(saved_at)),
+            Some(due_at),
+        )
+    })
+}
