@@ -8,6 +8,7 @@ pub use crate::description::{
 };
 pub use crate::keys::kinds::row_kind;
 pub use crate::query::formation_settings::formation_settings;
+pub use crate::record::presence::PRESENCE_ACTOR;
 pub use crate::record::response::{with_response, without_response};
 
 /// The cluster version since which a sink can have the option `deletion_reasons`.

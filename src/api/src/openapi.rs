@@ -92,6 +92,10 @@ pub(super) fn render(document: &Document) -> String {
     });
     value["components"]["schemas"]["Problem"]["properties"][RequiredApproval::FIELD] =
         json!({ "$ref": "#/components/schemas/RequiredApproval" });
+    value["components"]["schemas"]["SinkView"]["properties"]["destination_kind"] = json!({
+        "type": "string",
+        "description": "The kind of the destination in lower case. Unlike `sink_type`, it tells `s3` from `file`.",
+    });
     let paths = value["paths"].as_object_mut().map(std::mem::take).unwrap_or_default();
     let completed = paths.into_iter().map(|(path, mut item)| {
         for (method, operation) in item.as_object_mut().into_iter().flatten() {

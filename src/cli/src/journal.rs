@@ -8,6 +8,7 @@ use peat_gateway_api_types::exact_json::ExactJson;
 use peat_gateway_api_types::query::JournalQuery;
 use peat_gateway_client::{Error, Response, requests};
 use peat_gateway_config::Process;
+use peat_gateway_state::internal::PRESENCE_ACTOR;
 use serde_json::Value;
 
 use super::fields::{columns, field, items};
@@ -161,8 +162,13 @@ fn line(format: Format, event: &Value, exact: &ExactJson) -> String {
     match format {
         Format::Json => format!("{exact}\n"),
         Format::Table => {
-            let cells: Vec<String> =
-                COLUMNS.iter().map(|(_, pointer)| output::table_cell(event, pointer)).collect();
+            // The journal stores a presence event as a snapshot by a reserved actor.
+            let is_presence = event["actor_id"] == PRESENCE_ACTOR;
+            let cell = |(_, pointer): &Column| match *pointer {
+                "/kind" if is_presence => "presence".to_owned(),
+                _ => output::table_cell(event, pointer),
+            };
+            let cells: Vec<String> = COLUMNS.iter().map(cell).collect();
             format!("{}\n", cells.join("  "))
         }
     }

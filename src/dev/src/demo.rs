@@ -287,6 +287,7 @@ fn gateway_nodes(
     let cluster = harness::Plan::new(members, sink)
         .with("PEAT_CLUSTER_TOKEN_FILE", secrets.cluster_token)
         .with("PEAT_KEK_FILE", secrets.kek)
+        .with("PEAT_BACKUP_DIR", directory.path().join("backups"))
         .with_peer_tls(&secrets.tls)
         .without_load_balancer();
     let define = |(member, environment): (&Member, Environment)| {

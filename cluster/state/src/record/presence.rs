@@ -9,7 +9,7 @@ pub const CONTACT_INTERVAL_MS_MIN: u64 = 10_000;
 /// The number of hours for which a device's contacts are kept.
 pub const CONTACT_HOURS: u64 = 7 * 24;
 /// The actor of presence events. The snapshots of documents have none, so a device can't forge it.
-pub(crate) const PRESENCE_ACTOR: &str = "peat-gateway:presence";
+pub const PRESENCE_ACTOR: &str = "peat-gateway:presence";
 
 /// Whether a device is in contact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

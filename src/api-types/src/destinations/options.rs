@@ -69,6 +69,11 @@ impl SinkOptions {
         Self::read(stored).unwrap_or_default()
     }
 
+    /// Returns the true kind of a stored destination in lower case, such as `s3` for a `File` sink with a bucket.
+    pub fn destination_kind(stored: &SinkKind) -> String {
+        Self::of(stored).s3.map_or_else(|| stored.name().to_lowercase(), |_| "s3".to_owned())
+    }
+
     /// Whether these options differ from `other` at most in what events contain and in how repairs start.
     pub fn has_destination_of(&self, other: &Self) -> bool {
         let Self { keep_fields, omit_before, confirm_repairs, presence, deletion_reasons, .. } =

@@ -150,6 +150,10 @@ pub struct SinkResource {
     pub org_id: String,
     /// The destination, as JSON because a newer gateway may have settings that this build doesn't know.
     pub sink_type: Value,
+    /// The kind of the destination in lower case. Unlike `sink_type`, it tells `s3` from `file`. Empty from an earlier
+    /// release.
+    #[serde(default)]
+    pub destination_kind: String,
     /// All other settings.
     #[serde(flatten)]
     pub spec: SinkSpec,
@@ -171,6 +175,7 @@ impl SinkResource {
     pub fn new(sink: Sink, sink_type: Value) -> Self {
         Self {
             spec: SinkSpec::from(&sink),
+            destination_kind: SinkOptions::destination_kind(&sink.sink_type),
             sink_id: sink.sink_id.as_str().to_owned(),
             org_id: sink.org_id.as_str().to_owned(),
             sink_type,

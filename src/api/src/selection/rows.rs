@@ -115,10 +115,9 @@ impl Row for SinkRow {
     }
 
     fn texts(&self) -> Vec<&str> {
-        let SinkResource { sink_type, spec, sink_id, .. } = &self.sink;
-        let kind = sink_type.as_object().and_then(|kinds| kinds.keys().next());
+        let SinkResource { destination_kind, spec, sink_id, .. } = &self.sink;
         let id = if spec.name.is_none() { sink_id.as_str() } else { "" };
-        vec![self.name.as_str(), id, kind.map_or("", String::as_str)]
+        vec![self.name.as_str(), id, destination_kind]
     }
 }
 

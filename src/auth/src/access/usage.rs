@@ -6,15 +6,19 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::problems::{Problem, ProblemKind};
-use peat_gateway_state::command::ChangeAccess;
+use peat_gateway_state::command::{ChangeAccess, ChangeLifecycle, LIFECYCLE_FROM};
 use peat_gateway_state::ids::ScopedId;
-use peat_gateway_state::record::{Role, RoleBinding};
+use peat_gateway_state::record::{Person, Role, RoleBinding};
 use peat_gateway_state::{Actor, Envelope, query};
 
-use super::{Authenticator, Caller, SignedIn};
+use super::{Authenticator, Caller, Credential, SignedIn};
+use crate::Error;
+use crate::store::Store;
 
 /// Minimum interval between updates of a session's or API token's last-used time, in ms.
 const UPDATE_INTERVAL_MS: u64 = 5 * 60_000;
+/// Maximum number of people who are remembered to have an account. Beyond it, each is looked up again.
+const KNOWN_PEOPLE_MAX: usize = 10_000;
 /// How long a node reports a use of the admin token as a problem, in ms.
 const NOTICE_MS: u64 = 3_600_000;
 
@@ -31,6 +35,8 @@ pub(crate) struct Usage {
     in_flight: Mutex<BTreeSet<ScopedId>>,
     /// Unix time in ms at which this node last accepted the admin token.
     admin_token_used_at: AtomicU64,
+    /// The holders of access tokens who are known to have an account.
+    known_people: Mutex<BTreeSet<String>>,
 }
 
 impl Usage {
@@ -51,6 +57,7 @@ impl Authenticator {
             (_, Some(SignedIn::ApiToken(token))) if token.last_used_at.is_none_or(is_old) => {
                 self.write_use(caller, &token.id, ChangeAccess::NoteTokenUse);
             }
+            (_, Some(SignedIn::Person(person))) => self.create_account(caller, person),
             _ => {}
         }
         if let Some(session) = caller.named().and_then(|named| named.session.as_ref())
@@ -59,6 +66,42 @@ impl Authenticator {
         {
             self.write_use(caller, &session.id, ChangeAccess::NoteSessionUse);
         }
+    }
+
+    /// Creates the account of somebody who only ever presents access tokens, such as a service account. Without one,
+    /// `scim unmatched` couldn't warn that a directory will deny them.
+    fn create_account(&self, caller: &Caller, person: &Person) {
+        let credential =
+            caller.named().filter(|named| !named.grants.is_empty()).map(|named| &named.credential);
+        let Some(Credential::AccessToken { issued_at, .. }) = credential else { return };
+        let (this, id) = (self.clone(), person.id().to_string());
+        let mut known = self.usage.known_people.lock().unwrap_or_else(PoisonError::into_inner);
+        if known.len() >= KNOWN_PEOPLE_MAX {
+            known.clear();
+        }
+        if self.store.cluster_version() < LIFECYCLE_FROM || !known.insert(id.clone()) {
+            return;
+        }
+        let (person, at) = (person.clone(), issued_at.unwrap_or_else(unix_ms));
+        let create = async move |store: &Store| {
+            if query::account(
+                store.read_local().await?.reader(),
+                &person.provider,
+                &person.subject,
+            )?
+            .is_none()
+            {
+                let confirm = ChangeLifecycle::Confirm { person, at };
+                store.propose_envelope(&Envelope::new(store.node_actor(), confirm.into())).await?;
+            }
+            Ok::<_, Error>(())
+        };
+        tokio::spawn(async move {
+            if let Err(error) = create(&this.store).await {
+                tracing::debug!(%error, id, "failed to create an account; will retry on its next request");
+                this.usage.known_people.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+            }
+        });
     }
 
     /// Proposes the update in the background, because the request must be served even without a quorum.

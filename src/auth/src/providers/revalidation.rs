@@ -103,7 +103,7 @@ impl Providers {
         let snapshot = self.store.read_linearizable(0).await?;
         let state = snapshot.reader();
         let Some(Session {
-            holder: Holder::Person { person, .. },
+            holder: Holder::Person { person, provider_session },
             basis: Some(basis),
             created_at,
             ..
@@ -114,6 +114,11 @@ impl Providers {
         let provider = self.cache.for_people(&snapshot, &person.provider.to_string())?;
         let stored = query::session_secret(state, &id)?.filter(|_| basis.can_revalidate);
         let is_provisioned = Membership::of(state, &person, unix_ms())?.is_current();
+        // A provider that has no ID for a sign-in may keep only one refresh token per user, as Dex does.
+        let successor = match provider_session {
+            None => newest_session(state, &person, created_at)?,
+            Some(_) => None,
+        };
         drop(snapshot);
         let (Some(provider), Some(stored)) = (provider, stored) else {
             let why =
@@ -133,16 +138,38 @@ impl Providers {
         let consulted = async {
             let old = self.decrypt_session_secret(&id, &stored).await?;
             has_expired = old.has_expired();
-            self.consult(&provider, (&id, stored.record_version), old, &mut secret).await
+            if old.is_displaced {
+                return Ok(Consulted::Displaced);
+            }
+            let displaced = old.displaced();
+            match self.consult(&provider, (&id, stored.record_version), old, &mut secret).await {
+                Err(error)
+                    if error.kind == Kind::Unauthenticated
+                        && displaced.is_displaced
+                        && successor
+                            .as_ref()
+                            .is_some_and(|one| one.created_at >= basis.validated_at) =>
+                {
+                    let version = stored.record_version + 1;
+                    secret = Some(self.encrypt_session_secret(&id, version, &displaced).await?);
+                    Ok(Consulted::Displaced)
+                }
+                result => result.map(|verified| Consulted::Provider(verified.map(Box::new))),
+            }
         };
         let consulted = consulted.await;
         let confirmed = match consulted {
-            Ok(Some(verified)) => self.same_person(&person, verified).await,
-            Ok(None) if new.trust != basis.trust => Err(credential_rejected(
+            Ok(Consulted::Displaced) => {
+                // The session ends with its successor, which says nothing about the person.
+                has_expired = true;
+                follow(successor, &mut new, policy.interval_ms)
+            }
+            Ok(Consulted::Provider(Some(verified))) => self.same_person(&person, *verified).await,
+            Ok(Consulted::Provider(None)) if new.trust != basis.trust => Err(credential_rejected(
                 "the provider returned no ID token to check against its new settings",
             )),
             // The account exists, but its groups are unknown.
-            Ok(None) => {
+            Ok(Consulted::Provider(None)) => {
                 let end = created_at.saturating_add(policy.session_unverified_ms);
                 new.ends_at = basis.ends_at.or_else(|| (!is_provisioned).then_some(end));
                 Ok(person)
@@ -266,4 +293,48 @@ fn schedule(state: &dyn Reader, policy: Revalidation) -> Result<Vec<Scheduled>, 
     }
     scheduled.sort_by_key(|session| session.due_at);
     Ok(scheduled)
+}
+
+/// Who has confirmed a session's holder.
+enum Consulted {
+    /// The provider, perhaps without describing the person.
+    Provider(Option<Box<VerifiedIdentity>>),
+    /// Nobody, because a later sign-in of the same person has replaced the session's refresh token.
+    Displaced,
+}
+
+/// Returns a person's newest session that began after `after`, if the provider can revalidate it.
+fn newest_session(
+    state: &dyn Reader,
+    person: &Person,
+    after: u64,
+) -> Result<Option<Session>, Error> {
+    let mut sessions = query::sessions_of_person(state, &person.id())?;
+    sessions.retain(|one| {
+        one.created_at > after && one.basis.as_ref().is_some_and(|basis| basis.can_revalidate)
+    });
+    Ok(sessions.into_iter().max_by_key(|one| one.created_at))
+}
+
+/// Confirms a displaced session with what the provider has recently said about its successor.
+fn follow(
+    successor: Option<Session>,
+    new: &mut SessionBasis,
+    interval_ms: u64,
+) -> Result<Person, Error> {
+    let Some(Session { holder: Holder::Person { person, .. }, basis: Some(basis), .. }) = successor
+    else {
+        return Err(credential_rejected(
+            "the later session that had replaced its refresh token has ended",
+        ));
+    };
+    if basis.trust != new.trust
+        || basis.validated_at.saturating_add(2 * interval_ms) < new.validated_at
+    {
+        let detail =
+            "the later session that has replaced its refresh token hasn't been revalidated yet";
+        return Err(Error::new(Kind::Unavailable, "unavailable", detail));
+    }
+    new.ends_at = new.ends_at.into_iter().chain(basis.ends_at).min();
+    Ok(person)
 }

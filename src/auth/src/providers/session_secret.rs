@@ -27,12 +27,32 @@ pub(super) struct SessionSecret {
     id_token: Option<String>,
     /// The certificates in base64, leaf first.
     chain: Vec<String>,
+    /// Whether a later sign-in of the same person has invalidated the refresh token.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_displaced: bool,
 }
 
 impl SessionSecret {
+    /// Returns the secret as it is once a later sign-in has replaced its refresh token, if it has one.
+    pub(super) fn displaced(&self) -> Self {
+        Self {
+            refresh_token: self.refresh_token.clone(),
+            refresh_expires_at: self.refresh_expires_at,
+            id_token: self.id_token.clone(),
+            chain: self.chain.clone(),
+            is_displaced: self.refresh_token.is_some(),
+        }
+    }
+
     pub(super) fn of_chain(chain: &[CertificateDer<'_>]) -> Self {
         let chain = chain.iter().map(|certificate| STANDARD.encode(certificate)).collect();
-        Self { refresh_token: None, refresh_expires_at: None, id_token: None, chain }
+        Self {
+            is_displaced: false,
+            refresh_token: None,
+            refresh_expires_at: None,
+            id_token: None,
+            chain,
+        }
     }
 
     /// Takes over the tokens that the provider issued, and keeps the others.

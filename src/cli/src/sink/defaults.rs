@@ -15,6 +15,7 @@ pub(super) fn fill_in(sink: &mut Value) {
     let effective = SinkType::deserialize(given).map_or_else(|_| given.clone(), with_defaults);
     sink["settings"] =
         effective.as_object().and_then(|kinds| kinds.values().next()).cloned().into();
+    name_bucket(sink);
     let has = |pointer: &str| sink.pointer(pointer).is_some();
     let replaced = [
         ("compression", has("/options/kafka/zstd")),
@@ -35,6 +36,14 @@ pub(super) fn fill_in_name(sink: &mut Value) {
     let id = field!(SinkView: sink_id).decode(sink).unwrap_or_default();
     let shown = sink_name(name.json(sink).as_str(), &id);
     sink[name.name()] = shown.into();
+}
+
+/// Shows a sink with a bucket as one. The API's `sink_type` calls it a file sink.
+pub(super) fn name_bucket(sink: &mut Value) {
+    let text = |pointer| sink.pointer(pointer).and_then(Value::as_str);
+    if let Some((bucket, folder)) = text("/options/s3/url").zip(text("/sink_type/File/name")) {
+        sink[field!(SinkView: sink_type).name()] = format!("s3 {bucket} {folder}").into();
+    }
 }
 
 fn with_defaults(mut sink_type: SinkType) -> Value {

@@ -340,6 +340,7 @@ async fn list(
     }
     if context.format == Format::Table {
         sinks.iter_mut().for_each(defaults::fill_in_name);
+        sinks.iter_mut().for_each(defaults::name_bucket);
     }
     Ok(sinks)
 }

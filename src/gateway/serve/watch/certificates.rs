@@ -16,7 +16,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// With many formations, the pause is this multiple of the time that a check takes, up to the maximum.
 const IDLE_FACTOR: u32 = 200;
 const INTERVAL_MAX: Duration = Duration::from_secs(60);
-/// How long before its expiration a certificate can be a problem (7 days).
+/// How long before its expiration a certificate is a problem, in ms (7 days).
 const WARNING_MS: u64 = 7 * 86_400_000;
 /// Maximum number of certificates per formation that are examined, in the order of their expiration.
 const CERTIFICATES_MAX: usize = 1000;

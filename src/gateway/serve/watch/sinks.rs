@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use peat_gateway_api_types::SinkOptions;
 use peat_gateway_cdc::SinkState;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::Periodic;
@@ -33,6 +34,7 @@ type SinkSample = (Sink, Cursor, u64, Option<String>);
 /// Keeps metrics and problems up to date for as long as it is polled.
 pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
     let mut names = Series::register(&registry, &catalog::SINK_INFO);
+    let mut destinations = Series::register(&registry, &catalog::SINK_DESTINATION);
     let mut states = Series::register(&registry, &catalog::SINK_STATE);
     let mut totals = Series::register(&registry, &catalog::SINKS_BY_STATE);
     let mut behind = Series::register(&registry, &catalog::SINK_BEHIND_EVENTS);
@@ -44,6 +46,10 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
             let [org, id] = ids(sink);
             let name = sink.name.as_ref().unwrap_or(&id).clone();
             ([org, id, name, sink.sink_type.name().to_owned()], 1)
+        }));
+        destinations.replace(sinks.iter().map(|(sink, ..)| {
+            let [org, id] = ids(sink);
+            ([org, id, SinkOptions::destination_kind(&sink.sink_type)], 1)
         }));
         states.replace(sinks.iter().map(|(sink, cursor, ..)| {
             let [org, id] = ids(sink);

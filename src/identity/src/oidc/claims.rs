@@ -137,7 +137,11 @@ impl VerifiedClaims {
         let name = name(&claims, settings)
             .or(fallback)
             .map_or_else(|| format!("{SUBJECT_PREFIX}{subject}"), str::to_owned);
-        let groups = texts(groups(&claims, settings)).map(str::to_owned).collect();
+        let groups = match groups(&claims, settings) {
+            // Zitadel sends an object that has a key for each role.
+            Some(Value::Object(roles)) => roles.keys().cloned().collect(),
+            other => texts(other).map(str::to_owned).collect(),
+        };
         Ok(Identity { subject, name, groups, claims, proof_hash, valid_until_ms })
     }
 }

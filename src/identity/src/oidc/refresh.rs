@@ -50,11 +50,22 @@ impl Checker {
             let shown = super::claims::quoted(&code.replace(refresh_token, "…"));
             let why = format!("the provider rejected the session's refresh token with {shown}");
             match code.as_str() {
-                "temporarily_unavailable" | "server_error" | "" => Error::Unavailable(why),
+                // Dex reports a revoked token as `invalid_request`, and Ory as `token_inactive`.
+                "invalid_grant"
+                | "invalid_token"
+                | "invalid_request"
+                | "invalid_scope"
+                | "expired_token"
+                | "token_inactive"
+                | "access_denied"
+                | "login_required"
+                | "interaction_required"
+                | "consent_required" => Error::Refused(why),
                 "invalid_client" | "unauthorized_client" | "unsupported_grant_type" => {
                     Error::Misconfigured(why)
                 }
-                _ => Error::Refused(why),
+                // A proxy in front of the provider has its own errors, which say nothing about the person.
+                _ => Error::Unavailable(why),
             }
         })?;
         let tokens = Tokens::of(&response);

@@ -101,6 +101,8 @@ catalog! { DATA:
             "1 while an organization exceeds its history size limit and no more history can be trimmed.";
     }
     "Sinks" {
+        SINK_DESTINATION = GAUGE "peat_sink_destination_info" [org, sink, kind] SINKS,
+            "Always 1. Maps a sink's ID to the kind of its destination, which tells s3 from file.";
         SINK_INFO = GAUGE "peat_sink_info" [org, sink, name, type] SINKS,
             "Always 1. Maps a sink's ID to its name and type. The name of an unnamed sink is its ID.";
         SINK_STATE = GAUGE "peat_sink_state" [org, sink, state] SINKS,
