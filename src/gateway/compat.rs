@@ -16,6 +16,7 @@ pub use peat_gateway_observer as mesh;
 
 /// What [`crate::cli`] re-exports.
 pub(crate) mod cli_exports {
+    #[expect(deprecated, reason = "released names")]
     pub use peat_gateway_cli::{
         Answer, Call, CallError, Client, Connection, Exit, Failure, Format, STREAM_STALL_TIMEOUT,
         Session, Streamed, chain, parse_and_run, tool,

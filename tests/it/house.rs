@@ -133,10 +133,11 @@ fn dependencies_point_one_way() {
         assert!(!reachable(package).contains("rocksdb"), "{package} has to build RocksDB");
     }
     assert!(!reachable("auth").contains("peat-gateway-cdc"), "access control depends on sinks");
+    assert!(!reachable("service").contains("peat-gateway-auth"), "the base depends on use cases");
     // A change to the server must not rebuild its clients.
     for client in ["cli", "dev", "mesh-node"] {
         let used = reachable(client);
-        for server in ["api", "auth", "cdc", "control", "ingress", "observer"] {
+        for server in ["api", "auth", "cdc", "control", "ingress", "observer", "service"] {
             assert!(
                 !used.contains(&format!("peat-gateway-{server}")),
                 "{client} depends on {server}"
@@ -167,7 +168,7 @@ fn naming(folder: &str, texts: &[&str]) -> Vec<PathBuf> {
 fn api_types_limits_and_rejection_counts_are_independent_of_http() {
     let http = naming("src/api/src/convert", &["axum", "hyper::", "hyper_util", "tower::"]);
     assert!(http.is_empty(), "conversions must not depend on HTTP: {http:#?}");
-    for server in ["src/auth/src", "src/cdc/src", "src/control/src"] {
+    for server in ["src/auth/src", "src/cdc/src", "src/control/src", "src/service/src"] {
         let mut schemas = naming(server, &["ToSchema"]);
         schemas.retain(|path| !path.iter().any(|part| part == "compat"));
         assert!(schemas.is_empty(), "API types belong in src/api-types: {schemas:#?}");
@@ -228,7 +229,7 @@ fn error_codes_in(path: &Path) -> Vec<String> {
     let lines = text.lines().take_while(|line| *line != "mod tests {");
     let source: String = lines.flat_map(str::split_whitespace).collect();
     let mut openings = vec!["(Kind::", "Error::field(", "map_err(invalid_id("];
-    if path.ends_with("auth/src/error.rs") {
+    if path.ends_with("service/src/error.rs") {
         openings.push("=>");
     } else if path.ends_with("src/membership.rs") {
         openings.push(":&str=");
@@ -249,7 +250,7 @@ fn error_codes_in(path: &Path) -> Vec<String> {
 
 #[test]
 fn every_error_code_has_a_row_in_the_reference() {
-    let mut codes: BTreeSet<String> = ["src/api", "src/auth", "src/control"]
+    let mut codes: BTreeSet<String> = ["src/api", "src/auth", "src/control", "src/service"]
         .iter()
         .flat_map(|folder| files(&root().join(folder), "rs"))
         .chain([root().join("cluster/src/membership.rs")])

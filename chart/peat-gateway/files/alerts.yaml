@@ -358,4 +358,4 @@ groups:
         annotations:
           summary: "Problems of the kind {{ $labels.kind }}: {{ $value }}."
           description: "`peat-gateway problems` shows the cause and the remedy of each."
-          runbook_url: "RUNBOOK#problems-and-notifiers"
+          runbook_url: "RUNBOOK#another-problem"

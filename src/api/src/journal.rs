@@ -23,7 +23,7 @@ use super::paging::page_limit;
 use super::problem::Failure;
 use super::request::{Ids, ReadRequest, last_event_id};
 use super::response::{ApiResponse, HandlerResult};
-use crate::convert::journal::event_view;
+use crate::convert::journal::{NamedEvent, event_view};
 
 /// Interval between keep-alive comments on an idle stream, so that proxies keep it open.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
@@ -44,7 +44,7 @@ async fn get_journal(
     State(api): State<Api>,
     Ids(org): Ids<String>,
     request: ReadRequest<JournalQuery>,
-) -> HandlerResult<Vec<EventView>> {
+) -> HandlerResult<Vec<NamedEvent>> {
     let JournalQuery { after, limit } = request.parameters;
     let (after, limit) = (after.unwrap_or_default(), page_limit(limit)?);
     let reply = api.service.journal.read(&request.call, &org, after, limit).await?;

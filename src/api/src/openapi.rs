@@ -96,6 +96,10 @@ pub(super) fn render(document: &Document) -> String {
         "type": "string",
         "description": "The kind of the destination in lower case. Unlike `sink_type`, it tells `s3` from `file`.",
     });
+    value["components"]["schemas"]["EventView"]["properties"]["event_type"] = json!({
+        "type": "string",
+        "description": "`presence` for an event about a device, whose `kind` is `snapshot`. Absent for the events of documents.",
+    });
     let paths = value["paths"].as_object_mut().map(std::mem::take).unwrap_or_default();
     let completed = paths.into_iter().map(|(path, mut item)| {
         for (method, operation) in item.as_object_mut().into_iter().flatten() {

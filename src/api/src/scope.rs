@@ -40,7 +40,9 @@ pub(super) fn also_for_cluster(noun: &str, routes: UtoipaMethodRouter<Api>) -> O
     let (schemas, mut paths, handlers) = routes.clone();
     for (path, mut item) in std::mem::take(&mut paths.paths) {
         for operation in
-            [&mut item.get, &mut item.post, &mut item.put, &mut item.delete].into_iter().flatten()
+            [&mut item.get, &mut item.post, &mut item.put, &mut item.patch, &mut item.delete]
+                .into_iter()
+                .flatten()
         {
             operation.operation_id = operation
                 .operation_id

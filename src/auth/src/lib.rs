@@ -1,45 +1,31 @@
-//! The lower half of the service layer: who is calling, what they may do, and the store that use cases go through.
+//! Authentication: turns a credential into a caller, and manages the roles, tokens and providers behind that.
 //!
 //! ```text
-//!   credential ──► providers, access ──► Call ──► a use case ──► Store ──► two-person rule ──► Cluster
+//!   credential ──► providers, access ──► Call ──► a use case
 //!                          │                          │
 //!                          └───────── denied ─────────┴──► rejections ──► audit log
 //! ```
 //!
-//! `peat-gateway-control` builds the use cases for tenants and sinks on this crate, which knows nothing about
-//! delivery or enrollment. The hidden modules exist only for `peat-gateway-control`.
+//! This crate knows nothing about delivery or enrollment. It builds on `peat-gateway-service`, whose released names it
+//! re-exports. The hidden modules exist only for `peat-gateway-control`.
 
 pub mod access;
-mod call;
-pub mod cluster;
 mod compat;
-#[doc(hidden)]
-pub mod cpu_pool;
-mod error;
-#[doc(hidden)]
-pub mod formation_ref;
-pub mod internal;
-#[cfg(any(test, feature = "test-support"))]
-pub mod memory;
 pub mod providers;
 pub mod rejections;
 #[doc(hidden)]
 pub mod resources;
 #[doc(hidden)]
 pub mod retention;
-#[doc(hidden)]
-pub mod store;
-
-use std::time::Duration;
 
 pub use access::{Caller, Operation, Resource};
-pub use call::{Call, Page, Reply};
 pub use cluster::{Cluster, ProbeError, Snapshot, SnapshotSource};
-pub use error::{Error, Kind};
 use formation_ref::{existing_organization, org_id};
+#[cfg(any(test, feature = "test-support"))]
+pub use peat_gateway_service::internal::memory;
+pub use peat_gateway_service::internal::{
+    Call, Error, Kind, PROPOSAL_TIMEOUT, Page, READ_TIMEOUT, Reply, cluster,
+};
+#[doc(hidden)]
+pub use peat_gateway_service::internal::{cpu_pool, formation_ref, store};
 use store::{seal_domain, unexpected};
-
-/// Timeout for a proposal, after which its outcome is unknown.
-pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a read waits for its index before failing as unavailable.
-pub const READ_TIMEOUT: Duration = Duration::from_secs(5);

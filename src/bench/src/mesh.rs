@@ -129,7 +129,7 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
     }
     let peat_mesh =
         PeatMesh { pushes: true, failures_max: DEVICE_FAILURES_MAX, ..PeatMesh::default() };
-    for (name, habits) in [
+    for (name, profile) in [
         ("mesh/hour/gentle", PeerProfile::Gentle),
         ("mesh/hour/peat-mesh-0.6", PeerProfile::PeatMesh(peat_mesh)),
     ] {
@@ -137,7 +137,7 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
             continue;
         }
         eprintln!("{name}: an hour of changes");
-        let [first, last] = hour(parameters, &directory.join("hour"), habits).await?;
+        let [first, last] = hour(parameters, &directory.join("hour"), profile).await?;
         rows.push(row(name, "µs", &[last], &[first], Some(GROWTH_MAX))?);
     }
     Ok(rows)
@@ -173,22 +173,22 @@ fn row(
 /// Starts three nodes whose formation dials one mesh node, and that node.
 async fn start(
     directory: &Path,
-    habits: PeerProfile,
+    profile: PeerProfile,
 ) -> anyhow::Result<(Cluster, Credentials, MeshNode)> {
     let mut cluster = gateway::start(directory, 0).await?;
     let bind = ([127, 0, 0, 1], free_ports(1)?[0]).into();
     let credentials = prepare(&mut cluster, bind).await?;
     let mut config = NodeConfig::new("unit", "field", credentials.formation_secret().clone());
     config.bind = bind;
-    config.habits = habits;
+    config.habits = profile;
     let node = MeshNode::start(config).await.context("could not start the mesh node")?;
     connected(&mut cluster, &node).await?;
     Ok((cluster, credentials, node))
 }
 
 async fn reconnect(parameters: MeshParameters, directory: &Path) -> anyhow::Result<Reconnection> {
-    let habits = PeerProfile::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
-    let (mut cluster, credentials, mut node) = start(directory, habits).await?;
+    let profile = PeerProfile::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
+    let (mut cluster, credentials, mut node) = start(directory, profile).await?;
     node.set_online(false).await?;
     let mut tracker = DeliveryTracker::new(directory.join("sinks"));
     tracker.write_new(&node, "messages", parameters.documents)?;
@@ -213,7 +213,7 @@ async fn reconnect(parameters: MeshParameters, directory: &Path) -> anyhow::Resu
     let secret = credentials.formation_secret().clone();
     let mut config = NodeConfig::new("second", "field", secret);
     config.peers = vec![node.address()];
-    config.habits = habits;
+    config.habits = profile;
     let second = MeshNode::start(config).await.context("could not start a second mesh node")?;
     let started = Instant::now();
     while second.status().documents < parameters.documents && started.elapsed() < parameters.second
@@ -236,9 +236,9 @@ async fn reconnect(parameters: MeshParameters, directory: &Path) -> anyhow::Resu
 async fn hour(
     parameters: MeshParameters,
     directory: &Path,
-    habits: PeerProfile,
+    profile: PeerProfile,
 ) -> anyhow::Result<[f64; 2]> {
-    let (mut cluster, _, node) = start(directory, habits).await?;
+    let (mut cluster, _, node) = start(directory, profile).await?;
     let workload = Workload {
         seed: 1,
         writes_per_second: parameters.changes_per_second,

@@ -1,5 +1,7 @@
 //! The untyped client that earlier releases exported, as wrappers around [`peat_gateway_client`].
 
+#![expect(deprecated, reason = "these are the conversions of the deprecated types")]
+
 use std::fmt;
 use std::time::Duration;
 
@@ -20,6 +22,7 @@ pub const STREAM_STALL_TIMEOUT: Duration = peat_gateway_client::STREAM_STALL_TIM
 /// The former [`Error`], which also had an exit code.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
+#[deprecated = "use `peat_gateway_client`"]
 pub enum CallError {
     Usage(String),
     Unreachable { urls: String, reason: String },
@@ -74,6 +77,7 @@ impl From<CallError> for crate::Failure {
 /// The former [`Response`].
 #[doc(hidden)]
 #[derive(Clone, Debug)]
+#[deprecated = "use `peat_gateway_client`"]
 pub struct Answer {
     pub body: Value,
     pub next: Option<String>,
@@ -94,6 +98,7 @@ impl Answer {
 /// The former [`Request`].
 #[doc(hidden)]
 #[derive(Clone, Debug)]
+#[deprecated = "use `peat_gateway_client`"]
 pub struct Call {
     method: Method,
     segments: Vec<String>,
@@ -149,6 +154,7 @@ impl Call {
 
 /// The former [`Stream`].
 #[doc(hidden)]
+#[deprecated = "use `peat_gateway_client`"]
 pub struct Streamed(Stream);
 
 impl Streamed {
@@ -161,6 +167,7 @@ impl Streamed {
 /// The former [`peat_gateway_client::Client`], which doesn't retry.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
+#[deprecated = "use `peat_gateway_client`"]
 pub struct Client(peat_gateway_client::Client);
 
 impl Client {
@@ -213,6 +220,7 @@ impl Client {
 
 /// The former [`Context`].
 #[doc(hidden)]
+#[deprecated = "use `peat_gateway_client`"]
 pub struct Session {
     pub client: Client,
     pub format: Format,

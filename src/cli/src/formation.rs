@@ -17,10 +17,11 @@ use peat_gateway_client::{Error, requests};
 use peat_gateway_config::{Process, path_argument};
 use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
 use peat_gateway_host::saved_text::decode;
-use serde_json::json;
+use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::confirm::Confirm;
+use super::declarative::show;
 use super::fields::{columns, field};
 use super::input::one_of;
 use super::names::FormationArgument;
@@ -348,7 +349,13 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             spec.shared_port = shared_port.then_some(true);
             specs::create_formation(org, &spec)
         }
-        Verb::Get { app } => specs::get_formation(org, app.id()),
+        Verb::Get { app } => {
+            print(
+                &context,
+                context.client.send(specs::get_formation(org, app.id())).await?.json(),
+            )?;
+            return show::formation_settings(&context, org, &app.id()).await;
+        }
         Verb::Update { target, policy, peers, enrollment, confirm } => {
             let mesh_access = enrollment.mesh_access;
             let preview = requests::list_affected_devices(org, target.app.id())
@@ -372,11 +379,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
     };
     let formation = context.client.send(request).await?.into_json();
-    context.print_record(&[COLUMNS, DETAIL_COLUMNS].concat(), &formation)?;
-    // Written to standard error, so that a script that discards or parses the output shows them too.
-    for warning in field!(FormationView: warnings).items(&formation) {
-        eprintln!("warning: {}", output::full_cell(Some(warning)));
-    }
+    print(&context, &formation)?;
     match created {
         Some((app, true)) => drop(
             context
@@ -389,6 +392,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
              `peat-gateway formation policy preset {app} --org {org}`."
         ),
         _ => {}
+    }
+    Ok(())
+}
+
+fn print(context: &Context, formation: &Value) -> Result<(), Failure> {
+    context.print_record(&[COLUMNS, DETAIL_COLUMNS].concat(), formation)?;
+    // Written to standard error, so that a script that discards or parses the output shows them too.
+    for warning in field!(FormationView: warnings).items(formation) {
+        eprintln!("warning: {}", output::full_cell(Some(warning)));
     }
     Ok(())
 }

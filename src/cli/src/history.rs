@@ -50,12 +50,22 @@ pub(crate) async fn show(context: &Context, org: &str) -> Result<(), Failure> {
 pub(crate) async fn set_retention(
     context: &Context,
     org: &str,
-    retention: HistoryRetentionBody,
+    (mut retention, merges): (HistoryRetentionBody, bool),
     if_match: Option<u64>,
     is_confirmed: bool,
 ) -> Result<(), Failure> {
     let history = context.client.send(requests::get_history(org)).await?.into_json();
     let current = field!(HistoryView: retention).decode(&history).flatten();
+    let old = current.unwrap_or_default();
+    let merged = HistoryRetentionBody {
+        max_age_ms: retention.max_age_ms.or(old.max_age_ms),
+        max_bytes: retention.max_bytes.or(old.max_bytes),
+    };
+    if merges {
+        retention = merged;
+    } else if merged != retention {
+        eprintln!("warning: this removes the limit that it omits; to keep it, add --merge");
+    }
     if retention.is_stricter_than(current.as_ref()) {
         eprintln!("{}", warning(org, retention));
         confirm::ask(is_confirmed)?;

@@ -8,7 +8,6 @@ use peat_gateway_api_types::exact_json::ExactJson;
 use peat_gateway_api_types::query::JournalQuery;
 use peat_gateway_client::{Error, Response, requests};
 use peat_gateway_config::Process;
-use peat_gateway_state::internal::PRESENCE_ACTOR;
 use serde_json::Value;
 
 use super::fields::{columns, field, items};
@@ -162,10 +161,10 @@ fn line(format: Format, event: &Value, exact: &ExactJson) -> String {
     match format {
         Format::Json => format!("{exact}\n"),
         Format::Table => {
-            // The journal stores a presence event as a snapshot by a reserved actor.
-            let is_presence = event["actor_id"] == PRESENCE_ACTOR;
             let cell = |(_, pointer): &Column| match *pointer {
-                "/kind" if is_presence => "presence".to_owned(),
+                "/kind" if event["event_type"].is_string() => {
+                    output::table_cell(event, "/event_type")
+                }
                 _ => output::table_cell(event, pointer),
             };
             let cells: Vec<String> = COLUMNS.iter().map(cell).collect();

@@ -75,6 +75,7 @@ use peat_gateway_console::exit_of;
 use peat_gateway_host::parent;
 
 #[doc(hidden)]
+#[expect(deprecated, reason = "released names")]
 pub use compat::{Answer, Call, CallError, Client, STREAM_STALL_TIMEOUT, Session, Streamed};
 pub use connection::{Connection, Context};
 pub use output::Format;
@@ -155,13 +156,13 @@ pub enum Command {
     SupportBundle(support_bundle::Arguments),
 }
 
-/// Further client commands. [`Command`] is exhaustive, so it can't get more variants.
+/// The commands that monitor devices and problems. [`Command`] is exhaustive, so it can't get them as variants.
 #[derive(Subcommand, Debug)]
 #[non_exhaustive]
 pub enum MonitoringCommand {
     /// See which devices are in contact, and set how often they are expected
     Device(device::Arguments),
-    /// List the current problems of organizations: silent devices, quotas, sinks and incomplete formations
+    /// List what needs attention in the cluster, its nodes and its organizations
     Problems(notifier::ProblemsArguments),
     /// Manage the webhooks that are told about problems and their resolution
     Notifier(notifier::Arguments),

@@ -65,13 +65,16 @@ enum Verb {
         /// Organization ID or display name
         org: String,
     },
-    /// Limit the document history, permanently deleting what exceeds a limit; an omitted limit is removed
+    /// Limit the document history, permanently deleting what exceeds a limit; an omitted limit is removed, unless you add --merge
     #[command(group(ArgGroup::new("limit").args(["max_age", "max_bytes"]).required(true).multiple(true)))]
     SetRetention {
         /// Organization ID or display name
         org: String,
         #[command(flatten)]
         limits: Limits,
+        /// Keep the limit that is omitted, instead of removing it
+        #[arg(long)]
+        merge: bool,
         /// Fail unless the current revision matches
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
@@ -170,8 +173,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             requests::update_organization(org, &patch).if_match(if_match)
         }
         Verb::History { org } => return history::show(&context, &org).await,
-        Verb::SetRetention { org, limits, if_match, yes } => {
-            return history::set_retention(&context, &org, limits.required()?, if_match, yes).await;
+        Verb::SetRetention { org, limits, merge, if_match, yes } => {
+            return history::set_retention(
+                &context,
+                &org,
+                (limits.required()?, merge),
+                if_match,
+                yes,
+            )
+            .await;
         }
         Verb::RemoveRetention { org, if_match } => {
             let request = requests::delete_history_retention(org).if_match(if_match);

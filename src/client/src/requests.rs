@@ -90,6 +90,7 @@ operations! {
     end_cluster_audit_forwarding(): DELETE "/cluster/audit/forwarding" => ();
     get_cluster_audit_forwarding(): GET "/cluster/audit/forwarding" => ForwardingAnswer;
     set_cluster_audit_forwarding(): PUT "/cluster/audit/forwarding" body ForwardingBody => ForwardingAnswer;
+    update_cluster_audit_forwarding(): PATCH "/cluster/audit/forwarding" body ForwardingPatch => ForwardingAnswer;
     get_cluster_audit_status(): GET "/cluster/audit/status" => ChainStatusView;
     verify_cluster_audit(): GET "/cluster/audit/verify" => ReportView;
     get_audit(org_id): GET "/orgs/{org_id}/audit" => Vec<AuditEntryView>;
@@ -102,6 +103,7 @@ operations! {
     end_audit_forwarding(org_id): DELETE "/orgs/{org_id}/audit/forwarding" => ();
     get_audit_forwarding(org_id): GET "/orgs/{org_id}/audit/forwarding" => ForwardingAnswer;
     set_audit_forwarding(org_id): PUT "/orgs/{org_id}/audit/forwarding" body ForwardingBody => ForwardingAnswer;
+    update_audit_forwarding(org_id): PATCH "/orgs/{org_id}/audit/forwarding" body ForwardingPatch => ForwardingAnswer;
     get_refused_devices(org_id): GET "/orgs/{org_id}/audit/refused-devices" => Vec<AuditEntryView>;
     get_audit_status(org_id): GET "/orgs/{org_id}/audit/status" => ChainStatusView;
     verify_audit(org_id): GET "/orgs/{org_id}/audit/verify" => ReportView;

@@ -1,8 +1,9 @@
 //! Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 
-pub use peat_gateway_auth::internal::NeededApproval;
+pub use peat_gateway_service::internal::NeededApproval;
 
 pub use crate::audit::filter::{Filter as AuditFilter, Searches as AuditSearches};
+pub use crate::audit::forwarding_update::update as update_audit_forwarding;
 pub use crate::formations::settings::{
     get as formation_settings, update as update_formation_settings,
 };

@@ -12,7 +12,7 @@
 //! settings and caches, and any other resource that it depends on.
 //!
 //! This crate has the use cases for tenants, sinks and the cluster. Those for access and identity are in
-//! [`peat_gateway_auth`], and are re-exported here.
+//! [`peat_gateway_auth`], and are re-exported here. Both build on [`peat_gateway_service`].
 //!
 //! Only these two crates propose client commands. The service performs the checks that `apply` can't: the
 //! caller's permissions, webhook addresses and credential formats. Only `apply` enforces uniqueness, quotas
@@ -77,18 +77,19 @@ pub mod rejections {
     pub use crate::compat::run_rejection_log as record;
 }
 
-use peat_gateway_auth::{cpu_pool, formation_ref, store};
+use peat_gateway_service::internal::{cpu_pool, formation_ref, store};
 use peat_gateway_state::ids::OrgId;
 
 #[cfg(any(test, feature = "test-support"))]
 pub use peat_gateway_auth::memory;
-pub use peat_gateway_auth::{
-    Call, Caller, Cluster, Error, Kind, Operation, PROPOSAL_TIMEOUT, Page, ProbeError,
-    READ_TIMEOUT, Reply, Resource, Snapshot, SnapshotSource, access, cluster, providers,
-};
+pub use peat_gateway_auth::{Operation, access, providers};
 #[doc(hidden)]
 pub use peat_gateway_backup as backup;
 pub use peat_gateway_host::notices;
+pub use peat_gateway_service::internal::cluster::{Cluster, ProbeError, Snapshot, SnapshotSource};
+pub use peat_gateway_service::internal::{
+    Call, Caller, Error, Kind, PROPOSAL_TIMEOUT, Page, READ_TIMEOUT, Reply, Resource, cluster,
+};
 pub use rejections::RejectionCounts;
 pub use service::{Resources, Service};
 

@@ -5,7 +5,7 @@
 //!   every member's own problems, or its silence ──┴─► one entry per cause
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_api_types::OpenProblem;
 use peat_gateway_cluster::MemberResponse;
@@ -189,5 +189,31 @@ pub(crate) async fn of_members(
             entries.push(entry);
         }
     }
-    Ok(entries)
+    Ok(merged(entries))
+}
+
+/// Lets the oldest report of a problem that several members have in the same words stand for all of them.
+fn merged(entries: Vec<Entry>) -> Vec<Entry> {
+    let mut groups = BTreeMap::<_, Vec<Entry>>::new();
+    for entry in entries {
+        let OpenProblem { kind, subject, node, message, .. } = &entry.view;
+        let cause = match kind_named(kind) {
+            ProblemKind::NODE_DOWN => node.clone(),
+            // Each node says when it last saw the token.
+            ProblemKind::ADMIN_TOKEN_USED => None,
+            _ => Some(message.clone()),
+        };
+        groups.entry((kind.clone(), subject.clone(), cause)).or_default().push(entry);
+    }
+    for group in groups.values_mut().filter(|group| group.len() > 1) {
+        let nodes = BTreeSet::from_iter(group.iter().filter_map(|one| one.view.node.clone()));
+        let nodes = Vec::from_iter(nodes).join(", ");
+        group.sort_by_key(|one| one.view.since);
+        group[1..].iter_mut().for_each(|one| one.details.ending = Some("superseded"));
+        let view = &mut group[0].view;
+        let title = view.title.split_once(": ").map_or(view.title.as_str(), |(_, title)| title);
+        (view.title, view.message) =
+            (format!("{nodes}: {title}"), format!("on {nodes}: {}", view.message));
+    }
+    groups.into_values().flatten().collect()
 }

@@ -263,6 +263,7 @@ fn late_writes_left(rewrap: &KeyRewrap) -> Duration {
 }
 
 #[cfg(test)]
+#[expect(deprecated, reason = "these tests also cover the released requests")]
 mod tests {
     use std::sync::{Arc, Mutex};
 

@@ -70,7 +70,7 @@ impl EmulationOptions {
     ///
     /// # Errors
     /// An option doesn't apply to the selected implementation.
-    pub(super) fn habits(&self) -> Result<PeerProfile, Failure> {
+    pub(super) fn profile(&self) -> Result<PeerProfile, Failure> {
         let dialect = match self.dialect {
             None | Some(DialectOption::Versioned) => Dialect::Versioned,
             Some(DialectOption::Unversioned) => Dialect::Unversioned,
@@ -113,28 +113,28 @@ mod tests {
         imitation: EmulationOptions,
     }
 
-    fn habits(line: &str) -> Result<PeerProfile, Failure> {
+    fn profile(line: &str) -> Result<PeerProfile, Failure> {
         let line = Line::try_parse_from(format!("node {line}").split_whitespace());
-        line.unwrap_or_else(|error| panic!("{error}")).imitation.habits()
+        line.unwrap_or_else(|error| panic!("{error}")).imitation.profile()
     }
 
     #[test]
     fn like_option_selects_the_peer_profile_and_defaults_to_gentle() {
-        assert_eq!(habits("").unwrap(), PeerProfile::Gentle);
-        assert_eq!(habits("--like gentle").unwrap(), PeerProfile::Gentle);
+        assert_eq!(profile("").unwrap(), PeerProfile::Gentle);
+        assert_eq!(profile("--like gentle").unwrap(), PeerProfile::Gentle);
         let device = PeerProfile::PeatProtocol(PeatProtocol::default());
-        assert_eq!(habits("--like peat-protocol").unwrap(), device);
+        assert_eq!(profile("--like peat-protocol").unwrap(), device);
         assert_eq!(
-            habits("--like peat-node").unwrap(),
+            profile("--like peat-node").unwrap(),
             PeerProfile::PeatMesh(PeatMesh::peat_node())
         );
         let keyless = PeatMesh { dialect: Dialect::Keyless, pushes: true, ..PeatMesh::default() };
         let line = "--like peat-mesh-0.6 --dialect keyless";
-        assert_eq!(habits(line).unwrap(), PeerProfile::PeatMesh(keyless));
+        assert_eq!(profile(line).unwrap(), PeerProfile::PeatMesh(keyless));
         for line in
             ["--dialect versioned", "--failures 9", "--like peat-protocol --dialect keyless"]
         {
-            assert_eq!(habits(line).unwrap_err().exit(), Exit::Usage, "{line}");
+            assert_eq!(profile(line).unwrap_err().exit(), Exit::Usage, "{line}");
         }
     }
 }

@@ -332,7 +332,7 @@ impl Arguments {
     fn node_config(&self, member: &Member) -> Result<NodeConfig, Failure> {
         let (formation, secret) = (&member.formation_id, &member.formation_secret);
         let mut config = NodeConfig::new(self.name.clone(), formation.clone(), secret.clone());
-        config.habits = self.emulation.habits()?;
+        config.habits = self.emulation.profile()?;
         config.history = self.emulation.history();
         config.writes_after_tombstone = self.stdin;
         config.endpoint_key = member.certified.as_ref().map(|certified| certified.key.clone());

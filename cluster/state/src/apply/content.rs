@@ -2,9 +2,9 @@
 
 use super::documents::lifecycle;
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use super::{journal, sink};
+use super::{journal, sink_row};
 use crate::command::{ChangeDocument, SetApplicationKey, SetPolicies, SetSinkDecoding};
-use crate::ids::{Hash32, OrgId};
+use crate::ids::Hash32;
 use crate::outcome::Outcome;
 use crate::record::{
     ALTERNATIVES_MAX, CollectionPolicies, DOCUMENT_REQUESTS_MAX, Document, DocumentAction,
@@ -118,36 +118,18 @@ pub(super) fn set_application_key(
         }
         None => work.rows.delete(Space::Genesis, keys::application_key(&org_id, &app_id))?,
     }
-    reopen_decrypting_sinks(work, &org_id)?;
+    sink_row::reopen_decrypting(work, &org_id)?;
     Ok(Outcome::Done)
-}
-
-/// Makes the sinks that hold an organization's application keys read them again.
-pub(super) fn reopen_decrypting_sinks(work: &mut ApplyContext<'_>, org: &OrgId) -> Decided<()> {
-    for sink in query::sinks(&work.rows, org, None, usize::MAX)? {
-        if query::sink_decoding(&work.rows, org, &sink.sink_id)?.decrypt {
-            reopen(work, sink)?;
-        }
-    }
-    Ok(())
 }
 
 pub(super) fn set_decoding(work: &mut ApplyContext<'_>, command: &SetSinkDecoding) -> Decided {
     let SetSinkDecoding { org_id, sink_id, decoding } = command;
-    let sink = sink::existing(work, org_id, sink_id)?;
+    let sink = sink_row::existing(work, org_id, sink_id)?;
     let key = keys::sink_decoding(org_id, sink_id);
     match decoding.is_on() {
         true => work.rows.put_record(Space::SinkHistory, key, decoding)?,
         false => work.rows.delete(Space::SinkHistory, key)?,
     }
-    reopen(work, Sink { changed: work.last_change()?, ..sink })?;
+    sink_row::reopen(work, Sink { changed: work.last_change()?, ..sink })?;
     Ok(Outcome::Done)
-}
-
-/// Gives a sink a new revision, at which its worker starts again from the committed state.
-pub(super) fn reopen(work: &mut ApplyContext<'_>, sink: Sink) -> Decided<()> {
-    let key = keys::sink(&sink.org_id, &sink.sink_id);
-    work.rows.put_record(Space::Sink, key, &Sink { revision: work.entry.index, ..sink })?;
-    (work.effects.sinks, work.effects.configuration) = (true, true);
-    Ok(())
 }

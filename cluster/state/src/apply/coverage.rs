@@ -1,19 +1,14 @@
 //! Keeps the record of what each sink lacks, and its backfills. (ADR 0064)
 
-use super::work::{ApplyContext, Decided, check_revision, reject, truncated};
-use super::{content, cursors, repair, sink, sink_history, version};
+use super::work::{ApplyContext, Decided, check_revision, truncated};
+use super::{cursors, sink_row, version};
 use crate::codec::take_text;
-use crate::command::{
-    Actor, COVERAGE_FROM, ChangeCoverage, CoverageChange, CoverageUpdate, RepairFrom,
-    ReportCoverage,
-};
+use crate::command::{COVERAGE_FROM, CoverageUpdate, ReportCoverage};
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
 use crate::outcome::Outcome;
 use crate::record::{
-    BACKFILLS_MAX, Backfill, BackfillScope, Coverage, DeadLetter, EventKind, PendingRepair, Sink,
-    SinkFilter, SkipReason,
+    BackfillScope, Coverage, DeadLetter, EventKind, PendingRepair, Sink, SinkFilter, SkipReason,
 };
-use crate::rejection::Message;
 use crate::space::Space;
 use crate::{keys, query};
 
@@ -81,7 +76,7 @@ pub(super) fn record_discards(
     if letters.is_empty() || !is_recorded(work)? {
         return Ok(());
     }
-    let sink = sink::existing(work, org, id)?;
+    let sink = sink_row::existing(work, org, id)?;
     for DeadLetter { app_id, document, sequence, .. } in letters {
         let earlier = query::discarded_event(&work.rows, &sink, app_id, document)?;
         let newest = earlier.max(Some((*sequence, work.entry.now))).unwrap_or_default();
@@ -92,78 +87,14 @@ pub(super) fn record_discards(
     if !coverage.backfills.is_empty() {
         coverage.restart_backfills();
         write(work, (org, id), &coverage)?;
-        content::reopen(work, sink)?;
+        sink_row::reopen(work, sink)?;
     }
     Ok(())
 }
 
-pub(super) fn change(
-    work: &mut ApplyContext<'_>,
-    actor: &Actor,
-    command: ChangeCoverage,
-) -> Decided {
-    let ChangeCoverage { org_id, sink_id, change } = command;
-    let sink = sink::existing(work, &org_id, &sink_id)?;
-    let mut coverage = query::coverage(&work.rows, &sink)?;
-    match change {
-        CoverageChange::Backfill { scope, resends } => {
-            if let Some(app) = &scope.app_id {
-                work.parent_formation(&org_id, app)?;
-            }
-            if coverage.backfills.len() >= BACKFILLS_MAX {
-                return reject(Message::TooManyBackfills);
-            }
-            let index = work.entry.index;
-            coverage.backfills.push(Backfill { index, scope, resends, position: None, sent: 0 });
-            // A repair has to restore what the backfill sends, which precedes the sink's start.
-            let mut cursor = query::cursor(&work.rows, &org_id, &sink_id)?.unwrap_or_default();
-            cursor.origin = Some(0);
-            cursors::write(work, (&org_id, &sink_id), cursor)?;
-        }
-        CoverageChange::Dismiss => {
-            coverage.backfills.clear();
-            coverage.skips.iter_mut().for_each(|skip| skip.is_accepted = true);
-        }
-        CoverageChange::Repair(is_confirmed) => {
-            let Some(pending) = coverage.repair.filter(|one| one.revision == sink.revision) else {
-                return reject(Message::NoPendingRepair);
-            };
-            coverage = decide_repair(work, actor, &sink, pending, is_confirmed)?;
-        }
-    }
-    write(work, (&org_id, &sink_id), &coverage)?;
-    content::reopen(work, sink)?;
-    Ok(Outcome::Done)
-}
-
-/// Starts a repair, or accepts the destination as it is. Returns the resulting record.
-fn decide_repair(
-    work: &mut ApplyContext<'_>,
-    actor: &Actor,
-    sink: &Sink,
-    pending: PendingRepair,
-    is_confirmed: bool,
-) -> Decided<Coverage> {
-    let PendingRepair { from, reason, checkpoint, .. } = pending;
-    let mut cursor = query::cursor(&work.rows, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
-    sink_history::reset(work, sink)?;
-    if is_confirmed {
-        let loss = repair::Loss { round: cursor.round, from, reason, checkpoint };
-        repair::start(work, actor, sink, loss)?;
-        return Ok(query::coverage(&work.rows, sink)?);
-    }
-    let mut coverage = query::coverage(&work.rows, sink)?;
-    let after = if let RepairFrom::After(sequence) = from { sequence } else { 0 };
-    coverage.skip(SkipReason::Lost, (after, cursor.highest()), work.entry.now);
-    coverage.repair = None;
-    (cursor.round, cursor.checkpoint, cursor.trouble) = (Some(work.entry.index), checkpoint, None);
-    cursors::write(work, (&sink.org_id, &sink.sink_id), cursor)?;
-    Ok(coverage)
-}
-
 pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportCoverage) -> Decided {
     let ReportCoverage { org_id, sink_id, revision, update, .. } = command;
-    let sink = sink::existing(work, &org_id, &sink_id)?;
+    let sink = sink_row::existing(work, &org_id, &sink_id)?;
     check_revision(Some(revision), sink.revision)?;
     let mut coverage = query::coverage(&work.rows, &sink)?;
     match update {
@@ -235,7 +166,7 @@ fn is_recorded(work: &ApplyContext<'_>) -> Decided<bool> {
     Ok(version::current(&work.rows)? >= COVERAGE_FROM)
 }
 
-fn write(
+pub(super) fn write(
     work: &mut ApplyContext<'_>,
     (org, sink): (&OrgId, &SinkId),
     coverage: &Coverage,

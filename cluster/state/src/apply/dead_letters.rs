@@ -10,7 +10,7 @@
 //! that the journal can be trimmed up to the cursor as usual.
 
 use super::work::{ApplyContext, Decided, reject};
-use super::{coverage, cursors, jobs, sink, staging, version};
+use super::{coverage, cursors, jobs, sink, sink_row, staging, version};
 use crate::codec;
 use crate::command::{
     Actor, DeadLetterReport, DiscardDeadLetters, IDENTITY_FROM, RedriveDeadLetters, RejectedEvent,
@@ -129,7 +129,7 @@ pub(super) fn remove_all(
 /// Completes a redrive or a discard. Either frees capacity, so a sink that was suspended at its dead-letter
 /// limit resumes.
 fn decided(work: &mut ApplyContext<'_>, of: (&OrgId, &SinkId), letters: u64) -> Decided {
-    let sink = sink::existing(work, of.0, of.1)?;
+    let sink = sink_row::existing(work, of.0, of.1)?;
     if letters > 0 && sink.halt.is_some_and(|halt| halt.cause == HaltCause::LettersFull) {
         sink::resume(work, sink)?;
     }
@@ -152,7 +152,7 @@ fn selected(
     (org, sink): (&OrgId, &SinkId),
     choice: &DeadLetterSelector,
 ) -> Decided<Vec<DeadLetter>> {
-    sink::existing(work, org, sink)?;
+    sink_row::existing(work, org, sink)?;
     let mut letters = query::dead_letters(&work.rows, org, sink, None, usize::MAX)?;
     letters.retain(|letter| choice.matches(letter));
     Ok(letters)

@@ -2,7 +2,7 @@
 
 use super::audit::{self, NewEntry};
 use super::work::{ApplyContext, Decided, check_revision};
-use super::{cursors, repair, sink, sink_history};
+use super::{cursors, repair, sink, sink_history, sink_row};
 use crate::command::{Actor, ReportSink, SinkUpdate};
 use crate::outcome::Outcome;
 use crate::query;
@@ -12,7 +12,7 @@ use crate::record::AuditAction;
 /// update may refer to a different destination.
 pub(super) fn report(work: &mut ApplyContext<'_>, actor: &Actor, command: ReportSink) -> Decided {
     let ReportSink { org_id, sink_id, revision, news, .. } = command;
-    let sink = sink::existing(work, &org_id, &sink_id)?;
+    let sink = sink_row::existing(work, &org_id, &sink_id)?;
     check_revision(Some(revision), sink.revision)?;
     match news {
         SinkUpdate::Tried { attempts, trouble } => {

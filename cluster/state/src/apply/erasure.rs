@@ -5,7 +5,7 @@
 
 use super::documents::{OpenDocument, past};
 use super::work::{ApplyContext, Decided};
-use super::{content, dead_letters, sink_history, version};
+use super::{dead_letters, sink_history, sink_row, version};
 use crate::command::ContinueErasure;
 use crate::hash::sha256;
 use crate::ids::OrgId;
@@ -162,7 +162,7 @@ fn clear_sinks(work: &mut ApplyContext<'_>, org: &OrgId, erasures: &[Erasure]) -
             sink_history::forget_responses(work, &sink)?;
         }
         if sink.enabled && (is_behind || forgets_responses) {
-            content::reopen(work, sink)?;
+            sink_row::reopen(work, sink)?;
         }
         if !letters.is_empty() {
             dead_letters::remove_all(work, (org, &id), &letters)?;

@@ -3,7 +3,7 @@
 use super::overlay::Overlay;
 use super::slots;
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use super::{cascade, deleted_formations};
+use super::{cascade, deleted_formations, sink_row};
 use crate::command::{CreateFormation, DeleteFormation, UpdateFormation};
 use crate::ids::{AppId, OrgId, check_name};
 use crate::keys;
@@ -124,7 +124,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> 
     super::access::delete_grants(work, org_id, Some(app_id))?;
     if query::application_key(&work.rows, org_id, app_id)?.is_some() {
         work.rows.delete(Space::Genesis, keys::application_key(org_id, app_id))?;
-        super::content::reopen_decrypting_sinks(work, org_id)?;
+        sink_row::reopen_decrypting(work, org_id)?;
     }
     if query::previous_genesis(&work.rows, org_id, app_id)?.is_some() {
         work.rows.delete(Space::Genesis, keys::previous_genesis(org_id, app_id))?;

@@ -2,7 +2,7 @@
 
 use std::mem::discriminant;
 
-use super::sink;
+use super::sink_row;
 use super::work::{ApplyContext, Decided, found, reject, truncated};
 use crate::command::{Actor, CancelJob, ReportJob, StartJob};
 use crate::ids::OrgId;
@@ -25,7 +25,7 @@ pub(super) fn start(work: &mut ApplyContext<'_>, actor: &Actor, command: &StartJ
         StartJob::Verify(_) => JobTask::Verify(query::audit_head(&work.rows, owner)?),
         StartJob::Backup => JobTask::Backup,
         StartJob::VerifySink { org_id, sink_id, repair } => {
-            sink::existing(work, org_id, sink_id)?;
+            sink_row::existing(work, org_id, sink_id)?;
             JobTask::VerifySink { sink_id: sink_id.clone(), repair: *repair }
         }
     };

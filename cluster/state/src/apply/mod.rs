@@ -19,6 +19,7 @@ mod compaction;
 mod contacts;
 mod content;
 mod coverage;
+mod coverage_change;
 mod cursors;
 mod dead_letters;
 mod deleted_formations;
@@ -54,6 +55,7 @@ mod sealing;
 mod settings;
 mod sink;
 mod sink_history;
+mod sink_row;
 mod slots;
 mod staging;
 pub mod transit;
@@ -62,7 +64,6 @@ mod version;
 mod work;
 
 pub use overlay::{Overlay, RowChange};
-pub(crate) use work::truncated;
 
 use thiserror::Error;
 
@@ -384,7 +385,7 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
             Extension::SetApplicationKey(command) => content::set_application_key(work, command),
             Extension::SetSinkDecoding(command) => content::set_decoding(work, &command),
             Extension::SetAuditRetention(command) => audit_retention::set(work, &command),
-            Extension::ChangeCoverage(command) => coverage::change(work, actor, command),
+            Extension::ChangeCoverage(command) => coverage_change::apply(work, actor, command),
             Extension::ReportCoverage(command) => coverage::report(work, command),
             Extension::SendDeletions(command) => {
                 work.parent_organization(&command.org_id)?;

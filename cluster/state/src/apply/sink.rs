@@ -1,7 +1,7 @@
 //! Sinks, their credentials and their start positions.
 
-use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use super::{cascade, coverage, cursors, sink_history, version};
+use super::work::{ApplyContext, Decided, check_revision, reject};
+use super::{cascade, coverage, cursors, sink_history, sink_row, version};
 use crate::command::{
     CreateSink, DELIVERY_FROM, DeleteSink, REPAIR_FROM, SeekSink, SeekTarget, UpdateSink,
 };
@@ -99,7 +99,7 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decide
         payload,
         redaction,
     } = command;
-    let mut sink = existing(work, &org_id, &sink_id)?;
+    let mut sink = sink_row::existing(work, &org_id, &sink_id)?;
     check_revision(expected_revision, sink.revision)?;
     if sink.enabled && (sink_type.is_some() || credentials.is_some() || filter.is_some()) {
         sink_history::reset(work, &sink)?;
@@ -150,7 +150,7 @@ pub(super) fn halt(work: &mut ApplyContext<'_>, sink: Sink, cause: HaltCause) ->
 /// Moves a sink's cursor. The sink gets a new revision, so that the leader restarts its worker.
 pub(super) fn seek(work: &mut ApplyContext<'_>, command: &SeekSink) -> Decided {
     let SeekSink { org_id, sink_id, expected_revision, to } = command;
-    let sink = existing(work, org_id, sink_id)?;
+    let sink = sink_row::existing(work, org_id, sink_id)?;
     check_revision(*expected_revision, sink.revision)?;
     let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
     let from = cursor.acknowledged;
@@ -166,7 +166,7 @@ pub(super) fn seek(work: &mut ApplyContext<'_>, command: &SeekSink) -> Decided {
 /// Deletes a sink with its credentials, cursor and dead letters.
 pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteSink) -> Decided {
     let DeleteSink { org_id, sink_id, expected_revision } = command;
-    let sink = existing(work, org_id, sink_id)?;
+    let sink = sink_row::existing(work, org_id, sink_id)?;
     check_revision(*expected_revision, sink.revision)?;
     for space in [Space::Sink, Space::SinkCredentials, Space::Cursor, Space::SinkHistory] {
         work.rows.delete(space, keys::sink(org_id, sink_id))?;
@@ -181,12 +181,6 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteSink) -> Decid
     work.effects.sinks = true;
     work.effects.cursors = true;
     Ok(Outcome::Done)
-}
-
-/// Returns a sink, or rejects the command.
-pub(super) fn existing(work: &ApplyContext<'_>, org: &OrgId, sink: &SinkId) -> Decided<Sink> {
-    let record = query::sink(&work.rows, org, sink)?;
-    found(record, || Message::SinkNotFound { org: echo(org.as_str()), sink: echo(sink.as_str()) })
 }
 
 /// Sets a sink's name, which must be unique in its organization. An empty name removes the existing one.

@@ -7,6 +7,7 @@ use crate::ids::{AppId, OrgId};
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{Formation, LastChange, Organization};
+pub(super) use crate::rejection::truncated;
 use crate::rejection::{Message, Verdict};
 use crate::space::ReadError;
 
@@ -127,15 +128,6 @@ pub(super) fn check_revision(expected: Option<u64>, revision: u64) -> Decided<()
         }
         _ => Ok(()),
     }
-}
-
-/// Maximum number of bytes of a command's string that are echoed in a rejection or in the audit log.
-const ECHOED_BYTES_MAX: usize = 1024;
-
-/// Truncates a string of arbitrary length so that it can be echoed.
-pub(crate) fn truncated(text: &str) -> &str {
-    let end = text.floor_char_boundary(ECHOED_BYTES_MAX.min(text.len()));
-    text.get(..end).unwrap_or_default()
 }
 
 /// Copies an unvalidated string from a command into a [`Message`], truncating it if necessary.

@@ -10,8 +10,6 @@ use super::{
     ReportCoverage, ReportLinks, ReportNotifier, ReportPresence, SendDeletions, SetApplicationKey,
     SetAuditRetention, SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
 };
-use crate::description::describe_extension;
-use crate::ids::OrgId;
 use crate::internal::{FORMATION_SETTINGS_FROM, PROBLEM_ENDINGS_FROM};
 
 /// The content of [`Command::Extension`].
@@ -70,11 +68,6 @@ pub enum Extension {
 }
 
 impl Extension {
-    /// Returns the organization that a client request targets; `None` for any other command.
-    pub fn organization(&self) -> Option<&OrgId> {
-        describe_extension(self).request()?.target.org
-    }
-
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
             Self::ChangeFormationSettings(_) => FORMATION_SETTINGS_FROM,

@@ -109,7 +109,6 @@ pub use version::{
     RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
 };
 
-use crate::description::describe;
 use crate::ids::Hash32;
 
 #[doc(hidden)]
@@ -344,18 +343,4 @@ pub enum Command {
     // Either kind.
     #[n(200)]
     Extension(#[n(0)] Extension),
-}
-
-impl Command {
-    /// Returns the fence of a leader-only command, or `None` for a client request.
-    ///
-    /// `ClaimEpoch` and `InitializeCluster` are also leader-only. They carry a term but no epoch yet.
-    pub fn fence(&self) -> Option<Fence> {
-        describe(self).fence()
-    }
-
-    /// Whether only the leader may propose the command, which is then never forwarded.
-    pub fn is_leader_work(&self) -> bool {
-        self.fence().is_some()
-    }
 }

@@ -11,7 +11,6 @@ use super::{
     AuditName as Name, Change, Description, Operation, Proposer, Target, access, change, client,
     describe_extension, leader,
 };
-use crate::apply::truncated;
 use crate::audit::chain_name;
 use crate::command::{
     ChangeIngress, Command, Entitlement, Fence, IngressChange, RuleChange, SeekTarget,
@@ -19,6 +18,7 @@ use crate::command::{
 };
 use crate::ids::OrgId;
 use crate::record::{AuditAction as Action, FormationStatus, GuardedAction, SinkStart};
+use crate::rejection::truncated;
 
 /// Returns what a command does, and what it needs.
 pub fn describe(command: &Command) -> Description<'_> {

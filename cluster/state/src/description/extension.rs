@@ -10,12 +10,12 @@ use super::{
     AuditName as Name, Change, Description, Operation, Target, change, client, leader, of_owner,
     quoted,
 };
-use crate::apply::truncated;
 use crate::command::{
     ChangeTrust, CoverageChange, DirectoryChange, Extension, LinkChange, MoveStep, Relearned,
     RotationStart, TrustChange,
 };
 use crate::record::{AuditAction as Action, DocumentAction};
+use crate::rejection::truncated;
 
 pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
     use Extension::*;

@@ -23,12 +23,12 @@ pub use name::{AuditName, OPERATION_DETAIL, audit_name};
 pub use permission::Operation;
 pub use target::{RESOURCE_NAME_DETAIL, Target, resource_name};
 
-pub(crate) use extension::describe_extension;
+use extension::describe_extension;
 pub(crate) use name::of_owner;
 
 use crate::command::{
-    ChangeDirectory, CreateApiToken, Fence, PutProvider, RotateApiToken, SeekSink,
-    SetAuditRetention, SetForwarding, SetPolicies, SetSinkDecoding, UpdateSink,
+    ChangeDirectory, Command, CreateApiToken, Extension, Fence, PutProvider, RotateApiToken,
+    SeekSink, SetAuditRetention, SetForwarding, SetPolicies, SetSinkDecoding, UpdateSink,
 };
 use crate::ids::OrgId;
 use crate::record::{AuditAction, Grant, Grantee, GuardedAction};
@@ -182,6 +182,27 @@ pub enum Change<'c> {
     NewToken(&'c CreateApiToken),
     /// May take over such a token.
     TokenRotation(&'c RotateApiToken),
+}
+
+impl Command {
+    /// Returns the fence of a leader-only command, or `None` for a client request.
+    ///
+    /// `ClaimEpoch` and `InitializeCluster` are also leader-only. They carry a term but no epoch yet.
+    pub fn fence(&self) -> Option<Fence> {
+        describe(self).fence()
+    }
+
+    /// Whether only the leader may propose the command, which is then never forwarded.
+    pub fn is_leader_work(&self) -> bool {
+        self.fence().is_some()
+    }
+}
+
+impl Extension {
+    /// Returns the organization that a client request targets; `None` for any other command.
+    pub fn organization(&self) -> Option<&OrgId> {
+        describe_extension(self).request()?.target.org
+    }
 }
 
 /// Returns the row of a client request.

@@ -1,10 +1,10 @@
 //! The resource that a request acts on, and its text in the audit log.
 
-use crate::apply::truncated;
 use crate::audit::chain_target;
 use crate::ids::{AppId, OrgId, ScopedId, SinkId, TokenId};
 use crate::query::{self, Scoped};
 use crate::record::{AdmissionRule, ApiToken, Approval, EntryKind, RoleBinding, Session};
+use crate::rejection::truncated;
 use crate::space::{ReadError, Reader};
 
 /// The detail that holds the name of a target that has a generated ID. Since cluster version 10.

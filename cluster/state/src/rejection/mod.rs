@@ -119,3 +119,12 @@ pub(crate) fn decode_verdict(bytes: &[u8]) -> Result<Verdict, DecodeError> {
         outcome => Ok(Ok(outcome)),
     }
 }
+
+/// Maximum number of bytes of a command's string that are echoed in a rejection or in the audit log.
+const ECHOED_BYTES_MAX: usize = 1024;
+
+/// Truncates a string of arbitrary length so that it can be echoed.
+pub(crate) fn truncated(text: &str) -> &str {
+    let end = text.floor_char_boundary(ECHOED_BYTES_MAX.min(text.len()));
+    text.get(..end).unwrap_or_default()
+}

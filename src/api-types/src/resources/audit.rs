@@ -158,3 +158,23 @@ impl From<AuditVerdict> for ReportView {
         }
     }
 }
+
+/// Changes to the forwarding of an audit chain. An omitted field keeps its value.
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ForwardingPatch {
+    /// A new destination. It doesn't inherit the credentials, except for a webhook's signing secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sink_type: Option<SinkType>,
+    /// Credentials that replace all existing ones, except that an omitted `signing_secret` is kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<Credentials>,
+    /// Whether only checkpoints are forwarded, and no other entries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoints_only: Option<bool>,
+    /// For the cluster's chain: whether the chains of all organizations are forwarded too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub all_chains: Option<bool>,
+}
+
+redacted_debug!(ForwardingPatch { checkpoints_only, all_chains });

@@ -152,7 +152,7 @@ pub struct SinkResource {
     pub sink_type: Value,
     /// The kind of the destination in lower case. Unlike `sink_type`, it tells `s3` from `file`. Empty from an earlier
     /// release.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub destination_kind: String,
     /// All other settings.
     #[serde(flatten)]

@@ -1,10 +1,11 @@
 //! Routes for forwarding an audit chain to a SIEM or to files.
 
 use axum::extract::State;
-use peat_gateway_api_types::{ForwardingAnswer, ForwardingBody};
+use peat_gateway_api_types::{ForwardingAnswer, ForwardingBody, ForwardingPatch};
 use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_control::Reply;
 use peat_gateway_control::audit::forwarding::ForwardingStatus;
+use peat_gateway_control::internal::update_audit_forwarding as update;
 use peat_gateway_control::sinks::sink_credentials;
 use peat_gateway_state::record::ForwardingSettings;
 use utoipa_axum::router::OpenApiRouter;
@@ -17,7 +18,12 @@ use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
-    for_both_chains(routes!(get_audit_forwarding, set_audit_forwarding, end_audit_forwarding))
+    for_both_chains(routes!(
+        get_audit_forwarding,
+        set_audit_forwarding,
+        update_audit_forwarding,
+        end_audit_forwarding
+    ))
 }
 
 fn respond(reply: Reply<ForwardingStatus>) -> ApiResponse<ForwardingAnswer> {
@@ -66,6 +72,24 @@ async fn set_audit_forwarding(
         .set(&request.call, org, settings, credentials, request.expected_revision)
         .await?;
     Ok(respond(reply).secret())
+}
+
+/// Changes the forwarding of the audit chain, and keeps the omitted settings.
+#[utoipa::path(
+    patch,
+    path = "/orgs/{org_id}/audit/forwarding",
+    tag = "audit",
+    request_body = ForwardingPatch,
+    responses((status = 200, body = ForwardingAnswer))
+)]
+async fn update_audit_forwarding(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    request: WriteRequest<Body<ForwardingPatch>>,
+) -> HandlerResult<ForwardingAnswer> {
+    let (resource, org) = (&api.service.audit_forwarding, path.org_id.as_deref());
+    let reply = update(resource, &request.call, org, request.body.0, request.expected_revision);
+    Ok(respond(reply.await?).secret())
 }
 
 /// Stops forwarding the audit chain, and deletes the forwarding credentials and positions.

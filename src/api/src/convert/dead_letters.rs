@@ -15,7 +15,7 @@ pub(crate) fn dead_letter_with_event(
     let headers = dead_letter.answer_headers.take().into_iter().flatten();
     let answer_headers =
         headers.map(|ResponseHeader { name, value }| AnswerHeaderView { name, value }).collect();
-    OpenedLetterView { letter: dead_letter.into(), event: event_view(event), answer_headers }
+    OpenedLetterView { letter: dead_letter.into(), event: event_view(event).view, answer_headers }
 }
 
 /// Validates a selection, so that an empty one never selects all dead letters by accident.

@@ -24,13 +24,14 @@ async fn the_document_is_served_and_complete() {
     let gateway = Gateway::with_acme().await;
     let document = gateway.get("/openapi.json").await.json();
     assert!(document["openapi"].as_str().unwrap().starts_with("3.1"));
-    let tags = document["tags"].as_array().unwrap();
+    let (tags, mut ids) = (document["tags"].as_array().unwrap(), std::collections::BTreeSet::new());
     for (path, item) in document["paths"].as_object().unwrap() {
         for (method, operation) in item.as_object().unwrap() {
             let what = format!("{method} {path}");
             for tag in operation["tags"].as_array().unwrap() {
                 assert!(tags.iter().any(|listed| listed["name"] == *tag), "{what}: {tag}");
             }
+            assert!(ids.insert(operation["operationId"].to_string()), "{what} has another's ID");
             assert!(operation["summary"].is_string(), "{what}");
             assert!(operation["responses"]["default"]["content"].is_object(), "{what}");
             let responses = operation["responses"].as_object().unwrap();

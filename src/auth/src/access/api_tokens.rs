@@ -150,7 +150,7 @@ impl ApiTokens {
         call: &Call,
         listing: &Listing,
     ) -> Result<Reply<Page<ApiToken>>, Error> {
-        self.store.page_of_scoped(call, listing, |_| true).await
+        listing.page(&self.store, call, |_| true).await
     }
 
     /// Returns whether the creators of these tokens still have access, in a state that includes `min_index`.

@@ -42,10 +42,10 @@ impl Authenticator {
                     }
                     proposed => proposed?.index,
                 };
-            let caller = self.await_revalidation(&named.credential, index, true).await?;
+            let caller = self.await_revalidation(Credential::of(named)?, index, true).await?;
             return Ok(Call { caller, ..call.clone() });
         }
-        let at = match (&named.session, &named.credential) {
+        let at = match (&named.session, Credential::of(named)?) {
             (Some(session), _) => basis.map_or(session.created_at, |basis| basis.validated_at),
             (None, Credential::AccessToken { issued_at, .. }) => issued_at.unwrap_or(0),
             (None, _) => 0,

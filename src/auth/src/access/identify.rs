@@ -1,12 +1,12 @@
 //! Resolves a credential to a caller with grants.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use peat_gateway_cluster::Consistency;
 use peat_gateway_config::Network;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::PresentedBy as _;
+use peat_gateway_service::internal::named_caller;
 use peat_gateway_state::ids::{Hash32, ScopedId};
 use peat_gateway_state::record::{
     ApiToken, GROUPS_MAX, Grant, Holder, PERSON_NAME_BYTES_MAX, Person, Provider, Role, Session,
@@ -14,10 +14,9 @@ use peat_gateway_state::record::{
 };
 use peat_gateway_state::{Reader, query};
 
-use super::caller::has_moved;
 use super::membership::Membership;
 use super::standing::{REVALIDATION_PENDING, Revalidation, TokenStanding};
-use super::{Authenticator, Caller, Credential, HeldGrant, Named, Purpose, SignedIn, Tokens};
+use super::{Authenticator, Caller, Credential, HeldGrant, Purpose, SignedIn, Tokens};
 use crate::{Error, Kind};
 
 const REMOVED: &str = "the identity provider has deactivated or deleted this user through SCIM; contact its administrator";
@@ -52,8 +51,9 @@ impl Authenticator {
     pub async fn refresh(&self, before: &Caller) -> Result<Caller, Error> {
         match before.named() {
             Some(named) => {
-                let found = self.caller(self.store.read_local().await?.reader(), &named.credential);
-                self.settled(found, &named.credential).await
+                let credential = Credential::of(named)?;
+                let found = self.caller(self.store.read_local().await?.reader(), credential);
+                self.settled(found, credential).await
             }
             None => Ok(before.clone()),
         }
@@ -127,7 +127,7 @@ pub(super) fn resolve(
         return Err(expired_or_revoked());
     }
     let own = |grant| vec![HeldGrant { grant, binding_id: None }];
-    let (principal, mut grants): (_, Vec<HeldGrant>) = match &signed_in {
+    let (principal, grants) = match &signed_in {
         SignedIn::AdminToken => (
             Caller::Admin.name().to_owned(),
             own(Grant { role: Role::PlatformAdmin, org_id: None, app_id: None }),
@@ -154,14 +154,7 @@ pub(super) fn resolve(
             (person.principal(), held.into_iter().map(Into::into).collect())
         }
     };
-    let mut moved = Vec::new();
-    for org in BTreeSet::from_iter(grants.iter().filter_map(|held| held.grant.org_id.as_ref())) {
-        moved.extend(has_moved(state, org)?.then(|| org.clone()));
-    }
-    grants.retain(|held| held.grant.org_id.as_ref().is_none_or(|org| !moved.contains(org)));
-    let credential = credential.clone();
-    let named = Named { principal, signed_in, grants, session, until, moved, credential };
-    Ok(Caller::Named(Arc::new(named)))
+    named_caller(state, (principal, signed_in, grants), (session, until), credential.clone())
 }
 
 /// Validates a credential, except for its expiry. Returns its identity, expiry time and session.

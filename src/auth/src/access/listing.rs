@@ -19,16 +19,16 @@ pub struct Listing {
     pub limit: usize,
 }
 
-impl Store {
+impl Listing {
     /// Returns a page of the records that `keep` accepts, ordered by owner and ID.
-    pub(super) async fn page_of_scoped<T: Scoped>(
+    pub(super) async fn page<T: Scoped>(
         &self,
+        store: &Store,
         call: &Call,
-        listing: &Listing,
         keep: fn(&T) -> bool,
     ) -> Result<Reply<Page<T>>, Error> {
-        let ranges = readable_ranges(call, listing)?;
-        let after = listing.after.as_deref().map(ScopedId::parse).transpose().map_err(|_| {
+        let ranges = readable_ranges(call, self)?;
+        let after = self.after.as_deref().map(ScopedId::parse).transpose().map_err(|_| {
             Error::new(
                 Kind::Invalid,
                 "invalid_query",
@@ -36,13 +36,13 @@ impl Store {
             )
         })?;
         let after = after.as_ref().map(keys::scoped).unwrap_or_default();
-        let snapshot = self.read(call).await?;
-        if let Some(org) = &listing.org_id {
+        let snapshot = store.read(call).await?;
+        if let Some(org) = &self.org_id {
             existing_organization(&snapshot, &org_id(org)?)?;
         }
         let mut found = Vec::new();
         for range in ranges.into_iter().map(|range| keys::after(range, &after)) {
-            if range.0 < range.1 && found.len() <= listing.limit {
+            if range.0 < range.1 && found.len() <= self.limit {
                 query::scan_records(
                     snapshot.reader(),
                     T::SPACE,
@@ -50,12 +50,12 @@ impl Store {
                     false,
                     &mut |_, record| {
                         found.extend(Some(record).filter(keep));
-                        found.len() <= listing.limit
+                        found.len() <= self.limit
                     },
                 )?;
             }
         }
-        Ok(Reply { value: Page::cut(found, listing.limit), index: snapshot.index() })
+        Ok(Reply { value: Page::cut(found, self.limit), index: snapshot.index() })
     }
 }
 

@@ -11,12 +11,11 @@
 mod admin_tokens;
 pub mod api_tokens;
 mod approvals;
-mod caller;
+mod credential;
 mod freshness;
 mod identify;
 mod listing;
 pub(crate) mod membership;
-pub(crate) mod review;
 pub mod roles;
 pub mod scim;
 mod secret;
@@ -30,10 +29,11 @@ use std::sync::Arc;
 
 pub use admin_tokens::Tokens;
 pub use approvals::Approvals;
-pub use caller::{
-    Caller, Credential, HeldGrant, Named, Resource, SignedIn, authorize, unauthenticated,
-};
+pub use credential::Credential;
 pub use listing::Listing;
+pub use peat_gateway_service::internal::{
+    Caller, HeldGrant, Named, Resource, SignedIn, authorize, unauthenticated,
+};
 pub use peat_gateway_state::internal::Operation;
 pub use secret::{Purpose, Secret};
 pub use standing::{Revalidation, TokenStanding};

@@ -1,6 +1,7 @@
 //! Grants roles to people and groups, and checks a person's access.
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::is_allowed_by;
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
 use peat_gateway_state::outcome::code;
@@ -93,7 +94,7 @@ impl Roles {
         let snapshot = self.store.read(call).await?;
         provider(snapshot.reader(), &grantee.provider)?;
         match (grant.org_id.clone(), grant.app_id.clone()) {
-            (Some(org), Some(app)) => drop(FormationRef { org, app }.formation(&snapshot)?),
+            (Some(org), Some(app)) => drop(FormationRef::new(org, app).formation(&snapshot)?),
             (Some(org), None) => existing_organization(&snapshot, &org)?,
             (None, _) => {}
         }
@@ -120,7 +121,7 @@ impl Roles {
         call: &Call,
         listing: &Listing,
     ) -> Result<Reply<Page<RoleBinding>>, Error> {
-        self.store.page_of_scoped(call, listing, |_| true).await
+        listing.page(&self.store, call, |_| true).await
     }
 
     /// Returns whether a person may perform an operation, and why, using the same logic as real requests. For a
@@ -177,7 +178,7 @@ impl Roles {
         allowed_by.retain(|RoleBinding { grant, .. }| {
             is_enabled
                 && may_read(grant.org_id.as_ref())
-                && resource.is_allowed_by(grant, operation)
+                && is_allowed_by(resource, grant, operation)
         });
         let permission = operation.permission();
         let reason = match allowed_by.first() {

@@ -74,7 +74,7 @@ impl Sessions {
     /// # Errors
     /// `token_needed` if the caller presented neither an admin token nor an API token.
     pub async fn exchange_token(&self, call: &Call, token: &str) -> Result<Reply<Secret>, Error> {
-        match (&call.caller, call.caller.named().map(|named| &named.credential)) {
+        match (&call.caller, call.caller.named().and_then(|named| Credential::of(named).ok())) {
             (Caller::Admin, _) => self.create_for_admin(call, token).await,
             (_, Some(Credential::Secret { secret, .. })) if secret.purpose == Purpose::ApiToken => {
                 self.store_session(call, None, |_| Holder::ApiToken {
@@ -231,7 +231,7 @@ impl Sessions {
         call: &Call,
         listing: &Listing,
     ) -> Result<Reply<Page<Session>>, Error> {
-        self.store.page_of_scoped(call, listing, is_live).await
+        listing.page(&self.store, call, is_live).await
     }
 
     /// Returns all of the caller's own active sessions.

@@ -71,8 +71,10 @@ impl Authenticator {
     /// Creates the account of somebody who only ever presents access tokens, such as a service account. Without one,
     /// `scim unmatched` couldn't warn that a directory will deny them.
     fn create_account(&self, caller: &Caller, person: &Person) {
-        let credential =
-            caller.named().filter(|named| !named.grants.is_empty()).map(|named| &named.credential);
+        let credential = caller
+            .named()
+            .filter(|named| !named.grants.is_empty())
+            .and_then(|named| Credential::of(named).ok());
         let Some(Credential::AccessToken { issued_at, .. }) = credential else { return };
         let (this, id) = (self.clone(), person.id().to_string());
         let mut known = self.usage.known_people.lock().unwrap_or_else(PoisonError::into_inner);

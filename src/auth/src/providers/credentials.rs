@@ -6,6 +6,8 @@ use peat_gateway_cluster::Consistency;
 use peat_gateway_identity::certificate::claimed_subject;
 use peat_gateway_identity::oidc::Token;
 use peat_gateway_identity::{DeviceCode, Identity, PollResult, withheld};
+use peat_gateway_service::internal::PresentedBy as _;
+use peat_gateway_service::internal::oidc_settings;
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use rustls::pki_types::CertificateDer;
 
@@ -50,7 +52,7 @@ pub struct VerifiedIdentity {
 
 impl VerifiedIdentity {
     pub(super) fn by(provider: &CachedProvider, mut identity: Identity) -> Self {
-        if let Some(claim) = provider.described.definition.protocol.groups_claim() {
+        if let Some(claim) = super::groups::groups_claim(&provider.described.definition.protocol) {
             withheld::extend_to(&mut identity.claims, claim);
         }
         Self { provider: provider.name().clone(), method: provider.kind().name(), identity }
@@ -228,11 +230,7 @@ impl Providers {
 /// the issuer, which produces a more specific error.
 fn issuer_of(token: &Token, providers: Vec<Arc<CachedProvider>>) -> Option<Arc<CachedProvider>> {
     let ranked = providers.into_iter().filter_map(|provider| {
-        let settings = provider
-            .described
-            .definition
-            .protocol
-            .oidc()
+        let settings = oidc_settings(&provider.described.definition.protocol)
             .filter(|oidc| token.may_come_from(oidc))?;
         // AD FS may name any issuer, so it comes after a provider that recognizes the token's.
         let is_ad_fs = settings.issuer_url.trim_end_matches('/').ends_with("/adfs");

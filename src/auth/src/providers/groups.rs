@@ -1,7 +1,10 @@
 //! Turns a verified identity into the person whose roles apply.
 
-use peat_gateway_identity::{Identity, withheld};
+use std::collections::BTreeSet;
+
+use peat_gateway_identity::{Finding, Identity, withheld};
 use peat_gateway_state::Reader;
+use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{
     GROUPS_MAX, Grantee, Person, Provider, Provisioning, is_plain_name,
@@ -10,15 +13,30 @@ use peat_gateway_state::record::{
 use super::{Protocol, StoredProvider, VerifiedIdentity, credential_rejected};
 use crate::Error;
 
-impl Protocol {
-    /// Returns the name of the claim or attribute that lists a user's groups.
-    pub(super) fn groups_claim(&self) -> Option<&str> {
-        match self {
-            Self::Oidc(settings) => Some(settings.groups_claim()),
-            Self::Saml(settings) => Some(&settings.groups_attribute),
-            Self::Certificate(_) => None,
-        }
+/// Returns the name of the claim or attribute that lists a user's groups.
+pub(super) fn groups_claim(protocol: &Protocol) -> Option<&str> {
+    match protocol {
+        Protocol::Oidc(settings) => Some(settings.groups_claim()),
+        Protocol::Saml(settings) => Some(&settings.groups_attribute),
+        Protocol::Certificate(_) => None,
     }
+}
+
+/// Warns about each group that has a role but arrives as a path, which is Keycloak's default.
+pub(super) fn check_paths(state: &dyn Reader, provider: &ScopedId) -> Result<Vec<Finding>, Error> {
+    let accounts = query::accounts(state, provider)?;
+    let claimed: BTreeSet<&String> = accounts.iter().flat_map(|one| &one.person.groups).collect();
+    let grantees = query::bindings_at(state, provider)?.into_iter().map(|one| one.grantee);
+    let bound: BTreeSet<String> = grantees.filter(|one| one.is_group).map(|one| one.name).collect();
+    let finding = |name: &String| {
+        let is_path = |one: &&&String| one.rsplit_once('/').is_some_and(|(_, last)| last == name);
+        let path = claimed.iter().filter(|one| !bound.contains(**one)).find(is_path)?;
+        Some(Finding::warning(format!(
+            "the group {name:?} has a role, but the provider sends it as {path:?}; turn off \"Full group path\" in \
+             its mapper, or grant the role to {path:?}"
+        )))
+    };
+    Ok(bound.iter().filter(|name| !claimed.contains(name)).filter_map(finding).collect())
 }
 
 impl VerifiedIdentity {
@@ -49,7 +67,7 @@ impl VerifiedIdentity {
         }
         let stored = query::scoped::<Provider>(state, &person.provider)?;
         let stored = stored.map(StoredProvider::read).transpose()?;
-        let claim = stored.as_ref().and_then(|stored| stored.definition.protocol.groups_claim());
+        let claim = stored.as_ref().and_then(|stored| groups_claim(&stored.definition.protocol));
         if let Some(claim) = claim.filter(|claim| withheld::contains(&claims, claim))
             && !matches!(query::provisioning(state, &person)?, Provisioning::Active(_))
             && query::bindings_at(state, &person.provider)?.iter().any(|one| one.grantee.is_group)

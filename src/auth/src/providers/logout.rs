@@ -1,6 +1,7 @@
 //! Signing out of the gateway and of the identity provider (OpenID Connect RP-Initiated Logout 1.0).
 
 use peat_gateway_api_types::SignedOutView;
+use peat_gateway_service::internal::oidc_settings;
 
 use super::SignIn;
 use crate::access::SignedIn;
@@ -34,7 +35,8 @@ impl SignIn {
         let name = person.provider.to_string();
         let provider = self.providers.cache.for_people(&self.store.read_local().await?, &name)?;
         let Some(provider) = provider.filter(|provider| {
-            provider.described.definition.protocol.oidc().is_some_and(|oidc| oidc.provider_logout)
+            oidc_settings(&provider.described.definition.protocol)
+                .is_some_and(|oidc| oidc.provider_logout)
         }) else {
             return Ok(None);
         };

@@ -2,6 +2,7 @@
 
 use peat_gateway_config::Secret;
 use peat_gateway_identity::Finding;
+use peat_gateway_service::internal::oidc_settings;
 use peat_gateway_state::command::{ChangeAccess, PutProvider};
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::record::SealedSecret;
@@ -9,10 +10,10 @@ use peat_gateway_state::{Outcome, query};
 
 use super::cache::secret_binding;
 use super::definition::invalid;
+use super::definition::{changed, read_protocol};
+use super::groups;
 use super::verifier::CredentialVerifier;
-use super::{
-    Changes, Definition, Protocol, ProviderKind, Providers, StoredProvider, UsedFor, no_provider,
-};
+use super::{Changes, Definition, ProviderKind, Providers, StoredProvider, UsedFor, no_provider};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
 
@@ -81,7 +82,7 @@ impl Providers {
         let id = id.unwrap_or_else(|| ulid::Ulid::generate().to_string().to_lowercase());
         let name = ScopedId::new(owner, &id)
             .map_err(|why| invalid("idp_id", &format!("is invalid: {why}")))?;
-        let protocol = Protocol::read(kind, given.settings.clone())?;
+        let protocol = read_protocol(kind, given.settings.clone())?;
         let defaults = Definition {
             display_name: id,
             used_for: vec![UsedFor::People, UsedFor::Devices],
@@ -90,7 +91,7 @@ impl Providers {
             imported_crls: Vec::new(),
             protocol: protocol.clone(),
         };
-        let definition = defaults.changed(protocol, given)?;
+        let definition = changed(&defaults, protocol, given)?;
         CredentialVerifier::new(self, &name, &definition.protocol, None)?;
         Ok((name, definition))
     }
@@ -119,7 +120,7 @@ impl Providers {
         let old = &before.definition.protocol;
         let settings = old.settings().into_iter().chain(changes.settings.clone()).collect();
         let mut definition =
-            before.definition.changed(Protocol::read(old.kind(), settings)?, &changes)?;
+            changed(&before.definition, read_protocol(old.kind(), settings)?, &changes)?;
         let staged = self.stage_large_crls(&name, &mut definition).await?;
         // Validate only changed settings, so that a provider whose settings no longer work can be disabled.
         if definition.protocol != *old {
@@ -204,6 +205,8 @@ impl Providers {
             Err(error) if error.kind == Kind::Invalid => vec![Finding::failed(error.detail)],
             Err(error) => return Err(error),
         };
+        findings
+            .extend(groups::check_paths(self.store.read(call).await?.reader(), provider.name())?);
         if provider.kind() == ProviderKind::Certificate {
             findings.extend(self.check_crls_of_peers(&provider, index).await);
         }
@@ -241,7 +244,8 @@ impl Providers {
             sealed = Some(SealedSecret { envelope, record_version });
         }
         let has_new_terms = before.is_some_and(|before| {
-            let [old, new] = [&before.definition, definition].map(|one| one.protocol.oidc());
+            let [old, new] =
+                [&before.definition, definition].map(|one| oidc_settings(&one.protocol));
             match (old, new) {
                 (Some(old), Some(new)) => !new.has_sign_in_terms_of(old),
                 _ => old.is_some() != new.is_some(),

@@ -18,6 +18,8 @@ mod definition;
 mod groups;
 mod logout;
 mod manage;
+#[cfg(feature = "saml")]
+mod metadata_refresh;
 mod network;
 mod new_session;
 mod revalidation;
@@ -33,6 +35,7 @@ use std::sync::Arc;
 
 use peat_gateway_identity as identity;
 use peat_gateway_keys::Keyring;
+use peat_gateway_service::internal::credential_rejected;
 use peat_gateway_state::ids::ScopedId;
 
 use cache::Cache;
@@ -44,10 +47,10 @@ pub use identity::probe::{Cause, Failure};
 pub use sign_in::{NewSession, PendingSignIn, ProviderResponse, SignIn};
 pub use ticket::{Destination, TICKET_LIFE_S};
 
+use super::Error;
 use super::access::Authenticator;
 use super::cpu_pool::CpuPool;
 use super::store::Store;
-use super::{Error, Kind};
 
 #[doc(hidden)]
 pub use crate::compat::providers::*;
@@ -105,28 +108,16 @@ impl Providers {
         }
     }
 
+    /// Keeps the metadata of SAML providers up to date. Runs on the leader until it is dropped.
+    pub async fn refresh_metadata(self) {
+        #[cfg(feature = "saml")]
+        metadata_refresh::run(&self).await;
+    }
+
     /// Returns the public URL of one of a provider's routes: `login`, `callback`, `logout` or `metadata`.
     pub fn url(&self, route: &str, provider: &ScopedId) -> String {
         format!("{}/session/{route}/{provider}", self.settings.public_url)
     }
-}
-
-impl From<identity::Error> for Error {
-    fn from(error: identity::Error) -> Self {
-        match error {
-            identity::Error::Refused(why) => credential_rejected(why),
-            identity::Error::Unavailable(why) => {
-                Self::new(Kind::Unavailable, "provider_unavailable", why)
-            }
-            identity::Error::Misconfigured(why) => {
-                Self::new(Kind::Conflict, "provider_misconfigured", why)
-            }
-        }
-    }
-}
-
-fn credential_rejected(why: impl Into<String>) -> Error {
-    Error::new(Kind::Unauthenticated, "proof_refused", why)
 }
 
 fn no_provider(name: &str) -> Error {

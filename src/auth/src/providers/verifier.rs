@@ -255,14 +255,6 @@ impl CredentialVerifier {
     }
 }
 
-impl Providers {
-    /// Keeps the metadata of SAML providers up to date. Runs on the leader until it is dropped.
-    pub async fn refresh_metadata(self) {
-        #[cfg(feature = "saml")]
-        saml::refresh_periodically(&self).await;
-    }
-}
-
 pub(super) fn unsupported(what: &str) -> Error {
     Error::new(
         Kind::Invalid,

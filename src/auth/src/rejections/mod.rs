@@ -3,7 +3,6 @@
 //! Every rejection is counted in the cluster's chain. One that concerns an existing organization is also counted in
 //! that organization's chain.
 
-mod denial;
 mod key;
 mod organizations;
 
@@ -11,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use peat_gateway_service::internal::{Denial, printable};
 use peat_gateway_state::command::{
     ORIGIN_FROM, REJECTIONS_PER_COMMAND_MAX, RecordRejections, RejectionRecord,
 };
@@ -19,7 +19,6 @@ use peat_gateway_state::record::AuditDetail;
 use peat_gateway_state::{Command, query};
 use tokio_util::sync::CancellationToken;
 
-use self::denial::{Denial, printable};
 use self::key::{Counter, RejectionKey};
 use self::organizations::OrganizationCounts;
 use super::formation_ref::FormationRef;

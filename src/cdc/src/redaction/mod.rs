@@ -11,6 +11,8 @@
 
 mod canonical;
 mod encoded;
+#[cfg(test)]
+mod encoded_tests;
 mod fields;
 mod patches;
 #[cfg(test)]

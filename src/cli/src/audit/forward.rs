@@ -1,10 +1,10 @@
 //! `audit forward`: forwards an audit chain to an external destination.
 
 use clap::Subcommand;
-use peat_gateway_api_types::{ForwardingAnswer, ForwardingBody};
+use peat_gateway_api_types::{ForwardingAnswer, ForwardingBody, ForwardingPatch, SinkSpec};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::fields::columns;
 use crate::input::invalid;
@@ -32,7 +32,7 @@ const FOR_DOCUMENTS: [&str; 14] = [
 
 #[derive(Subcommand, Debug)]
 pub(super) enum Verb {
-    /// Forward the chain from its first entry, or replace the destination and its credentials
+    /// Forward the chain from its first entry, or replace all settings and credentials
     #[command(mut_args = hide_if_for_documents)]
     Set {
         #[command(flatten)]
@@ -43,6 +43,18 @@ pub(super) enum Verb {
         /// Forward the chains of all organizations along with the cluster's
         #[arg(long)]
         all_chains: bool,
+    },
+    /// Change the forwarding; omitted options stay as they are
+    #[command(mut_args = hide_if_for_documents)]
+    Update {
+        #[command(flatten)]
+        destination: Box<Destination>,
+        /// Forward only checkpoints
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        checkpoints_only: Option<bool>,
+        /// Forward the chains of all organizations along with the cluster's
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        all_chains: Option<bool>,
     },
     /// Show the destination, forwarding progress and any failure
     Show,
@@ -66,27 +78,12 @@ fn hide_if_for_documents(option: clap::Arg) -> clap::Arg {
 
 impl Verb {
     pub(super) async fn run(self, context: &Context, org: Option<&str>) -> Result<(), Failure> {
+        let show = || {
+            org.map_or_else(requests::get_cluster_audit_forwarding, requests::get_audit_forwarding)
+        };
         let request = match self {
             Verb::Set { destination, checkpoints_only, all_chains } => {
-                if destination.affects_delivery() {
-                    let text = "a chain is forwarded in full and in order; omit filters, --order and --attempts-max";
-                    return Err(Failure::new(Exit::Usage, text));
-                }
-                let sink = destination.spec(None, &Process)?;
-                if sink.name.is_some() || sink.unwrap_value.is_some() {
-                    return Err(invalid("--name and --unwrap-value apply only to sinks"));
-                }
-                if sink.payload.is_some() || sink.redact.is_some() {
-                    return Err(invalid(
-                        "--payload, --drop-field, --hash-field and --clear-redaction apply only to sinks",
-                    ));
-                }
-                if let Some(options) = sink.options {
-                    return Err(invalid(format!(
-                        "these options apply only to sinks: {}",
-                        json!(options)
-                    )));
-                }
+                let sink = spec(*destination, None)?;
                 let body = ForwardingBody {
                     sink_type: sink.sink_type.expect("a new sink has a destination"),
                     credentials: sink.credentials,
@@ -98,10 +95,24 @@ impl Verb {
                     None => requests::set_cluster_audit_forwarding(&body),
                 }
             }
-            Verb::Show => org.map_or_else(
-                requests::get_cluster_audit_forwarding,
-                requests::get_audit_forwarding,
-            ),
+            Verb::Update { destination, checkpoints_only, all_chains } => {
+                let stored = context.client.call(show()).await?.forwarding.ok_or_else(|| {
+                    Failure::new(
+                        Exit::NotFound,
+                        "the chain isn't forwarded; start with `audit forward set`",
+                    )
+                })?;
+                let sink = spec(*destination, Some(&json!(stored)))?;
+                let mut patch = ForwardingPatch::default();
+                (patch.sink_type, patch.credentials) = (sink.sink_type, sink.credentials);
+                (patch.checkpoints_only, patch.all_chains) = (checkpoints_only, all_chains);
+                let request = match org {
+                    Some(org) => requests::update_audit_forwarding(org, &patch),
+                    None => requests::update_cluster_audit_forwarding(&patch),
+                };
+                request.if_match(Some(stored.revision))
+            }
+            Verb::Show => show(),
             Verb::Delete => {
                 let request = org.map_or_else(
                     requests::end_cluster_audit_forwarding,
@@ -112,4 +123,26 @@ impl Verb {
         };
         context.show(request, COLUMNS).await
     }
+}
+
+/// Returns the settings of a destination, which may have no options for documents.
+fn spec(destination: Destination, stored: Option<&Value>) -> Result<SinkSpec, Failure> {
+    if destination.affects_delivery() {
+        let text =
+            "a chain is forwarded in full and in order; omit filters, --order and --attempts-max";
+        return Err(Failure::new(Exit::Usage, text));
+    }
+    let sink = destination.spec(stored, &Process)?;
+    if sink.name.is_some() || sink.unwrap_value.is_some() {
+        return Err(invalid("--name and --unwrap-value apply only to sinks"));
+    }
+    if sink.payload.is_some() || sink.redact.is_some() {
+        return Err(invalid(
+            "--payload, --drop-field, --hash-field and --clear-redaction apply only to sinks",
+        ));
+    }
+    if let Some(options) = &sink.options {
+        return Err(invalid(format!("these options apply only to sinks: {}", json!(options))));
+    }
+    Ok(sink)
 }

@@ -26,6 +26,7 @@ mod resource;
 mod secret;
 mod setting;
 mod settings;
+pub(crate) mod show;
 mod spellings;
 mod unmanaged;
 mod variables;
@@ -128,7 +129,7 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), Failure> {
         eprintln!("peat-gateway: warning: {}", replace_invisible(&warning));
     }
     let document = export::document(&live, org.is_none())?;
-    let omitted = settings::NOT_EXPORTED.map(|(what, _)| what);
+    let omitted = settings::NOT_EXPORTED;
     if context.format == Format::Json {
         eprintln!("peat-gateway: not exported: {}", omitted.join("; "));
         return Ok(output::write(&output::json(&json!(document)))?);

@@ -143,11 +143,16 @@ impl Setting {
         !self.credentials.is_empty()
     }
 
+    /// Returns the fields that differ from their defaults.
+    pub(super) fn changed_values(&self) -> Map<String, Value> {
+        let (mut fields, defaults) = (self.values.clone(), self.declaration.values(&Value::Null));
+        fields.retain(|name, value| defaults[name] != *value);
+        fields
+    }
+
     /// Returns the setting as the fields of an entry in a file.
     pub(super) fn entry(&self) -> Map<String, Value> {
-        let mut fields = self.values.clone();
-        let defaults = self.declaration.values(&Value::Null);
-        fields.retain(|name, value| defaults[name] != *value);
+        let mut fields = self.changed_values();
         fields.extend(self.declaration.secret.map(|field| (field.to_owned(), json!(self.secret))));
         let mut entry = Map::new();
         match self.declaration.owner {

@@ -1,7 +1,7 @@
 //! The settings that have routes of their own. One row declares how `export`, `diff` and `apply` treat each.
 //!
-//! A test requires that every `PUT` and `PATCH` of the OpenAPI document is in this table, belongs to a resource with a
-//! list of its own, or is named in [`NOT_EXPORTED`].
+//! `tests/it/as_code/settings.rs` fails if a `PUT` or `PATCH` of the OpenAPI document sets something that neither an export
+//! has nor [`NOT_EXPORTED`] names.
 
 use std::collections::BTreeMap;
 
@@ -17,20 +17,14 @@ use utoipa::ToSchema;
 
 use super::secret::{CredentialName, SecretRef};
 
-/// What can't be written to a file, each with the route that sets it, if that is a `PUT` or `PATCH`.
-pub(super) const NOT_EXPORTED: [(&str, &str); 6] = [
-    ("roots of trust, certificates, enrollment tokens and API tokens", ""),
-    (
-        "the budgets, intervals, muting and retirement of single devices",
-        "/orgs/{org_id}/formations/{app_id}/devices/{device}",
-    ),
-    ("the muting of formations", ""),
-    ("SCIM directories and their trust", "/access/scim/{provider}/trust"),
-    ("imported CRLs", ""),
-    (
-        "the credentials of notifiers and of audit forwarding, which you can add as `credentials`",
-        "",
-    ),
+/// What can't be written to a file.
+pub(super) const NOT_EXPORTED: [&str; 6] = [
+    "roots of trust, certificates, enrollment tokens and API tokens",
+    "the budgets, intervals, muting and retirement of single devices",
+    "the muting of formations",
+    "SCIM directories and their trust",
+    "imported CRLs",
+    "the credentials of notifiers and of audit forwarding, which you can add as `credentials`",
 ];
 
 /// What a setting belongs to, and is deleted with.

@@ -300,7 +300,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             specs::create_sink(org, &spec)
         }
-        Verb::Get { sink } => specs::get_sink(org, sink),
+        Verb::Get { sink } => {
+            print(&context, context.client.send(specs::get_sink(org, &sink)).await?.into_json())?;
+            return crate::declarative::show::sink_settings(&context, org, &sink).await;
+        }
         Verb::Update(update) => return update::run(&context, org, *update).await,
         Verb::Pause(target) => specs::pause_sink(org, target.sink).if_match(target.if_match),
         Verb::Resume(target) => specs::resume_sink(org, target.sink).if_match(target.if_match),

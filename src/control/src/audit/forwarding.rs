@@ -38,7 +38,7 @@ pub struct ForwardingStatus {
 /// Configures and runs the forwarding of audit chains.
 #[derive(Clone)]
 pub struct AuditForwarding {
-    store: Store,
+    pub(super) store: Store,
     keyring: Keyring,
     sink_settings: Arc<NodeSettings>,
 }
@@ -162,7 +162,7 @@ impl AuditForwarding {
 }
 
 /// Authorizes a change and returns the owner of the forwarding configuration.
-fn authorize_change(call: &Call, org: Option<&str>) -> Result<Option<OrgId>, Error> {
+pub(super) fn authorize_change(call: &Call, org: Option<&str>) -> Result<Option<OrgId>, Error> {
     authorize(
         &call.caller,
         Operation::ForwardAudit,

@@ -8,6 +8,7 @@ pub(crate) mod checkpoints;
 pub(crate) mod filter;
 pub mod forwarder;
 pub mod forwarding;
+pub(crate) mod forwarding_update;
 mod retention;
 pub mod search;
 

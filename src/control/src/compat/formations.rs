@@ -1,5 +1,7 @@
 //! The formation requests that preceded [`FormationSpec`].
 
+#![expect(deprecated, reason = "these are the conversions of the deprecated types")]
+
 use peat_gateway_api_types::{EnrollmentBody, FormationSpec, SecretText};
 use peat_gateway_state::record::{
     EnrollmentPolicy, EnrollmentSettings, Formation, FormationStatus, MeshAccess,
@@ -10,6 +12,7 @@ use crate::{Call, Error, Reply};
 
 #[doc(hidden)]
 #[derive(Clone, Debug)]
+#[deprecated = "use `FormationSpec`"]
 pub struct NewFormation {
     pub app_id: String,
     pub enrollment_policy: EnrollmentPolicy,
@@ -19,6 +22,7 @@ pub struct NewFormation {
 
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
+#[deprecated = "use `FormationSpec`"]
 pub struct FormationChanges {
     pub enrollment_policy: Option<EnrollmentPolicy>,
     pub status: Option<FormationStatus>,
@@ -29,6 +33,7 @@ pub struct FormationChanges {
 
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
+#[deprecated = "use `FormationSpec`"]
 pub struct EnrollmentChanges {
     pub certificate_validity_ms: Option<u64>,
     pub shares_secret: Option<bool>,

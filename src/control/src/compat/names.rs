@@ -41,6 +41,7 @@ pub(crate) mod scope {
 }
 
 pub(crate) mod sinks {
+    #[expect(deprecated, reason = "released names")]
     pub use crate::compat::sinks::{NewSink, SinkChanges};
     pub use crate::sinks::dead_letters as letters;
 }

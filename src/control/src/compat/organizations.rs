@@ -1,5 +1,7 @@
 //! Organizations and their resources.
 
+#![expect(deprecated, reason = "the released methods take the deprecated types")]
+
 use peat_gateway_api_types::{
     AffectedDevice, CompletenessStatus, DeletionPreview, DocumentChange, DocumentCounts,
     DocumentView, FlowSeries, FormationCompleteness, SearchHit, SummaryView, Usage,

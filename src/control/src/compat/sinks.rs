@@ -1,5 +1,7 @@
 //! The sink requests that preceded [`SinkSpec`].
 
+#![expect(deprecated, reason = "these are the conversions of the deprecated types")]
+
 use peat_gateway_api_types::{SinkSpec, Start};
 use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
@@ -13,6 +15,7 @@ use crate::{Call, Error, Reply};
 
 #[doc(hidden)]
 #[derive(Clone, Debug)]
+#[deprecated = "use `SinkSpec`"]
 pub struct NewSink {
     pub sink_type: SinkKind,
     pub filter: SinkFilter,
@@ -28,6 +31,7 @@ pub struct NewSink {
 
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
+#[deprecated = "use `SinkSpec`"]
 pub struct SinkChanges {
     pub enabled: Option<bool>,
     pub sink_type: Option<SinkKind>,

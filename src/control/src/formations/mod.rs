@@ -29,6 +29,7 @@ pub use self::ports::BoundPorts;
 use self::static_peers::check_static_peers;
 use crate::access::{Operation, Resource, authorize};
 #[doc(hidden)]
+#[expect(deprecated, reason = "released names")]
 pub use crate::compat::formations::{EnrollmentChanges, FormationChanges, NewFormation};
 use crate::disconnections;
 use crate::mesh_address::MeshAddresses;

@@ -17,7 +17,9 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_cdc::attempt_log;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_cdc::sinks::{Delivery, Destination, NodeSettings, OpenContext, SinkType};
+use peat_gateway_cdc::sinks::{
+    Delivery, Destination, Failure, NodeSettings, OpenContext, SinkType,
+};
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::{chain_name, chain_target};
@@ -306,8 +308,8 @@ struct Webhook {
 
 impl Webhook {
     /// Makes one attempt. The error is for operators and the log, so it lacks the endpoint's own words.
-    async fn send(&self, message: Delivery) -> Result<(), String> {
-        self.destination.deliver(&[message]).await.map(drop).map_err(|failure| failure.to_string())
+    async fn send(&self, message: Delivery) -> Result<(), Failure> {
+        self.destination.deliver(&[message]).await.map(drop)
     }
 
     /// Like [`Webhook::send`], with the endpoint's response for the operator who is testing it.

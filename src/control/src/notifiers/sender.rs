@@ -1,6 +1,7 @@
 //! The leader's task that collects the problems, and runs one task per notifier so that none delays another.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -142,7 +143,7 @@ impl Sender {
         }
         let is_due = self.retry.as_ref().is_none_or(|(at, _)| *at <= Instant::now());
         let Some(pending) = self.notifier.pending.clone().filter(|_| is_due) else { return Ok(()) };
-        let Err(failure) = self.send(&pending).await else {
+        let Err(failure) = self.send(&pending).await.map_err(|error| error.to_string()) else {
             self.retry = None;
             return self.report(NotifierUpdate::Delivered(pending.index)).await;
         };
@@ -164,12 +165,10 @@ impl Sender {
         self.report(NotifierUpdate::Failed(failure)).await
     }
 
-    async fn send(&self, pending: &Notification) -> Result<(), String> {
-        let open = async {
-            self.resource.open(self.resource.store.read_local().await?, &self.notifier).await
-        };
-        let webhook = open.await.map_err(|error| error.to_string())?;
-        webhook.send(message::queued(&self.notifier, pending)).await
+    async fn send(&self, pending: &Notification) -> Result<(), Box<dyn Error + Send + Sync>> {
+        let snapshot = self.resource.store.read_local().await?;
+        let webhook = self.resource.open(snapshot, &self.notifier).await?;
+        Ok(webhook.send(message::queued(&self.notifier, pending)).await?)
     }
 
     /// Proposes an update, and reads the notifier again. `apply` ignores an update that has already been made.

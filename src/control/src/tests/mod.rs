@@ -1,5 +1,7 @@
 //! Service tests that run the real `apply`, without consensus.
 
+#![expect(deprecated, reason = "these tests also cover the released requests")]
+
 mod audit;
 mod enrollment;
 mod events;

@@ -17,7 +17,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
 /// Keeps the metric up to date for as long as it is polled.
 pub(super) async fn watch(Context { registry, problems, .. }: Context) {
-    let mut counts = Series::register(&registry, &catalog::PROBLEMS);
+    let mut counts = Series::register(&registry, &catalog::internal::PROBLEMS);
     let refresh = async move || {
         let (shared, own) = (shared_problems(&problems), problems_of_node(&problems));
         counts.replace(all_kinds().map(|kind| {

@@ -34,7 +34,7 @@ type SinkSample = (Sink, Cursor, u64, Option<String>);
 /// Keeps metrics and problems up to date for as long as it is polled.
 pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
     let mut names = Series::register(&registry, &catalog::SINK_INFO);
-    let mut destinations = Series::register(&registry, &catalog::SINK_DESTINATION);
+    let mut destinations = Series::register(&registry, &catalog::internal::SINK_DESTINATION);
     let mut states = Series::register(&registry, &catalog::SINK_STATE);
     let mut totals = Series::register(&registry, &catalog::SINKS_BY_STATE);
     let mut behind = Series::register(&registry, &catalog::SINK_BEHIND_EVENTS);

@@ -31,7 +31,8 @@ impl Checker {
         })?;
         let checked = self.checked(token, Audience::Client, now_ms).await?;
         let client = bare_client(&self.settings)?;
-        // `checked` has verified the signature and the issuer, as it does for access tokens.
+        // `checked` has verified the signature, with `jsonwebtoken`, and the issuer. This library can't: it rejects a token
+        // in which any standard claim has an unusual type, and the normalized copy has no signature (ADR 0043).
         let verifier = (client.id_token_verifier())
             .insecure_disable_signature_check()
             .require_issuer_match(false)

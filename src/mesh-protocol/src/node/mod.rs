@@ -10,7 +10,7 @@
 //! The device runs the stock Automerge sync protocol with the pacing of released peat-mesh versions. Initiated
 //! syncs go through a token bucket and the excess is dropped, so the first push stops after 100 documents, and
 //! only a negentropy request returns all of them. A document's sync state is reset on every local change. All
-//! tombstones are sent on every poll. Other quirks of released versions are optional; see [`habits`].
+//! tombstones are sent on every poll. Other quirks of released versions are optional; see [`profile`].
 
 pub mod certificates;
 pub mod collections;

@@ -21,16 +21,16 @@ use tokio::time::timeout;
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-fn settings(peers: &[&Endpoint], habits: PeatProtocol) -> NodeConfig {
+fn settings(peers: &[&Endpoint], profile: PeatProtocol) -> NodeConfig {
     let mut settings = config("device");
-    settings.habits = PeerProfile::PeatProtocol(habits);
+    settings.habits = PeerProfile::PeatProtocol(profile);
     settings.peers = peers.iter().map(|peer| raw::address(peer)).collect();
     settings
 }
 
 /// Starts a device that dials these peers.
-async fn device(peers: &[&Endpoint], habits: PeatProtocol) -> MeshNode {
-    MeshNode::start(settings(peers, habits)).await.unwrap()
+async fn device(peers: &[&Endpoint], profile: PeatProtocol) -> MeshNode {
+    MeshNode::start(settings(peers, profile)).await.unwrap()
 }
 
 /// Returns the state directory of a device that has written a document.
@@ -132,8 +132,8 @@ async fn duplicate_connection_resolves_to_the_one_dialed_by_the_lower_endpoint_i
 async fn device_redials_after_a_close_and_closes_old_connections() {
     let peer = raw::endpoint([1; 32], 100).await;
     let connection_age_max = Duration::from_secs(2);
-    let habits = PeatProtocol { connection_age_max, ..PeatProtocol::default() };
-    let device = device(&[&peer], habits).await;
+    let profile = PeatProtocol { connection_age_max, ..PeatProtocol::default() };
+    let device = device(&[&peer], profile).await;
     let first = timeout(TEST_TIMEOUT, raw::accept(&peer)).await.unwrap();
     first.close(7_u32.into(), b"");
     let second = timeout(TEST_TIMEOUT, raw::accept(&peer)).await.unwrap();
@@ -153,9 +153,9 @@ fn states(inbox: &Inbox, key: &str) -> usize {
 async fn a_change_shortly_after_a_push_is_not_pushed_but_goes_out_in_a_batch() {
     for batches_changes in [false, true] {
         let peer = raw::endpoint([1; 32], 1000).await;
-        let habits = PeatProtocol { batches_changes, ..PeatProtocol::default() };
+        let profile = PeatProtocol { batches_changes, ..PeatProtocol::default() };
         let state = state_with("beacons:old").await;
-        let mut settings = settings(&[&peer], habits);
+        let mut settings = settings(&[&peer], profile);
         settings.state_directory = Some(state.path().to_owned());
         let device = MeshNode::start(settings).await.unwrap();
         let connection = raw::accept(&peer).await;
@@ -197,8 +197,8 @@ async fn received_document_is_pushed_to_all_peers_including_the_sender() {
 async fn device_can_send_before_it_authenticates() {
     let peer = raw::endpoint([1; 32], 100).await;
     let state = state_with("docs:1").await;
-    let habits = PeatProtocol { speaks_early: true, ..PeatProtocol::default() };
-    let mut settings = settings(&[&peer], habits);
+    let profile = PeatProtocol { speaks_early: true, ..PeatProtocol::default() };
+    let mut settings = settings(&[&peer], profile);
     settings.state_directory = Some(state.path().to_owned());
     let _device = MeshNode::start(settings).await.unwrap();
     let connection = peer.accept().await.unwrap().await.unwrap();
@@ -208,8 +208,8 @@ async fn device_can_send_before_it_authenticates() {
 
 #[tokio::test]
 async fn documents_can_be_wrapped_as_its_document_api_does() {
-    let habits = PeatProtocol { wraps_documents: true, ..PeatProtocol::default() };
-    let device = device(&[], habits).await;
+    let profile = PeatProtocol { wraps_documents: true, ..PeatProtocol::default() };
+    let device = device(&[], profile).await;
     put(&device, "docs:1", json!({"value": 1}));
     let data = |json: &Value| -> Value {
         let bytes = STANDARD.decode(json["data"].as_str().unwrap()).unwrap();

@@ -19,10 +19,10 @@ use tokio::time::timeout;
 
 /// Starts a peat-mesh 0.6 device that doesn't require raw peers to authenticate.
 async fn keyless(change: impl FnOnce(&mut PeatMesh)) -> MeshNode {
-    let mut habits = PeatMesh { dialect: Dialect::Keyless, ..PeatMesh::default() };
-    change(&mut habits);
+    let mut profile = PeatMesh { dialect: Dialect::Keyless, ..PeatMesh::default() };
+    change(&mut profile);
     let mut config = config("node-a");
-    config.habits = PeerProfile::PeatMesh(habits);
+    config.habits = PeerProfile::PeatMesh(profile);
     config.pacing = Pacing::Unlimited;
     MeshNode::start(config).await.unwrap()
 }
@@ -34,12 +34,12 @@ fn delete(key: &str) -> Change {
 #[tokio::test]
 async fn peat_mesh_devices_sync_with_each_other_and_with_gentle_devices() {
     let published = PeerProfile::PeatMesh(PeatMesh::default());
-    for habits in
+    for profile in
         [[published; 2], [PeerProfile::Gentle, published], [published, PeerProfile::Gentle]]
     {
         let (first, second) = pair(|config| {
             config.pacing = Pacing::Unlimited;
-            config.habits = habits[usize::from(config.node_name == "node-b")];
+            config.habits = profile[usize::from(config.node_name == "node-b")];
         })
         .await;
         for number in 0..3 {
@@ -52,7 +52,7 @@ async fn peat_mesh_devices_sync_with_each_other_and_with_gentle_devices() {
         converged(&first, &second).await;
         first.write(&delete("messages:a-0")).unwrap();
         let documents = converged(&first, &second).await;
-        assert_eq!(documents.len(), 9, "{habits:?}: {documents:?}");
+        assert_eq!(documents.len(), 9, "{profile:?}: {documents:?}");
         for name in ["a", "b"] {
             assert_eq!(documents[&format!("sensors:{name}")].json, json!({"reading": 2}));
             assert_eq!(documents[&format!("platforms:{name}")].json, json!({"position": [2, 2]}));
@@ -200,7 +200,7 @@ async fn connect_and_die(secret: [u8; 32], node: PeerAddress) -> (Connection, En
 
 #[tokio::test]
 async fn timeout_of_a_dead_connection_also_drops_the_peers_new_connection() {
-    let node = keyless(|habits| habits.idle_timeout = Duration::from_secs(3)).await;
+    let node = keyless(|profile| profile.idle_timeout = Duration::from_secs(3)).await;
     let _dead = connect_and_die([1; 32], node.address()).await;
     let peer = raw::endpoint([1; 32], 100).await;
     let alive = raw::connect(&peer, &node.address()).await;
@@ -234,7 +234,7 @@ async fn each_accepts_its_own_dialect_only() {
     let dialects = [Dialect::Versioned, Dialect::Unversioned, Dialect::Named];
     let member = member().await;
     for theirs in dialects {
-        let node = keyless(|habits| habits.dialect = theirs).await;
+        let node = keyless(|profile| profile.dialect = theirs).await;
         let (address, key) = (node.address(), raw::key());
         let connect_with = |ours| member.connect(&address, &key, ours);
         connect_with(theirs).await.unwrap();
@@ -252,8 +252,8 @@ async fn unversioned_device_dials_and_sends_nothing() {
     let member = member().await;
     let mut acceptor = member.acceptor(raw::key());
     let mut config = config("node-a");
-    let habits = PeatMesh { dialect: Dialect::Unversioned, ..PeatMesh::default() };
-    config.habits = PeerProfile::PeatMesh(habits);
+    let profile = PeatMesh { dialect: Dialect::Unversioned, ..PeatMesh::default() };
+    config.habits = PeerProfile::PeatMesh(profile);
     config.peers = vec![PeerAddress { id: member.id(), sockets: member.local_addrs() }];
     let node = MeshNode::start(config).await.unwrap();
     let error = timeout(Duration::from_secs(30), acceptor.accept()).await.unwrap().unwrap();

@@ -6,7 +6,7 @@ const OBSERVER: &str = "All; changes only on the leader";
 const FORMATIONS: &str = "All, for each active formation";
 const STORING: &str = "All, for each active formation with documents";
 const MEASURED: &str = "All, once the organization is measured";
-const SINKS: &str = "All, for each sink";
+pub(super) const SINKS: &str = "All, for each sink";
 const POPULATED: &str = "All, for each active formation that has devices";
 const WORKER: &str = "The leader, for each sink that it delivers to";
 const INGRESS: &str = "Nodes with the ingress enabled";
@@ -25,8 +25,6 @@ catalog! { DATA:
             "Devices of all active formations, by state: connected, disconnected, silent, muted, retired or never_seen.";
         FORMATION_DEVICES = GAUGE "peat_formation_devices" [org, formation, state] POPULATED,
             "Devices of a formation, by state. A silent device that is muted counts only as muted.";
-        PROBLEMS = GAUGE "peat_problems" [kind] ALL,
-            "Entries of `peat-gateway problems` by kind: those of the cluster and all organizations, and this node's own.";
         FORMATIONS_LOST = GAUGE "peat_formations_lost" [] ALL,
             "Active formations that have lost all their devices.";
         FORMATION_LOST = GAUGE "peat_formation_lost" [org, formation] POPULATED,
@@ -101,8 +99,6 @@ catalog! { DATA:
             "1 while an organization exceeds its history size limit and no more history can be trimmed.";
     }
     "Sinks" {
-        SINK_DESTINATION = GAUGE "peat_sink_destination_info" [org, sink, kind] SINKS,
-            "Always 1. Maps a sink's ID to the kind of its destination, which tells s3 from file.";
         SINK_INFO = GAUGE "peat_sink_info" [org, sink, name, type] SINKS,
             "Always 1. Maps a sink's ID to its name and type. The name of an unnamed sink is its ID.";
         SINK_STATE = GAUGE "peat_sink_state" [org, sink, state] SINKS,

@@ -22,6 +22,7 @@ macro_rules! catalog {
 }
 
 mod data;
+pub mod internal;
 mod node;
 
 pub use data::*;
@@ -34,5 +35,5 @@ const ALL: &str = "All";
 
 /// Returns all metrics in the order of the reference.
 pub fn sections() -> Vec<Section> {
-    [NODE, DATA].concat()
+    [NODE, DATA, internal::FURTHER].concat()
 }

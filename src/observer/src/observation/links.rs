@@ -21,7 +21,7 @@ pub(super) struct LinkState {
     /// The device's public key.
     pub(super) peer: PublicKey,
     pub(super) connected_at: Instant,
-    /// A closed link stays until its deferred snapshots and its doubts are processed.
+    /// A closed link stays until its deferred snapshots and its undecided versions are processed.
     pub(super) is_closed: bool,
     pub(super) exchanges: ExchangeTable,
     pub(super) probes: Probes,

@@ -51,7 +51,10 @@ use snapshots::DeferredSnapshots;
 use store::Store;
 #[cfg(test)]
 pub(crate) use sync::UNKNOWN_CHANGE;
-use versions::{Doubts, Holdings, Origin, REVIVAL_DELAY, Suspects, Transport, VersionError};
+use versions::{
+    DeviceVersions, Origin, REVIVAL_DELAY, Transport, UnconfirmedDeletions, UndecidedVersions,
+    VersionError,
+};
 
 /// One formation's documents, and the state of syncing them with its devices.
 pub(crate) struct Observation<J> {
@@ -60,10 +63,10 @@ pub(crate) struct Observation<J> {
     pub(crate) links: LinkStates,
     pub(crate) devices: Devices,
     replicas: Replicas,
-    holdings: Holdings,
+    device_versions: DeviceVersions,
     deferred: DeferredSnapshots,
-    doubts: Doubts,
-    suspects: Suspects,
+    undecided: UndecidedVersions,
+    unconfirmed_deletions: UnconfirmedDeletions,
     reviews: Reviews,
     /// The documents that can't be journaled.
     quarantine: Quarantine,
@@ -82,10 +85,10 @@ impl<J: Journal> Observation<J> {
             links: LinkStates::new(budget.clone()),
             devices: Devices::new(budget.clone()),
             replicas: Replicas::new(budget.clone()),
-            holdings: Holdings::new(budget),
+            device_versions: DeviceVersions::new(budget),
             deferred: DeferredSnapshots::new(budget.clone()),
-            doubts: Doubts::new(budget),
-            suspects: Suspects::new(),
+            undecided: UndecidedVersions::new(budget),
+            unconfirmed_deletions: UnconfirmedDeletions::new(),
             reviews: Reviews::new(budget),
             quarantine: Quarantine::default(),
             metrics,
@@ -120,14 +123,14 @@ impl<J: Journal> Observation<J> {
     /// Removes a closed link, unless versions that it delivered are still waiting.
     fn release_if_closed(&mut self, link: LinkId) {
         let is_closed = self.links.get(link).is_some_and(|state| state.is_closed);
-        if is_closed && !self.deferred.has_link(link) && !self.doubts.has_link(link) {
+        if is_closed && !self.deferred.has_link(link) && !self.undecided.has_link(link) {
             self.links.remove(link);
         }
     }
 
     fn forget_link(&mut self, link: LinkId) {
         self.deferred.forget_link(link);
-        self.doubts.forget_link(link);
+        self.undecided.forget_link(link);
         self.links.remove(link);
     }
 
@@ -173,7 +176,7 @@ impl<J: Journal> Observation<J> {
         } else if let Some(exchange) = exchange {
             Some(Pending::Requested(exchange.requested().to_vec()))
         } else if self.deferred.contains(link, document)
-            || self.doubts.get(link, document).is_some()
+            || self.undecided.get(link, document).is_some()
         {
             Some(Pending::Deferred)
         } else if state.probes.is_requested(document) {
@@ -207,13 +210,13 @@ impl<J: Journal> Observation<J> {
         if self.reviews.expires_unheld(document) {
             self.devices.record_held(link, document);
         }
-        if !self.suspects.is_empty() {
-            self.suspects.remove(&(device, document.clone()));
+        if !self.unconfirmed_deletions.is_empty() {
+            self.unconfirmed_deletions.remove(&(device, document.clone()));
         }
         if is_on_hold || self.quarantine.until(document, now).is_some() {
             return Ok(());
         }
-        let holding = self.holdings.mention(document, (device, link), is_live);
+        let holding = self.device_versions.mention(document, (device, link), is_live);
         if mention.is_snapshot {
             holding.transport = Transport::Snapshot;
         }
@@ -223,7 +226,7 @@ impl<J: Journal> Observation<J> {
         let message = match message {
             DocumentMessage::Snapshot { key, payload, is_listed } => {
                 if self.is_current(document, &payload)? {
-                    self.holdings.record_held(document, device);
+                    self.device_versions.record_held(document, device);
                     self.metrics.snapshots_known.inc();
                     return Ok(());
                 }
@@ -235,7 +238,7 @@ impl<J: Journal> Observation<J> {
             DocumentMessage::Sync { ref payload, is_listed, .. }
                 if self.process_unchanged(handling, document, payload, is_listed, now)? =>
             {
-                self.holdings.record_held(document, device);
+                self.device_versions.record_held(document, device);
                 return Ok(());
             }
             message => message,
@@ -288,7 +291,7 @@ impl<J: Journal> Observation<J> {
             }
             (DocumentMessage::Sync { payload, is_listed, .. }, Some(handling)) => {
                 this.store.load_replaced_hashes(document, replica)?;
-                let transport = this.holdings.of(document, device).transport;
+                let transport = this.device_versions.of(document, device).transport;
                 this.process_sync(origin(transport), replica, &payload, (is_listed, handling))
             }
             _ => Ok(true),

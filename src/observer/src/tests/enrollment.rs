@@ -1,5 +1,7 @@
 //! Devices that enroll over the mesh protocol get the same decisions as over HTTP.
 
+#![expect(deprecated, reason = "these tests also cover the released requests")]
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

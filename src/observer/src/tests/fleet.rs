@@ -33,7 +33,7 @@ use crate::journal::proposer::Proposer;
 use crate::journal::{Journal, compaction, retention};
 use crate::metrics::Metrics;
 use crate::observation::Observation;
-use crate::observation::versions::{DOUBT_DELAY, Transport};
+use crate::observation::versions::{DECISION_DELAY, Transport};
 use crate::reply::LinkId;
 
 const KEY: &str = "cells:alpha";
@@ -294,7 +294,7 @@ impl Fleet {
         let mut quiet_rounds = 0;
         for round in 0.. {
             assert!(round < 20, "the observer keeps probing");
-            self.pass(DOUBT_DELAY / 2);
+            self.pass(DECISION_DELAY / 2);
             if self.current_value().is_null() {
                 self.journal.set_modified_at(&key(KEY), unix_ms() - 60_000);
             }

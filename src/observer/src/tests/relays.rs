@@ -10,7 +10,7 @@ use rand_xoshiro::rand_core::SeedableRng as _;
 use super::fleet::Fleet;
 use super::random::Below as _;
 use crate::document::replica::Aging;
-use crate::observation::versions::{DOUBT_DELAY, Transport};
+use crate::observation::versions::{DECISION_DELAY, Transport};
 
 const WRITER: usize = 0;
 const BASE: usize = 1;
@@ -168,7 +168,7 @@ fn stale_copy_on_the_only_relay_is_ignored_but_a_reset_clock_is_reported() {
     for version in 1..4 {
         write(&mut fleet, version);
         fleet.copy(WRITER, BASE);
-        fleet.pass(DOUBT_DELAY);
+        fleet.pass(DECISION_DELAY);
         assert_eq!(shown(&fleet), (Some(14), version == 3));
     }
 }
@@ -178,7 +178,7 @@ fn reset_clock_is_reported_although_the_writer_never_pauses() {
     let mut fleet = fleet(true);
     fleet.connect(WRITER);
     write(&mut fleet, 100);
-    for version in 1..=3 + DOUBT_DELAY.as_secs() {
+    for version in 1..=3 + DECISION_DELAY.as_secs() {
         write(&mut fleet, version);
         fleet.pass(Duration::from_secs(1));
     }
@@ -202,7 +202,7 @@ fn relay_that_passes_on_missed_versions_is_not_taken_for_a_reset_clock() {
             true => fleet.copy(WRITER, BASE),
             false => write(&mut fleet, 12),
         }
-        fleet.pass(2 * DOUBT_DELAY);
+        fleet.pass(2 * DECISION_DELAY);
         assert_eq!(fleet.marked_events().0, 0, "{missed} versions, catches up: {catches_up}");
     }
 }

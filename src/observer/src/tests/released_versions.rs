@@ -73,9 +73,9 @@ async fn write_that_a_device_suppresses_arrives_within_seconds() {
     let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
     let gateway =
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
-    let habits = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
+    let profile = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
     let node = node("node-a", |config| {
-        config.habits = PeerProfile::PeatMesh(habits);
+        config.habits = PeerProfile::PeatMesh(profile);
         config.peers = vec![gateway];
     })
     .await;
@@ -111,9 +111,9 @@ async fn device_that_dials_keeps_its_link_under_a_new_leader() {
     let first = Observer::start_at(bind, journal.clone(), Vec::new());
     let gateway =
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
-    let habits = PeatProtocol { wraps_documents: true, ..PeatProtocol::default() };
+    let profile = PeatProtocol { wraps_documents: true, ..PeatProtocol::default() };
     let adapt = |config: &mut NodeConfig| {
-        config.habits = PeerProfile::PeatProtocol(habits);
+        config.habits = PeerProfile::PeatProtocol(profile);
         config.peers = vec![gateway];
     };
     let device = node("device", adapt).await;
@@ -205,8 +205,8 @@ async fn device_with_a_wrong_secret_is_counted_until_it_is_removed() {
 /// The tests in `device` cover the timing of probes and checks with an injected clock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_mesh_puts_almost_no_load_on_its_devices() {
-    let habits = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
-    let node = node("node-a", |config| config.habits = PeerProfile::PeatMesh(habits)).await;
+    let profile = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
+    let node = node("node-a", |config| config.habits = PeerProfile::PeatMesh(profile)).await;
     put_all(&node, 300);
     let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
     observer.wait_until_synced(&node, "everything").await;
@@ -237,8 +237,8 @@ async fn idle_mesh_puts_almost_no_load_on_its_devices() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn polling_device_does_not_open_its_circuit_breaker_for_the_gateway() {
     // The device tolerates more failures than by default, because the machine may be busy.
-    let habits = PeatMesh { pushes: true, failures_max: 30, ..PeatMesh::default() };
-    let node = node("node-a", |config| config.habits = PeerProfile::PeatMesh(habits)).await;
+    let profile = PeatMesh { pushes: true, failures_max: 30, ..PeatMesh::default() };
+    let node = node("node-a", |config| config.habits = PeerProfile::PeatMesh(profile)).await;
     put_all(&node, 150);
     let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
     observer.wait_until_synced(&node, "everything").await;

@@ -120,15 +120,15 @@ export function revokeCertificate(
         }),
     },
     async run(form) {
-        const { others } = await send(
-          'post',
-          '/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/revoke',
-          { org_id, app_id, node_id },
-          { body: { reason: form.text('reason'), eject, public_key } },
-        );
-        return {
-          message: `Revoked ${withMarks(node_id)}${others ? ` and ${counted(others, 'other')}` : ''}.`,
-        };
-      },
+      const { others } = await send(
+        'post',
+        '/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/revoke',
+        { org_id, app_id, node_id },
+        { body: { reason: form.text('reason'), eject, public_key } },
+      );
+      return {
+        message: `Revoked ${withMarks(node_id)}${others ? ` and ${counted(others, 'other')}` : ''}.`,
+      };
+    },
   };
 }

@@ -11,9 +11,8 @@ const EVENTS_MAX = 1000;
 const DRAW_INTERVAL_MS = 500;
 
 /** Returns the device that a presence event describes. Such an event belongs to no document. */
-export function presenceOf({ document_id, actor_id, patches }: JournalEvent) {
-  // A device can write a document with such a key, but can't choose this actor.
-  if (!document_id.startsWith('_presence:') || actor_id !== 'peat-gateway:presence') return undefined;
+export function presenceOf({ event_type, patches }: JournalEvent) {
+  if (event_type !== 'presence') return undefined;
   return patches as {
     endpoint_id: string;
     node_id?: string | null;

@@ -215,19 +215,19 @@ export function showCredentials({ org_id, app_id }: InFormation): Act {
       command: () => commandLine('formation credentials', [app_id], { org: org_id }),
     },
     async run() {
-        const { credentials } = await readOnce('/orgs/{org_id}/formations/{app_id}/credentials', {
-          org_id,
-          app_id,
-        });
-        return {
-          secret: {
-            title: `Credentials of ${app_id}`,
-            text: 'Pass these to devices unchanged.',
-            value: credentials,
-            file: `${app_id}.credentials`,
-          },
-        };
-      },
+      const { credentials } = await readOnce('/orgs/{org_id}/formations/{app_id}/credentials', {
+        org_id,
+        app_id,
+      });
+      return {
+        secret: {
+          title: `Credentials of ${app_id}`,
+          text: 'Pass these to devices unchanged.',
+          value: credentials,
+          file: `${app_id}.credentials`,
+        },
+      };
+    },
   };
 }
 
@@ -260,10 +260,10 @@ export function deleteFormation(formation: Formation): Act {
         }),
     },
     async run(form) {
-        await send('delete', ROUTE, formation, { revision, reason: form.text('reason') });
-        if (form.flag('send_deletions'))
-          await send('post', '/orgs/{org_id}/formations/{app_id}/deletions', formation);
-        return { message: `Deleted ${app_id}.`, address: to`/orgs/${org_id}` };
-      },
+      await send('delete', ROUTE, formation, { revision, reason: form.text('reason') });
+      if (form.flag('send_deletions'))
+        await send('post', '/orgs/{org_id}/formations/{app_id}/deletions', formation);
+      return { message: `Deleted ${app_id}.`, address: to`/orgs/${org_id}` };
+    },
   };
 }

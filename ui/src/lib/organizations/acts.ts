@@ -117,8 +117,8 @@ export function deleteOrganization({ org_id, revision }: Organization): Act {
       command: (form) => commandLine('org delete', [org_id], reasonOption(form)),
     },
     async run(form) {
-        await send('delete', '/orgs/{org_id}', { org_id }, { revision, reason: form.text('reason') });
-        return { message: `Deleted ${org_id}.`, address: to`/orgs` };
-      },
+      await send('delete', '/orgs/{org_id}', { org_id }, { revision, reason: form.text('reason') });
+      return { message: `Deleted ${org_id}.`, address: to`/orgs` };
+    },
   };
 }

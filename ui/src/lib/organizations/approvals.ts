@@ -105,8 +105,8 @@ export function switchTwoPersonRule(org_id: string, enabled: boolean): Act {
       command: () => commandLine('approval rule', [enabled ? 'on' : 'off'], { org: org_id }),
     },
     async run() {
-        await send('put', '/orgs/{org_id}/two-person-rule', { org_id }, { body: { enabled } });
-        return {};
-      },
+      await send('put', '/orgs/{org_id}/two-person-rule', { org_id }, { body: { enabled } });
+      return {};
+    },
   };
 }

@@ -53,8 +53,8 @@ export function setRetention(org_id: string, { retention, revision }: History): 
       if (body.max_age_ms === undefined && body.max_bytes === undefined)
         throw Problem.ofField('max_age_ms', 'Enter an age, a size or both.');
       const reason = form.text('reason');
-        await send('put', '/orgs/{org_id}/history/retention', { org_id }, { body, revision, reason });
-        return { message: 'Saved.' };
+      await send('put', '/orgs/{org_id}/history/retention', { org_id }, { body, revision, reason });
+      return { message: 'Saved.' };
     },
   };
 }

@@ -8,7 +8,7 @@
 
   const ROUTE = '/orgs/{org_id}/sinks/{sink_id}/decoding';
 
-  let { org_id, sink_id }: { org_id: string; sink_id: string } = $props();
+  let { org_id, sink_id, redacts }: { org_id: string; sink_id: string; redacts: boolean } = $props();
   const stored = $derived(read(ROUTE, { org_id, sink_id }).data);
   const act: Act = $derived({
     label: 'Decode…',
@@ -23,6 +23,16 @@
         { name: 'records', label: 'Decode attachment records and bridged NATS messages', kind: 'check' },
         { name: 'decrypt', label: 'Decrypt values with the application key', kind: 'check' },
       ],
+      async warnings(form) {
+        const [records, decrypt] = [form.flag('records'), form.flag('decrypt')];
+        const changes = records !== !!stored?.records || decrypt !== !!stored?.decrypt;
+        return [
+          decrypt && !stored?.decrypt && 'This delivers decrypted content.',
+          redacts &&
+            changes &&
+            'This changes the layout that the redaction applies to. Encoded content that may contain a redacted field is withheld.',
+        ].filter((one) => typeof one === 'string');
+      },
     },
     async run(form) {
       const body = { records: form.flag('records'), decrypt: form.flag('decrypt') };

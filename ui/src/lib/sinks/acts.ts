@@ -304,10 +304,10 @@ export function seekSink(sink: Sink): Act {
             ? { sequence: form.integer('sequence') ?? 0 }
             : choice;
       await send('post', '/orgs/{org_id}/sinks/{sink_id}/seek', sink, {
-          body: { to: position },
-          revision: sink.revision,
-        });
-        return { message: 'The sink continues from the new position.' };
+        body: { to: position },
+        revision: sink.revision,
+      });
+      return { message: 'The sink continues from the new position.' };
     },
   };
 }
@@ -328,8 +328,8 @@ export function deleteSink(sink: Sink): Act {
         commandLine('sink delete', [sink.sink_id], { org: sink.org_id, ...reasonOption(form) }),
     },
     async run(form) {
-        await send('delete', ROUTE, sink, { revision: sink.revision, reason: form.text('reason') });
-        return { message: `Deleted ${sinkName(sink)}.`, address: to`/orgs/${sink.org_id}/sinks` };
-      },
+      await send('delete', ROUTE, sink, { revision: sink.revision, reason: form.text('reason') });
+      return { message: `Deleted ${sinkName(sink)}.`, address: to`/orgs/${sink.org_id}/sinks` };
+    },
   };
 }

@@ -98,9 +98,9 @@ export function discardLetters(sink: Sink, which: Which, label: string): Act {
         `${counted(await countLetters(sink, which), 'event')} will never be delivered to this sink.`,
     },
     async run(form) {
-        const body = { which, reason: form.text('reason') };
-        const { letters } = await send('post', DISCARD, sink, { body });
-        return { message: `Discarded ${counted(letters, 'dead letter')}.` };
-      },
+      const body = { which, reason: form.text('reason') };
+      const { letters } = await send('post', DISCARD, sink, { body });
+      return { message: `Discarded ${counted(letters, 'dead letter')}.` };
+    },
   };
 }

@@ -5,14 +5,15 @@ mod trust;
 mod writing;
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_scim::{self as scim, Attributes, Query, ResourceType};
+use peat_gateway_scim::{Attributes, Query, ResourceType};
+use peat_gateway_service::internal::PresentedBy as _;
+use peat_gateway_service::internal::{has_moved, organization_moved};
 use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Directory, EntryKind, Provider};
 use peat_gateway_state::{Actor, query};
 
 use super::api_tokens::{DAY_MS, validity};
-use super::caller::{has_moved, organization_moved};
 use super::{Authenticator, Operation, Purpose, Resource, Secret, authorize};
 use crate::store::Store;
 use crate::{Call, Error, Kind, Reply};
@@ -177,13 +178,6 @@ impl ScimTarget {
             ResourceType::User => EntryKind::User,
             ResourceType::Group => EntryKind::Group,
         }
-    }
-}
-
-impl From<scim::Error> for Error {
-    fn from(error: scim::Error) -> Self {
-        let source = Some(error.clone().into());
-        Self { source, ..Self::new(Kind::Invalid, "invalid_scim_request", error.detail) }
     }
 }
 

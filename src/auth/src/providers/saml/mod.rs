@@ -17,8 +17,8 @@ use peat_gateway_state::record::Provider;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
+pub(super) use self::refresh::RecentFetches;
 use self::refresh::Trigger;
-pub(super) use self::refresh::{RecentFetches, refresh_periodically};
 use super::{Definition, Protocol, Providers, StoredProvider};
 use crate::Error;
 use crate::cpu_pool::{CpuPool, ThreadCache};

@@ -1,36 +1,23 @@
 //! Fetches a SAML provider's metadata and stores it in the replicated state.
 //!
-//! The leader fetches periodically, which also removes keys that the provider has withdrawn. Any node fetches
-//! when it has no valid metadata, and when a response is signed with an unknown key.
+//! Besides the leader's periodic fetch, any node fetches when it has no valid metadata, and when a response is signed with an unknown key.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::{StreamExt, stream};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_identity as identity;
 use peat_gateway_identity::saml::{Checker, Metadata};
+use peat_gateway_state::Envelope;
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::ScopedId;
-use peat_gateway_state::record::Provider;
-use peat_gateway_state::{Envelope, query};
 use tokio::sync::RwLock;
 use tokio::time::Instant;
 
 use super::Verifier;
-use crate::providers::Providers;
-use crate::providers::verifier::CredentialVerifier;
 use crate::{Error, Kind};
 
-/// Time between the leader's fetches of one provider's metadata.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
-/// Time between the leader's scans for providers that are due. A failed fetch is retried in the next scan.
-const SCAN_INTERVAL: Duration = Duration::from_secs(60);
-/// Maximum number of provider records that a scan holds in memory.
-const SCAN_PAGE: usize = 64;
-/// Maximum number of concurrent fetches in a scan.
-const CONCURRENT_FETCHES_MAX: usize = 8;
 /// Minimum time between the fetches that unauthenticated requests cause, per node, provider and trigger.
 /// Requests in between get the last result.
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(10);
@@ -59,6 +46,12 @@ pub(in crate::providers) struct RecentFetches(Mutex<HashMap<FetchKey, Arc<Shared
 type FetchKey = (ScopedId, u64, Trigger);
 
 impl Verifier {
+    /// Fetches the metadata, and stores it if it has changed.
+    pub(in crate::providers) async fn refresh(&self) -> Result<(), Error> {
+        let fetched = self.checker.fetch(&self.fetcher, unix_ms()).await?;
+        self.store_if_changed(&fetched).await
+    }
+
     /// Fetches at most once per [`FETCH_INTERVAL_MIN`], and returns a checker if the metadata has changed.
     pub(super) async fn newer_checker(
         &self,
@@ -117,62 +110,4 @@ impl Verifier {
             stored => stored.map(drop),
         }
     }
-}
-
-/// Refreshes the metadata of all enabled providers, starting immediately. Runs on the leader until it is dropped.
-pub(in crate::providers) async fn refresh_periodically(providers: &Providers) {
-    let mut refreshed = HashMap::new();
-    loop {
-        refreshed.retain(|_, at: &mut Instant| at.elapsed() < REFRESH_INTERVAL);
-        if let Err(error) = scan(providers, &mut refreshed).await {
-            tracing::warn!(%error, "failed to list the SAML providers to refresh; retrying");
-        }
-        tokio::time::sleep(SCAN_INTERVAL).await;
-    }
-}
-
-/// Refreshes each provider whose revision isn't in `refreshed`, and adds it on success.
-async fn scan(
-    providers: &Providers,
-    refreshed: &mut HashMap<(ScopedId, u64), Instant>,
-) -> Result<(), Error> {
-    let key = |record: &Provider| (record.name.clone(), record.stamp.revision);
-    let mut after = None;
-    loop {
-        let snapshot = providers.store.read_local().await?;
-        let mut page = query::all_providers(snapshot.reader(), after.as_ref(), SCAN_PAGE)?;
-        drop(snapshot);
-        let Some(last) = page.last() else { return Ok(()) };
-        after = Some(last.name.clone());
-        // Searching the JSON avoids parsing and caching every other provider.
-        page.retain(|record| {
-            record.enabled
-                && record.settings.contains("\"metadata_url\"")
-                && !refreshed.contains_key(&key(record))
-        });
-        let fetches: Vec<_> = page
-            .into_iter()
-            .map(|record| async move { (key(&record), refresh(providers, record).await) })
-            .collect();
-        let mut results = stream::iter(fetches).buffer_unordered(CONCURRENT_FETCHES_MAX);
-        while let Some((key, result)) = results.next().await {
-            match result {
-                Ok(()) => {
-                    refreshed.insert(key, Instant::now());
-                }
-                Err(error) => {
-                    tracing::warn!(provider = %key.0, %error, "failed to refresh SAML metadata; retrying");
-                }
-            }
-        }
-    }
-}
-
-async fn refresh(providers: &Providers, record: Provider) -> Result<(), Error> {
-    let provider = providers.cache.of(record)?;
-    let CredentialVerifier::Saml(saml) = providers.verifier(&provider).await? else {
-        return Ok(());
-    };
-    let fetched = saml.checker.fetch(&saml.fetcher, unix_ms()).await?;
-    saml.store_if_changed(&fetched).await
 }

@@ -102,7 +102,13 @@ impl Sql {
         let quoting = cause.filter(|cause| is_rejection || cause.where_().is_some());
         let mut reason = format!("could not {attempt} in schema {}", self.schema);
         reason += &match quoting {
-            Some(cause) => format!(" (SQLSTATE {})", cause.code().code()),
+            Some(cause) => {
+                // A trigger can raise any text as the name.
+                let name =
+                    cause.constraint().filter(|_| cause.routine() != Some("exec_stmt_raise"));
+                let name = name.map(|name| format!(", constraint {name}")).unwrap_or_default();
+                format!(" (SQLSTATE {}{name})", cause.code().code())
+            }
             None => format!(": {}", error_message(error)),
         };
         if let Some(remedy) = cause.filter(|_| !is_rejection).and_then(remedy) {

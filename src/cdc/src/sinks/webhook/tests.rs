@@ -237,7 +237,7 @@ async fn retry_after_is_read_from_the_response() {
     .await;
     let failure = failure(&receiver.url()).await;
     assert_eq!(failure.retry_after, Some(Duration::from_secs(7)));
-    assert!(failure.reason.contains("slow down"), "{failure}");
+    assert!(failure.stored_text().contains("slow down"), "{failure}");
 }
 
 #[tokio::test]
@@ -249,10 +249,10 @@ async fn credentials_echoed_in_a_response_are_masked() {
     .await;
     for credentials in [r#"{"bearer":"s3cret"}"#, r#"{"headers":{"x-key":"s3cret"}}"#] {
         let destination = destination(&receiver.url(), Some(credentials));
-        let reason = destination.deliver(&[delivery()]).await.unwrap_err().reason;
+        let reason = destination.deliver(&[delivery()]).await.unwrap_err().stored_text();
         assert!(reason.contains("401") && !reason.contains("s3cret"), "{reason}");
     }
-    assert!(failure(&receiver.url()).await.reason.contains("who is None?"));
+    assert!(failure(&receiver.url()).await.stored_text().contains("who is None?"));
 }
 
 #[test]
@@ -283,7 +283,7 @@ async fn redirects_are_not_followed() {
     .await;
     let failure = failure(&receiver.url()).await;
     assert_eq!(failure.class, FailureClass::Rejected);
-    assert!(failure.reason.contains("redirects are not followed"), "{failure}");
+    assert!(failure.stored_text().contains("redirects are not followed"), "{failure}");
     assert_eq!(receiver.requests.lock().unwrap().len(), 1);
 }
 
@@ -297,7 +297,7 @@ async fn private_hosts_get_no_request() {
         let guarded = webhook(&url, None, Epoch(1), &NodeSettings::default()).unwrap();
         let failure = guarded.deliver(&[delivery()]).await.unwrap_err();
         assert_eq!(failure.class, FailureClass::Down);
-        assert!(failure.reason.contains("no public address"), "{host}: {failure}");
+        assert!(failure.stored_text().contains("no public address"), "{host}: {failure}");
     }
     assert!(receiver.requests.lock().unwrap().is_empty());
     let allowed = destination(&format!("http://localhost:{port}/hook"), None);
@@ -352,7 +352,7 @@ async fn unfinished_response_is_classified_by_its_status() {
     destination.deliver(&[delivery()]).await.unwrap();
     let failure = destination.deliver(&[delivery()]).await.unwrap_err();
     assert_eq!(failure.class, FailureClass::Rejected);
-    assert!(failure.reason.contains("no such unit"), "{failure}");
+    assert!(failure.stored_text().contains("no such unit"), "{failure}");
     // Both deliveries completed while the server kept its responses open.
     end.send(()).unwrap();
     server.await.unwrap();
@@ -371,7 +371,7 @@ async fn webhooks_use_the_configured_proxy_and_cannot_target_it() {
     new("http://hooks.example/in").deliver(&[delivery()]).await.unwrap();
     assert_eq!(proxy.requests.lock().unwrap()[0].headers["host"], "hooks.example");
     let failure = new(&format!("{url}/in")).deliver(&[delivery()]).await.unwrap_err();
-    assert!(failure.reason.contains("no public address"), "{failure}");
+    assert!(failure.stored_text().contains("no public address"), "{failure}");
     assert_eq!(proxy.requests.lock().unwrap().len(), 1);
     let broken = &through("http://user:canary@:0");
     let result = webhook("http://hooks.example/", None, Epoch(1), broken);

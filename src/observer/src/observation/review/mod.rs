@@ -79,7 +79,7 @@ impl<J: Journal> Observation<J> {
             .due()
             .map(|time| Duration::from_millis(time.saturating_sub(unix_ms())).min(SLEEP_MAX));
         let delay = if self.devices.has_vanished() { Some(Duration::ZERO) } else { delay };
-        delay.map(|delay| Instant::now() + delay).into_iter().chain(self.doubts.due()).min()
+        delay.map(|delay| Instant::now() + delay).into_iter().chain(self.undecided.due()).min()
     }
 
     /// Does a bounded part of the work that is due.

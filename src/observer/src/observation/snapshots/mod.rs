@@ -50,9 +50,11 @@ impl<J: Journal> Observation<J> {
 
     /// Decides on the next version that has waited long enough for more evidence. Returns whether there was one.
     pub(super) fn decide_doubt(&mut self, now: Instant) -> Result<bool, ReadError> {
-        let Some((link, document, doubt)) = self.doubts.take_due(now) else { return Ok(false) };
+        let Some((link, document, version)) = self.undecided.take_due(now) else {
+            return Ok(false);
+        };
         let Some(device) = self.links.device_of(link) else { return Ok(true) };
-        let waited = Some(Waited { is_live: doubt.is_live, is_outdated: doubt.is_outdated });
+        let waited = Some(Waited { is_live: version.is_live, is_outdated: version.is_outdated });
         let origin = Origin {
             link,
             device,
@@ -63,7 +65,7 @@ impl<J: Journal> Observation<J> {
         };
         if !self.reviews.is_ignored(&document) {
             self.with_replica(link, &document, now, |this, replica| {
-                this.process_snapshot(origin, replica, &doubt.saved).map(|()| true)
+                this.process_snapshot(origin, replica, &version.saved).map(|()| true)
             })?;
         }
         let pending = self.pending(link, &document, now);
@@ -79,7 +81,7 @@ impl<J: Journal> Observation<J> {
         document: &DocumentKey,
         message: &DocumentMessage,
     ) -> bool {
-        let Some(doubt) = self.doubts.get(link, document) else { return false };
+        let Some(version) = self.undecided.get(link, document) else { return false };
         let heads = match message {
             DocumentMessage::Snapshot { payload, .. } => chunks::heads(payload),
             DocumentMessage::Sync { payload, .. } => chunks::announced_heads(payload),
@@ -87,10 +89,10 @@ impl<J: Journal> Observation<J> {
         };
         let is_repeated = heads.is_some_and(|mut heads| {
             heads.sort_unstable();
-            heads == doubt.heads
+            heads == version.heads
         });
         if !is_repeated {
-            self.doubts.remove(link, document);
+            self.undecided.remove(link, document);
         }
         is_repeated
     }

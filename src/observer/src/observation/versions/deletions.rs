@@ -24,13 +24,13 @@ use crate::reply::{GATEWAY, LinkId};
 
 /// The content of a version that is a deletion.
 pub(crate) const TOMBSTONE_CONTENT: &str = "null";
-/// Maximum number of suspects. The documents of further ones stay.
-const SUSPECTS_MAX: usize = 10_000;
+/// Maximum number of unconfirmed deletions. The documents of further ones stay.
+const UNCONFIRMED_DELETIONS_MAX: usize = 10_000;
 
 /// The live documents whose holder has reported a known or outdated tombstone for them, each with that tombstone.
 ///
 /// A device resends its tombstones even after it has written the document again. Only a list shows which it is.
-pub(crate) type Suspects = HashMap<(PublicKey, DocumentKey), (Deletion, String)>;
+pub(crate) type UnconfirmedDeletions = HashMap<(PublicKey, DocumentKey), (Deletion, String)>;
 
 impl<J: Journal> Observation<J> {
     /// Processes a tombstone, even if its document is on hold: deletion fixes that, and a device announces it only once.
@@ -61,7 +61,7 @@ impl<J: Journal> Observation<J> {
         if head.is_none() && !is_uncommitted && self.store.may_have_forgotten(deleted_at)? {
             return Ok(());
         }
-        self.doubts.remove(link, document);
+        self.undecided.remove(link, document);
         let holder = |this: &Self| {
             let live =
                 |one: &Replica| one.versions.holders.first().copied().filter(|_| !one.is_deleted());
@@ -80,8 +80,11 @@ impl<J: Journal> Observation<J> {
             // The device may have announced a version of the live document that is yet to arrive.
             return Ok(());
         }
-        if holder(self) == Some(device) && !is_repeated && self.suspects.len() < SUSPECTS_MAX {
-            self.suspects.insert((device, document.clone()), tombstone);
+        if holder(self) == Some(device)
+            && !is_repeated
+            && self.unconfirmed_deletions.len() < UNCONFIRMED_DELETIONS_MAX
+        {
+            self.unconfirmed_deletions.insert((device, document.clone()), tombstone);
             pending = Some(Pending::Dropped(Some(now + REORDER_WINDOW)));
         }
         self.devices.record_pending((device, link), document, pending, now);
@@ -145,7 +148,7 @@ impl<J: Journal> Observation<J> {
         }
         replica.record_event(id);
         let is_live = self.links.is_live(link, origin.now)
-            || self.holdings.is_live_on(document, (device, link));
+            || self.device_versions.is_live_on(document, (device, link));
         self.learn_deleter(origin, replica, is_live);
         self.delete(
             link,
@@ -154,7 +157,7 @@ impl<J: Journal> Observation<J> {
             (hash, Deletion::by_tombstone(hash, deleted_at)),
             Some(deleted_by),
         );
-        self.holdings.settle(document, device, Position::Current);
+        self.device_versions.settle(document, device, Position::Current);
         Ok(())
     }
 
@@ -164,7 +167,7 @@ impl<J: Journal> Observation<J> {
         if self.evidence(origin, replica).role != Role::Relay {
             self.learn_writer(origin, replica, is_live);
         } else if let Some(holder) = replica.versions.holders.first() {
-            self.holdings.assume_writer(origin.document, *holder);
+            self.device_versions.assume_writer(origin.document, *holder);
         }
     }
 
@@ -175,7 +178,8 @@ impl<J: Journal> Observation<J> {
         document: DocumentKey,
         now: Instant,
     ) -> Result<(), ReadError> {
-        let Some((mut deletion, deleted_by)) = self.suspects.remove(&(device, document.clone()))
+        let Some((mut deletion, deleted_by)) =
+            self.unconfirmed_deletions.remove(&(device, document.clone()))
         else {
             return Ok(());
         };
@@ -245,7 +249,7 @@ impl<J: Journal> Observation<J> {
             self.devices.record_deleted(document);
         }
         replica.delete(deletion);
-        self.holdings.supersede(document);
+        self.device_versions.supersede(document);
         self.enqueue(link, document, replica, vec![event]);
     }
 

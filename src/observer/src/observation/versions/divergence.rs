@@ -59,7 +59,7 @@ impl<J: Journal> Observation<J> {
                 content: Some(content),
             });
         }
-        self.holdings.settle(document, device, Position::Alternative);
+        self.device_versions.settle(document, device, Position::Alternative);
         self.record_versions((link, document), replica, next, hashes)
     }
 
@@ -72,7 +72,7 @@ impl<J: Journal> Observation<J> {
         heads: &[ChangeHash],
     ) -> Result<(), VersionError> {
         let Origin { link, device, document, .. } = origin;
-        self.holdings.settle(document, device, position);
+        self.device_versions.settle(document, device, position);
         if !replica.is_diverged() {
             return Ok(());
         }
@@ -100,7 +100,7 @@ impl<J: Journal> Observation<J> {
         let is_held = |head: &Hash32| replica.holds(&ChangeHash(head.0));
         for merged in next.alternatives.extract_if(.., |one| one.heads.iter().all(is_held)) {
             for holder in merged.holders {
-                self.holdings.of(document, holder).position = Position::Current;
+                self.device_versions.of(document, holder).position = Position::Current;
                 set_holder(&mut next.holders, holder, true);
             }
         }
@@ -150,8 +150,10 @@ impl<J: Journal> Observation<J> {
         replica: &Replica,
         device: PublicKey,
     ) -> Vec<PublicKey> {
-        let seen =
-            self.holdings.of_current(document).filter(|holder| self.links.is_connected(holder));
+        let seen = self
+            .device_versions
+            .of_current(document)
+            .filter(|holder| self.links.is_connected(holder));
         let mut holders = Vec::new();
         let all = replica.versions.holders.iter().copied().chain(seen);
         for holder in all.filter(|holder| *holder != device).take(2 * HOLDERS_MAX) {

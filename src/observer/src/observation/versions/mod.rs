@@ -3,15 +3,15 @@
 //! ```text
 //!  heads ──► process_heads ──► settled: at most the holders change
 //!                 └───────► content needed ──► process_version ──► rule::decide ──► events
-//!  tombstone ──► process_tombstone ──────────────────────────────────┘   └──► doubts: decided again later
+//!  tombstone ──► process_tombstone ──────────────────────────────────┘   └──► undecided: decided again later
 //! ```
 //!
 //! Snapshots and sync messages follow the same path. They differ only in how the content arrives.
 
 mod deletions;
+mod device_versions;
 mod divergence;
-mod doubts;
-mod holdings;
+mod undecided;
 mod unrelated;
 
 use std::time::{Duration, Instant};
@@ -29,11 +29,11 @@ use crate::document::rule::{Gap, Position, Role, Writer};
 use crate::document::version::Version;
 use crate::journal::Journal;
 use crate::reply::LinkId;
-pub(super) use deletions::{Suspects, TOMBSTONE_CONTENT};
+pub(super) use deletions::{TOMBSTONE_CONTENT, UnconfirmedDeletions};
+pub(super) use device_versions::DeviceVersions;
 #[cfg(test)]
-pub(crate) use doubts::DOUBT_DELAY;
-pub(super) use doubts::Doubts;
-pub(super) use holdings::Holdings;
+pub(crate) use undecided::DECISION_DELAY;
+pub(super) use undecided::UndecidedVersions;
 
 /// How long a deleted history stays deleted whatever devices send, because they may not have
 /// received the tombstone yet.
@@ -95,7 +95,7 @@ impl<J: Journal> Observation<J> {
             return Ok(false);
         }
         if heads.iter().all(|head| replica.holds(head)) {
-            self.holdings.record_held(document, device);
+            self.device_versions.record_held(document, device);
             self.move_holder(origin, replica, Position::Current, heads)?;
             return Ok(false);
         }
@@ -196,7 +196,7 @@ impl<J: Journal> Observation<J> {
             true => self.process_same_history(origin, replica, version)?,
             false => self.process_other_history(origin, replica, version)?,
         }
-        match self.doubts.get(origin.link, origin.document) {
+        match self.undecided.get(origin.link, origin.document) {
             Some(_) => Ok(()),
             None => self.report_losers(origin, replica, branches),
         }
@@ -293,7 +293,7 @@ impl<J: Journal> Observation<J> {
     fn learn_writer(&mut self, origin: Origin<'_>, replica: &Replica, is_live: bool) {
         let Origin { device, document, .. } = origin;
         if let Some(holder) = replica.versions.holders.first() {
-            self.holdings.assume_writer(document, *holder);
+            self.device_versions.assume_writer(document, *holder);
         }
         let gap = match is_live {
             true => Gap::None,
@@ -304,11 +304,11 @@ impl<J: Journal> Observation<J> {
         let writer = self.evidence(origin, replica).writer;
         let is_stand_in =
             writer.is_some_and(|writer| writer != device && !self.links.is_connected(&writer));
-        self.holdings.record_write(document, device, gap, is_stand_in);
+        self.device_versions.record_write(document, device, gap, is_stand_in);
     }
 
-    fn evidence(&mut self, origin: Origin<'_>, replica: &Replica) -> holdings::Evidence {
-        self.holdings.evidence(
+    fn evidence(&mut self, origin: Origin<'_>, replica: &Replica) -> device_versions::Evidence {
+        self.device_versions.evidence(
             origin.document,
             origin.device,
             replica.versions.holders.first().copied(),
@@ -323,7 +323,7 @@ impl<J: Journal> Observation<J> {
     ) -> Writer {
         let holds = |writer: &PublicKey| {
             replica.versions.holders.contains(writer)
-                || self.holdings.of_current(document).any(|one| one == *writer)
+                || self.device_versions.of_current(document).any(|one| one == *writer)
         };
         match writer.filter(holds) {
             Some(writer) if self.links.is_connected(&writer) => Writer::Connected,
@@ -335,7 +335,7 @@ impl<J: Journal> Observation<J> {
     /// Whether the reported version appeared while its device was connected.
     fn is_live(&mut self, origin: Origin<'_>) -> bool {
         origin.waited.map_or_else(
-            || self.holdings.of(origin.document, origin.device).is_live,
+            || self.device_versions.of(origin.document, origin.device).is_live,
             |waited| waited.is_live,
         )
     }
@@ -344,7 +344,7 @@ impl<J: Journal> Observation<J> {
     fn is_confirmed(&mut self, origin: Origin<'_>, heads: &[ChangeHash]) -> bool {
         let Origin { link, device, document, now, .. } = origin;
         let is_confirmed =
-            self.holdings.confirms(document, device, event::snapshot_hash(heads), now);
+            self.device_versions.confirms(document, device, event::snapshot_hash(heads), now);
         if !is_confirmed {
             self.links.recheck(link, document, now);
         }
@@ -355,7 +355,7 @@ impl<J: Journal> Observation<J> {
     fn position(&mut self, origin: Origin<'_>, replica: &Replica) -> Position {
         match replica.versions.holders.contains(&origin.device) {
             true => Position::Current,
-            false => self.holdings.of(origin.document, origin.device).position,
+            false => self.device_versions.of(origin.document, origin.device).position,
         }
     }
 }

@@ -8,7 +8,7 @@ use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::record::{Alternative, Divergence};
 use peat_gateway_state::space::ReadError;
 
-use super::doubts::{DOUBT_DELAY, Doubt};
+use super::undecided::{DECISION_DELAY, UndecidedVersion};
 use super::{Origin, Transport, VersionError, remove_holders};
 use crate::document::event;
 use crate::document::fields::Content;
@@ -82,9 +82,9 @@ impl<J: Journal> Observation<J> {
         let (Origin { device, document, .. }, heads) = (origin, version.heads());
         let is_new = !self.store.knows(document, replica, &heads)?;
         if is_new {
-            self.holdings.record_lead(document, device, event::snapshot_hash(&heads));
+            self.device_versions.record_lead(document, device, event::snapshot_hash(&heads));
             if !self.is_live(origin) {
-                self.holdings.record_gap(document);
+                self.device_versions.record_gap(document);
             }
         }
         Ok(is_new)
@@ -93,7 +93,7 @@ impl<J: Journal> Observation<J> {
     /// Records how the version field orders a new version. Returns [`Report::is_reset`].
     pub(super) fn is_reset(&mut self, origin: Origin<'_>, order: Option<Ordering>) -> bool {
         order == Some(Ordering::Less)
-            && self.holdings.record_regression(origin.document, origin.device)
+            && self.device_versions.record_regression(origin.document, origin.device)
     }
 
     /// Returns the inputs to the rule that don't depend on the content.
@@ -140,22 +140,22 @@ impl<J: Journal> Observation<J> {
             || decision == Decision::ReplaceAndDiverge && report.writer != Writer::Absent;
         let may_be_lagging = match report.is_reset {
             // A relay that catches up passes on the versions that the gateway missed, which looks the same at first.
-            true => self.holdings.reset_for(document, device, now) < DOUBT_DELAY,
+            true => self.device_versions.reset_for(document, device, now) < DECISION_DELAY,
             false => report.role == Role::Relay && !report.is_source,
         };
         if !may_wait || !is_diverging || !may_be_lagging {
             return false;
         }
         let (heads, saved) = (version.heads(), version.save().into());
-        if !self.doubts.insert(
+        if !self.undecided.insert(
             link,
             document,
-            Doubt { heads, saved, is_live: report.is_live, is_outdated: false },
+            UndecidedVersion { heads, saved, is_live: report.is_live, is_outdated: false },
             now,
         ) {
             return false;
         }
-        self.holdings.of(document, device).is_live = true;
+        self.device_versions.of(document, device).is_live = true;
         if report.writer == Writer::Connected
             && !replica.is_deleted()
             && let Some(writer) = self.evidence(origin, replica).writer
@@ -194,12 +194,12 @@ impl<J: Journal> Observation<J> {
         }
         self.learn_writer(origin, replica, report.is_live);
         if replica.is_deleted() || !version.contains(replica) {
-            self.holdings.supersede(document);
+            self.device_versions.supersede(document);
             next.holders.clear();
         }
         if displaced.is_some() {
             holders.iter().for_each(|holder| {
-                self.holdings.of(document, *holder).position = Position::Alternative
+                self.device_versions.of(document, *holder).position = Position::Alternative
             });
             next.alternatives.push(Alternative {
                 heads: event::sorted(&replica.heads()),
@@ -208,7 +208,7 @@ impl<J: Journal> Observation<J> {
             });
         }
         self.replace(origin, replica, version)?;
-        self.holdings.settle(document, device, Position::Current);
+        self.device_versions.settle(document, device, Position::Current);
         self.confirm_doubts(origin, replica, report.is_live && report.role == Role::Writer);
         next.holders.insert(0, device);
         self.record_versions((link, document), replica, next, Vec::new())
@@ -236,11 +236,11 @@ impl<J: Journal> Observation<J> {
             let holders = next.alternatives.iter().flat_map(|one| &one.holders).copied();
             let is_relay = |holder: &PublicKey| {
                 report.role == Role::Writer
-                    && (report.is_source || self.holdings.has_copied(document, *holder))
+                    && (report.is_source || self.device_versions.has_copied(document, *holder))
             };
             let relays: Vec<PublicKey> = holders.filter(is_relay).collect();
             relays.iter().for_each(|relay| {
-                self.holdings.of(document, *relay).position = Position::Superseded
+                self.device_versions.of(document, *relay).position = Position::Superseded
             });
             remove_holders(&mut next, |holder| {
                 !self.links.is_connected(holder) || relays.contains(holder)
@@ -267,9 +267,9 @@ impl<J: Journal> Observation<J> {
     fn confirm_doubts(&mut self, origin: Origin<'_>, replica: &Replica, is_live_write: bool) {
         let Origin { document, now, .. } = origin;
         self.links.cancel_recheck(origin.link, document);
-        for link in self.doubts.record_current(document, &replica.heads(), is_live_write) {
+        for link in self.undecided.record_current(document, &replica.heads(), is_live_write) {
             let Some(device) = self.links.device_of(link) else { continue };
-            self.holdings.record_held(document, device);
+            self.device_versions.record_held(document, device);
             self.devices.record_pending((device, link), document, None, now);
             self.release_if_closed(link);
         }
@@ -284,11 +284,11 @@ impl<J: Journal> Observation<J> {
     ) -> Result<(), VersionError> {
         let Origin { link, device, document, .. } = origin;
         self.reviews.finish_request(document);
-        self.holdings.supersede(document);
-        self.holdings.record_write(document, device, Gap::None, false);
+        self.device_versions.supersede(document);
+        self.device_versions.record_write(document, device, Gap::None, false);
         let event = replica.replace(version, event::unique_hash())?;
         self.enqueue(link, document, replica, vec![event]);
-        self.holdings.settle(document, device, Position::Current);
+        self.device_versions.settle(document, device, Position::Current);
         let agreed = Divergence { holders: vec![device], alternatives: Vec::new() };
         self.record_versions((link, document), replica, agreed, Vec::new())
     }

@@ -5,6 +5,7 @@
   import Part from '$lib/components/Part.svelte';
   import Time from '$lib/components/Time.svelte';
   import Completeness from '$lib/formations/Completeness.svelte';
+  import FurtherSettings from '$lib/formations/FurtherSettings.svelte';
   import Links from '$lib/formations/Links.svelte';
   import WaitingTransfers from '$lib/formations/WaitingTransfers.svelte';
   import { MESH_ACCESS, POLICIES, changeFormation, formationPage } from '$lib/formations/acts';
@@ -74,3 +75,4 @@
   </Part>
 {/if}
 <Links org_id={params.org_id} app_id={params.app_id} />
+<FurtherSettings org_id={params.org_id} app_id={params.app_id} />

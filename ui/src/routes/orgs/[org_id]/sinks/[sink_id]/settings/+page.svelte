@@ -46,6 +46,10 @@
         <dd><Time at={sink.changed_at} absent="unknown" /> {sink.changed_by && `by ${sink.changed_by}`}</dd>
       </dl>
     </Part>
-    <Decoding org_id={params.org_id} sink_id={params.sink_id} />
+    <Decoding
+      org_id={params.org_id}
+      sink_id={params.sink_id}
+      redacts={!!sink.redact || !!sink.options?.keep_fields?.length}
+    />
   {/snippet}
 </Loaded>

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { read } from '$lib/api/cache';
+  import { connection } from '$lib/api/connection.svelte';
   import { urlOf } from '$lib/api/routes';
   import { session } from '$lib/api/session.svelte';
   import Heading from '$lib/components/Heading.svelte';
@@ -11,7 +12,7 @@
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import Contacts from '$lib/devices/Contacts.svelte';
-  import { certificatePage } from '$lib/devices/certificates';
+  import { certificatePage, certificateState } from '$lib/devices/certificates';
   import {
     deviceName,
     expectDevice,
@@ -34,6 +35,12 @@
   let { params } = $props();
   const source = $derived(read('/orgs/{org_id}/formations/{app_id}/devices/{device}', params));
   const readsDocuments = $derived(session.may('document:read', params));
+  const certificate = $derived.by(() => {
+    const [{ org_id, app_id }, node_id] = [params, source.data?.node_id];
+    return node_id
+      ? read('/orgs/{org_id}/formations/{app_id}/certificates/{node_id}', { org_id, app_id, node_id }).data
+      : undefined;
+  });
 </script>
 
 <Heading
@@ -79,6 +86,7 @@
           <dt>Certificate</dt>
           <dd>
             {#if device.node_id}
+              {#if certificate}<State {...certificateState(certificate, connection.now)} />{/if}
               <a href={certificatePage(params, device.node_id)}>View or revoke</a>
             {:else}
               none

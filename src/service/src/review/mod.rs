@@ -7,14 +7,13 @@ mod access;
 mod content;
 pub(crate) mod sinks;
 
+use peat_gateway_cluster::Consistency;
 use peat_gateway_state::Reader;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::internal::{Approval, Change, Permission, Request, Target};
 use peat_gateway_state::record::GuardedAction;
 
-use super::{Caller, Operation, Resource, authorize};
-use crate::Error;
-use crate::store::Store;
+use crate::{Caller, Cluster, Error, Operation, READ_TIMEOUT, Resource, authorize};
 
 /// An action that needs an approval if its organization has enabled the two-person rule.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -50,7 +49,7 @@ impl From<Option<String>> for Needs {
 
 /// Authorizes a request, and returns the approval that it needs under the two-person rule, which `apply` checks.
 pub(crate) async fn authorize_request(
-    store: &Store,
+    cluster: &dyn Cluster,
     caller: &Caller,
     Request { target: Target { org, app, .. }, permission, approval, .. }: Request<'_>,
 ) -> Result<Option<NeededApproval>, Error> {
@@ -64,7 +63,8 @@ pub(crate) async fn authorize_request(
         Approval::Never => None,
         Approval::Always(action) | Approval::InApply(action) => Some(action),
         Approval::Reviewed(change) => {
-            let needs = review(store.read_linearizable(0).await?.reader(), caller, change)?;
+            let state = cluster.read(Consistency::default(), READ_TIMEOUT).await?;
+            let needs = review(state.reader(), caller, change)?;
             for operation in needs.permissions {
                 authorize(caller, operation, resource)?;
             }
@@ -92,7 +92,7 @@ fn review(state: &dyn Reader, caller: &Caller, change: Change<'_>) -> Result<Nee
 }
 
 /// Returns the operation that a caller must be allowed in order to request or approve an action.
-pub(super) fn operation_of(action: &GuardedAction) -> Operation {
+pub fn operation_of(action: &GuardedAction) -> Operation {
     match action {
         GuardedAction::DeleteOrganization => Operation::DeleteOrganization,
         GuardedAction::ExportCredentials(_) => Operation::ExportCredentials,

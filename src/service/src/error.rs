@@ -4,7 +4,9 @@ use std::borrow::Cow;
 
 use peat_gateway_cluster::{MembershipError, ProposeError, ReadIndexError};
 use peat_gateway_documents as documents;
+use peat_gateway_identity as identity;
 use peat_gateway_keys::KeyError;
+use peat_gateway_scim as scim;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::{ReadError, Rejection, RejectionKind};
 use thiserror::Error;
@@ -277,5 +279,31 @@ impl From<documents::Error> for Error {
             documents::Error::Read(error) => error.into(),
             documents::Error::Internal(cause) => Self::internal(cause),
         }
+    }
+}
+
+impl From<identity::Error> for Error {
+    fn from(error: identity::Error) -> Self {
+        match error {
+            identity::Error::Refused(why) => credential_rejected(why),
+            identity::Error::Unavailable(why) => {
+                Self::new(Kind::Unavailable, "provider_unavailable", why)
+            }
+            identity::Error::Misconfigured(why) => {
+                Self::new(Kind::Conflict, "provider_misconfigured", why)
+            }
+        }
+    }
+}
+
+/// Returns the error for a provider's credential that is invalid.
+pub fn credential_rejected(why: impl Into<String>) -> Error {
+    Error::new(Kind::Unauthenticated, "proof_refused", why)
+}
+
+impl From<scim::Error> for Error {
+    fn from(error: scim::Error) -> Self {
+        let source = Some(error.clone().into());
+        Self { source, ..Self::new(Kind::Invalid, "invalid_scim_request", error.detail) }
     }
 }

@@ -84,7 +84,7 @@ pub struct Memory {
     /// While set, proposals and linearizable reads fail.
     pub has_no_leader: AtomicBool,
     /// While set, proposals fail because the disk is full.
-    pub(crate) has_no_space: AtomicBool,
+    pub has_no_space: AtomicBool,
     /// The number of reads for which a real node would have contacted the leader.
     pub linearizable_reads: AtomicU64,
 }

@@ -1,5 +1,8 @@
 //! `rule`: admission rules, which determine which provider credentials admit a device and what they grant.
 
+mod condition;
+mod update;
+
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
@@ -11,9 +14,9 @@ use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 use serde_json::{Map, Value};
 
+use self::condition::{condition, equality, object};
 use super::fields::{columns, field, items};
 use super::grant::Grant;
-use super::input::from_json;
 use super::names::FormationArgument;
 use super::output::{Column, Format};
 use super::{Connection, Exit, Failure, credential_files, output};
@@ -45,6 +48,8 @@ enum Verb {
         /// Rule ID or label
         rule: String,
     },
+    /// Change a rule; omitted options stay as they are
+    Update(Box<update::Arguments>),
     /// Replace a rule entirely; omitted options are reset to their defaults
     Replace {
         /// Rule ID or label
@@ -90,16 +95,8 @@ struct RuleOptions {
 
 impl RuleOptions {
     fn body(self) -> Result<RuleBody, Failure> {
-        let mut conditions = self.claims;
-        if let Some(when) = self.when {
-            conditions.push(from_json("--when", when.into())?);
-        }
-        let when = match <[RuleCondition; 1]>::try_from(conditions) {
-            Ok([only]) => only,
-            Err(all) => RuleCondition { all: Some(all), ..Default::default() },
-        };
         Ok(RuleBody {
-            when: Some(when),
+            when: Some(condition(self.claims, self.when)?),
             claim_key: None,
             claim_value: None,
             effect: if self.deny { RuleEffect::Deny } else { RuleEffect::Allow },
@@ -154,20 +151,6 @@ impl SimulationInput {
     }
 }
 
-fn equality(text: &str) -> Result<RuleCondition, &'static str> {
-    let (claim, value) =
-        text.split_once('=').ok_or("expected PATH=VALUE, such as groups=pilots")?;
-    if claim.ends_with(['!', '<', '>', '~']) || value.starts_with('=') {
-        return Err("only a single = is supported here; use --when for other comparisons");
-    }
-    let (claim, equals) = (Some(claim.trim().into()), Some(value.trim().into()));
-    Ok(RuleCondition { claim, equals, ..Default::default() })
-}
-
-fn object(text: &str) -> Result<Map<String, Value>, String> {
-    serde_json::from_str(text).map_err(|error| format!("expected a JSON object: {error}"))
-}
-
 const COLUMNS: &[Column] = columns! { RuleView:
     ("RULE", rule_id),
     ("PRIORITY", priority),
@@ -218,6 +201,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Replace { rule, options } => {
             requests::replace_rule(org, context.rule_id(org, &rule).await?, &options.body()?)
         }
+        Verb::Update(changes) => changes.request(&context, org).await?,
         Verb::Delete { rule } => {
             return context
                 .execute(requests::delete_rule(org, context.rule_id(org, &rule).await?))

@@ -12,7 +12,7 @@ use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, query};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 
-use crate::access::review::authorize_request;
+use crate::review::authorize_request;
 use crate::{Call, Caller, Cluster, Error, Kind, PROPOSAL_TIMEOUT, READ_TIMEOUT, Reply, Snapshot};
 
 /// Reads the state and proposes commands. Cheap to clone.
@@ -73,7 +73,7 @@ impl Store {
     pub async fn propose(&self, call: &Call, command: Command) -> Result<Reply<Outcome>, Error> {
         let request = describe(&command).request();
         let request = request.ok_or_else(|| Error::internal("only the leader proposes this"))?;
-        let needed = authorize_request(self, &call.caller, request).await?;
+        let needed = authorize_request(&*self.cluster, &call.caller, request).await?;
         let guard = needed.clone().filter(|needed| !needed.is_demanded_by_apply);
         let guard = guard.map(|needed| Guard { org_id: needed.org_id, action: needed.action });
         let origin = call.caller.origin().map(|origin| Origin { guard, ..origin });

@@ -1,6 +1,7 @@
 //! Callers, resources and the authorization check.
 
-use std::net::IpAddr;
+use std::any::Any;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use peat_gateway_state::command::Origin;
@@ -12,8 +13,8 @@ use peat_gateway_state::record::{
 use peat_gateway_state::rejection::{Message, StoredRejection};
 use peat_gateway_state::{Reader, query};
 
-use super::{Operation, Secret, Tokens};
-use crate::{Error, Kind};
+use crate::denial::denying;
+use crate::{Error, Kind, Operation};
 
 /// The sender of a request. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -44,9 +45,9 @@ pub struct Named {
     /// Unix time in ms at which the credential expires, regardless of activity.
     pub until: u64,
     /// The organizations in which the caller's roles no longer apply, because they have moved to another cluster.
-    pub(super) moved: Vec<OrgId>,
-    /// The caller's credential, which open streams revalidate.
-    pub(super) credential: Credential,
+    moved: Vec<OrgId>,
+    /// The caller's credential, which open streams revalidate. Only its authenticator knows the type.
+    credential: Option<Box<dyn Any + Send + Sync>>,
 }
 
 /// How a named caller authenticated.
@@ -60,37 +61,6 @@ pub enum SignedIn {
     Person(Person),
     /// A command over NATS, whose publisher the NATS server authenticated.
     Ingress,
-}
-
-/// The credential that a request presents.
-#[derive(Clone, Debug)]
-pub enum Credential {
-    /// A secret issued by the gateway.
-    Secret {
-        /// The API token or the cookie value.
-        secret: Secret,
-        /// The client's address, for tokens that are restricted to specific networks.
-        address: Option<IpAddr>,
-        /// This node's admin tokens. A session opened with one of them becomes invalid when that token is
-        /// replaced.
-        admin_tokens: Option<Tokens>,
-    },
-    /// A verified credential from an identity provider.
-    Person {
-        /// The person that the provider authenticated.
-        person: Person,
-        /// Unix time in ms at which the credential expires.
-        until: u64,
-    },
-    /// A verified access token from an identity provider.
-    AccessToken {
-        /// The person that the provider authenticated.
-        person: Person,
-        /// Unix time in ms at which the token expires.
-        until: u64,
-        /// Unix time in ms at which the token was issued, if the provider specifies that.
-        issued_at: Option<u64>,
-    },
 }
 
 /// A role that a caller has.
@@ -133,34 +103,54 @@ impl<'a> Resource<'a> {
             (None, _) => Self::Platform,
         }
     }
+}
 
-    /// Whether a grant allows an operation on this resource.
-    pub(super) fn is_allowed_by(self, grant: &Grant, operation: Operation) -> bool {
-        let covered = match (Resource::of(grant.org_id.as_ref(), grant.app_id.as_ref()), self) {
-            (Resource::Platform, _) => true,
-            (_, Self::Platform) => false,
-            (Resource::Organization(own), Self::Organization(org) | Self::Formation(org, _)) => {
-                own == org
-            }
-            // A role in a formation also lets its holder see the formation's organization.
-            (Resource::Formation(own, _), Self::Organization(org)) => {
-                own == org && operation == Operation::ReadOrganization
-            }
-            (Resource::Formation(own, own_app), Self::Formation(org, app)) => {
-                own == org && own_app == app
-            }
-        };
-        covered && operation.roles().contains(&grant.role)
+/// Whether a grant allows an operation on a resource.
+pub fn is_allowed_by(resource: Resource<'_>, grant: &Grant, operation: Operation) -> bool {
+    let covered = match (Resource::of(grant.org_id.as_ref(), grant.app_id.as_ref()), resource) {
+        (Resource::Platform, _) => true,
+        (_, Resource::Platform) => false,
+        (
+            Resource::Organization(own),
+            Resource::Organization(org) | Resource::Formation(org, _),
+        ) => own == org,
+        // A role in a formation also lets its holder see the formation's organization.
+        (Resource::Formation(own, _), Resource::Organization(org)) => {
+            own == org && operation == Operation::ReadOrganization
+        }
+        (Resource::Formation(own, own_app), Resource::Formation(org, app)) => {
+            own == org && own_app == app
+        }
+    };
+    covered && operation.roles().contains(&grant.role)
+}
+
+/// Returns an authenticated caller, without its roles in organizations that have moved to another cluster.
+pub fn named_caller(
+    state: &dyn Reader,
+    (principal, signed_in, mut grants): (String, SignedIn, Vec<HeldGrant>),
+    (session, until): (Option<Session>, u64),
+    credential: impl Any + Send + Sync,
+) -> Result<Caller, Error> {
+    let mut moved = Vec::new();
+    for org in BTreeSet::from_iter(grants.iter().filter_map(|held| held.grant.org_id.as_ref())) {
+        moved.extend(has_moved(state, org)?.then(|| org.clone()));
     }
+    grants.retain(|held| held.grant.org_id.as_ref().is_none_or(|org| !moved.contains(org)));
+    let credential = Some(Box::new(credential) as _);
+    let named = Named { principal, signed_in, grants, session, until, moved, credential };
+    Ok(Caller::Named(Arc::new(named)))
+}
+
+/// Returns the credential that was passed to [`named_caller`].
+pub fn credential_of<T: Any>(named: &Named) -> Option<&T> {
+    named.credential.as_ref()?.downcast_ref()
 }
 
 impl Caller {
     /// Returns the caller of an organization's commands over NATS. It has no rights outside that organization.
     pub fn ingress(org: &OrgId, role: Role) -> Result<Self, Error> {
         let grant = Grant { role, org_id: Some(org.clone()), app_id: None };
-        // No stored token matches this secret, so anything that revalidates the caller fails.
-        let id = ScopedId { org: Some(org.clone()), id: "ingress".to_owned() };
-        let secret = Secret::random(super::Purpose::ApiToken, id)?;
         Ok(Caller::Named(Arc::new(Named {
             principal: INGRESS_PRINCIPAL.to_owned(),
             signed_in: SignedIn::Ingress,
@@ -168,7 +158,8 @@ impl Caller {
             session: None,
             until: u64::MAX,
             moved: Vec::new(),
-            credential: Credential::Secret { secret, address: None, admin_tokens: None },
+            // Anything that revalidates the caller fails.
+            credential: None,
         })))
     }
 
@@ -233,22 +224,20 @@ impl Caller {
             Caller::Anonymous => false,
             Caller::Admin | Caller::Loopback => true,
             Caller::Open => operation.is_open(),
-            Caller::Named(_) => self.grants().any(|grant| resource.is_allowed_by(grant, operation)),
+            Caller::Named(_) => {
+                self.grants().any(|grant| is_allowed_by(resource, grant, operation))
+            }
         }
     }
 
     /// Returns the IDs of the organizations in which the caller has a role. Platform roles don't add any.
-    pub fn organizations(&self) -> std::collections::BTreeSet<&OrgId> {
+    pub fn organizations(&self) -> BTreeSet<&OrgId> {
         self.grants().filter_map(|grant| grant.org_id.as_ref()).collect()
     }
 
     /// Returns an organization's formations in which the caller has a formation-scoped role and may perform
     /// the operation.
-    pub fn formations(
-        &self,
-        operation: Operation,
-        org: &str,
-    ) -> std::collections::BTreeSet<&AppId> {
+    pub fn formations(&self, operation: Operation, org: &str) -> BTreeSet<&AppId> {
         let named = self.grants().filter_map(|grant| grant.app_id.as_ref());
         named.filter(|app| self.may(operation, Resource::Formation(org, app.as_str()))).collect()
     }
@@ -283,7 +272,7 @@ pub fn authorize(
             Some(org) => organization_moved(org),
             None => Error::not_found("organization", org),
         };
-        return Err(error.denying(operation, resource));
+        return Err(denying(error, operation, resource));
     }
     let fitting = operation
         .roles()
@@ -294,17 +283,18 @@ pub fn authorize(
     let detail = format!(
         "'{name}' lacks the permission {permission} here; ask an administrator for one of these roles: {roles}"
     );
-    Err(Error::new(Kind::Forbidden, "forbidden", detail).denying(operation, resource))
+    Err(denying(Error::new(Kind::Forbidden, "forbidden", detail), operation, resource))
 }
 
 /// Whether this cluster has handed an organization over. Revocations on the target don't reach it, so it serves its
 /// copy only to platform roles.
-pub(super) fn has_moved(state: &dyn Reader, org: &OrgId) -> Result<bool, Error> {
+pub fn has_moved(state: &dyn Reader, org: &OrgId) -> Result<bool, Error> {
     let phase = query::relocation(state, org)?.map(|stored| stored.phase);
     Ok(matches!(phase, Some(RelocationPhase::HandedOver(_))))
 }
 
-pub(super) fn organization_moved(org: &OrgId) -> Error {
+/// Returns the error for a request to an organization that [`has_moved`].
+pub fn organization_moved(org: &OrgId) -> Error {
     let rejection = StoredRejection::from(Message::OrganizationMoved { org: org.clone() });
     Error { audited: false, ..rejection.render().into() }
 }

@@ -14,14 +14,14 @@ use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
 
 /// How long a version waits. That includes a probe of the writer, which is sent after 2 to 3 s.
-pub(crate) const DOUBT_DELAY: Duration = Duration::from_secs(5);
+pub(crate) const DECISION_DELAY: Duration = Duration::from_secs(5);
 /// Maximum memory of a formation's waiting versions. Further ones are decided immediately.
-const DOUBTS_BYTES_MAX: usize = 16 << 20;
+const UNDECIDED_BYTES_MAX: usize = 16 << 20;
 /// Estimated memory of an entry, without its key and its content.
 const ENTRY_BYTES: usize = 256;
 
 /// A version that waits.
-pub(crate) struct Doubt {
+pub(crate) struct UndecidedVersion {
     /// The heads of the version, sorted so that a repeated report or a new current version can be compared with them.
     pub heads: Vec<ChangeHash>,
     pub saved: Bytes,
@@ -31,13 +31,13 @@ pub(crate) struct Doubt {
 }
 
 /// The waiting versions of one formation, at most one for each document and link.
-pub(crate) struct Doubts {
-    waiting: BTreeMap<(DocumentKey, LinkId), (Doubt, Instant)>,
+pub(crate) struct UndecidedVersions {
+    waiting: BTreeMap<(DocumentKey, LinkId), (UndecidedVersion, Instant)>,
     deadlines: BTreeSet<(Instant, DocumentKey, LinkId)>,
     charge: Charge,
 }
 
-impl Doubts {
+impl UndecidedVersions {
     pub(crate) fn new(budget: &MemoryBudget) -> Self {
         Self {
             waiting: BTreeMap::new(),
@@ -51,32 +51,36 @@ impl Doubts {
         &mut self,
         link: LinkId,
         document: &DocumentKey,
-        doubt: Doubt,
+        version: UndecidedVersion,
         now: Instant,
     ) -> bool {
         self.remove(link, document);
-        if self.charge.bytes() + bytes(document, &doubt) > DOUBTS_BYTES_MAX {
+        if self.charge.bytes() + bytes(document, &version) > UNDECIDED_BYTES_MAX {
             return false;
         }
-        self.charge.add(bytes(document, &doubt));
-        self.deadlines.insert((now + DOUBT_DELAY, document.clone(), link));
-        self.waiting.insert((document.clone(), link), (doubt, now + DOUBT_DELAY));
+        self.charge.add(bytes(document, &version));
+        self.deadlines.insert((now + DECISION_DELAY, document.clone(), link));
+        self.waiting.insert((document.clone(), link), (version, now + DECISION_DELAY));
         true
     }
 
-    pub(crate) fn get(&self, link: LinkId, document: &DocumentKey) -> Option<&Doubt> {
+    pub(crate) fn get(&self, link: LinkId, document: &DocumentKey) -> Option<&UndecidedVersion> {
         if self.waiting.is_empty() {
             return None;
         }
-        self.waiting.get(&(document.clone(), link)).map(|(doubt, _)| doubt)
+        self.waiting.get(&(document.clone(), link)).map(|(version, _)| version)
     }
 
-    pub(crate) fn remove(&mut self, link: LinkId, document: &DocumentKey) -> Option<Doubt> {
+    pub(crate) fn remove(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+    ) -> Option<UndecidedVersion> {
         self.get(link, document)?;
-        let (doubt, deadline) = self.waiting.remove(&(document.clone(), link))?;
+        let (version, deadline) = self.waiting.remove(&(document.clone(), link))?;
         self.deadlines.remove(&(deadline, document.clone(), link));
-        self.charge.subtract(bytes(document, &doubt));
-        Some(doubt)
+        self.charge.subtract(bytes(document, &version));
+        Some(version)
     }
 
     /// Records a document's new version, and ends the wait of those that equal it. Returns their links.
@@ -87,11 +91,11 @@ impl Doubts {
         is_live_write: bool,
     ) -> Vec<LinkId> {
         let mut confirmed = Vec::new();
-        for ((_, link), (doubt, _)) in
+        for ((_, link), (version, _)) in
             self.waiting.range_mut((document.clone(), 0)..=(document.clone(), LinkId::MAX))
         {
-            doubt.is_outdated |= is_live_write;
-            confirmed.extend((doubt.heads == heads).then_some(*link));
+            version.is_outdated |= is_live_write;
+            confirmed.extend((version.heads == heads).then_some(*link));
         }
         confirmed.iter().for_each(|link| drop(self.remove(*link, document)));
         confirmed
@@ -103,10 +107,13 @@ impl Doubts {
     }
 
     /// Takes a version that must be decided.
-    pub(crate) fn take_due(&mut self, now: Instant) -> Option<(LinkId, DocumentKey, Doubt)> {
+    pub(crate) fn take_due(
+        &mut self,
+        now: Instant,
+    ) -> Option<(LinkId, DocumentKey, UndecidedVersion)> {
         let (_, document, link) =
             self.deadlines.first().filter(|(deadline, ..)| *deadline <= now)?.clone();
-        self.remove(link, &document).map(|doubt| (link, document, doubt))
+        self.remove(link, &document).map(|version| (link, document, version))
     }
 
     pub(crate) fn has_link(&self, link: LinkId) -> bool {
@@ -120,6 +127,6 @@ impl Doubts {
     }
 }
 
-fn bytes(document: &DocumentKey, doubt: &Doubt) -> usize {
-    ENTRY_BYTES + 2 * document.as_str().len() + doubt.saved.len()
+fn bytes(document: &DocumentKey, version: &UndecidedVersion) -> usize {
+    ENTRY_BYTES + 2 * document.as_str().len() + version.saved.len()
 }

@@ -16,6 +16,11 @@ use tokio::sync::watch;
 
 pub use peat_gateway_backup::WriteSnapshot;
 
+/// Timeout for a proposal, after which its outcome is unknown.
+pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a read waits for its index before failing as unavailable.
+pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// A view of the state at one log index. Prevents the deletion of old rows, so drop it promptly.
 pub struct Snapshot {
     reader: Box<dyn Reader + Send>,

@@ -2,8 +2,7 @@
 
 use peat_gateway_state::ids::OrgId;
 
-use crate::Error;
-use crate::access::{Operation, Resource};
+use crate::{Error, Kind, Operation, Resource};
 
 /// Maximum size in bytes of a name or reason in a denial's audit entry.
 const TEXT_BYTES_MAX: usize = 256;
@@ -11,46 +10,52 @@ const TEXT_BYTES_MAX: usize = 256;
 /// The source of an error that denies access. Never sent to the client.
 #[derive(Clone, Debug, Default, thiserror::Error)]
 #[error("access was denied")]
-pub(crate) struct Denial {
+pub struct Denial {
     /// The organization that the request was aimed at, as the client specified it.
-    pub(super) org: Option<String>,
+    pub org: Option<String>,
     /// The formation that the request was aimed at, as the client specified it.
-    pub(super) app: Option<String>,
+    pub app: Option<String>,
     /// The permission that the caller lacks.
-    pub(super) permission: Option<&'static str>,
+    pub permission: Option<&'static str>,
     /// The holder of a rejected credential.
-    pub(super) holder: Option<String>,
+    pub holder: Option<String>,
     /// The organization that owns a rejected credential.
-    pub(super) holder_org: Option<OrgId>,
+    pub holder_org: Option<OrgId>,
 }
 
 impl Denial {
     /// Returns the denial that caused an error.
-    pub(super) fn of(error: &Error) -> Option<&Self> {
+    pub fn of(error: &Error) -> Option<&Self> {
         error.source.as_ref()?.downcast_ref()
     }
 }
 
-impl Error {
-    /// Marks the error as the denial of an operation, so that it is audited even if it is reported as `not_found`.
-    pub(crate) fn denying(self, operation: Operation, resource: Resource<'_>) -> Self {
-        let (org, app) = match resource {
-            Resource::Platform => (None, None),
-            Resource::Organization(org) => (Some(org), None),
-            Resource::Formation(org, app) => (Some(org), Some(app)),
-        };
-        let denial = Denial {
-            org: org.map(str::to_owned),
-            app: app.map(str::to_owned),
-            permission: Some(operation.permission()),
-            ..Denial::default()
-        };
-        Self { source: Some(Box::new(denial)), ..self }
-    }
+/// Marks an error as the denial of an operation, so that it is audited even if it is reported as `not_found`.
+pub(crate) fn denying(error: Error, operation: Operation, resource: Resource<'_>) -> Error {
+    let (org, app) = match resource {
+        Resource::Platform => (None, None),
+        Resource::Organization(org) => (Some(org), None),
+        Resource::Formation(org, app) => (Some(org), Some(app)),
+    };
+    let denial = Denial {
+        org: org.map(str::to_owned),
+        app: app.map(str::to_owned),
+        permission: Some(operation.permission()),
+        ..Denial::default()
+    };
+    Error { source: Some(Box::new(denial)), ..error }
+}
 
+/// Attributes an [`Error`] to a credential.
+pub trait PresentedBy {
     /// Names the holder of a rejected credential for the audit log. Other errors are returned unchanged.
-    pub(crate) fn presented_by(self, holder: &str, org: Option<&OrgId>) -> Self {
-        if !matches!(self.kind, crate::Kind::Unauthenticated | crate::Kind::Forbidden) {
+    #[must_use]
+    fn presented_by(self, holder: &str, org: Option<&OrgId>) -> Self;
+}
+
+impl PresentedBy for Error {
+    fn presented_by(self, holder: &str, org: Option<&OrgId>) -> Self {
+        if !matches!(self.kind, Kind::Unauthenticated | Kind::Forbidden) {
             return self;
         }
         let denial = Denial {
@@ -63,7 +68,7 @@ impl Error {
 }
 
 /// Truncates text that a client may have influenced, and replaces its control characters.
-pub(super) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     let text = text.get(..text.floor_char_boundary(TEXT_BYTES_MAX)).unwrap_or_default();
     text.replace(char::is_control, " ")
 }

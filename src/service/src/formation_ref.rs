@@ -4,9 +4,8 @@ use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::access::{Operation, Resource, authorize};
-use super::store::Store;
-use super::{Call, Error, Page, Reply, Snapshot};
+use crate::store::Store;
+use crate::{Call, Error, Operation, Page, Reply, Resource, Snapshot, authorize};
 
 /// The validated IDs of an organization and one of its formations.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //!
 //! The replicated state records only the holders that matter after a failover. Losing this in-memory data
 //! makes the rule more conservative: it may mark a document diverged when it could have picked a version.
-//! Holdings are therefore not dropped to meet the memory budget. Instead they are small, because there is one
+//! The entries are therefore not dropped to meet the memory budget. Instead they are small, because there is one
 //! for each document and device, and have a limit of their own.
 
 use std::collections::HashMap;
@@ -38,7 +38,7 @@ type Fingerprint = [u64; 2];
 
 /// One device's state of one document.
 pub(crate) struct Holding {
-    /// The index in [`Holdings::devices`].
+    /// The index in [`DeviceVersions::devices`].
     device: u32,
     /// The low bits of the link's ID. They are compared only with the IDs of the same device's later links.
     link: u32,
@@ -57,10 +57,10 @@ pub(crate) struct Holding {
 /// What is known about one document.
 #[derive(Default)]
 struct Tracked {
-    holdings: Box<[Holding]>,
+    device_versions: Box<[Holding]>,
     /// `None` until this leader has stored a version.
     writer: Option<Learned>,
-    /// The value of [`Holdings::mentions`] at the latest one.
+    /// The value of [`DeviceVersions::mentions`] at the latest one.
     mentioned: u64,
 }
 
@@ -69,7 +69,7 @@ struct Learned {
     device: u32,
     versions: u8,
     gap: Gap,
-    /// When the gap was last renewed, in seconds since [`Holdings::started`].
+    /// When the gap was last renewed, in seconds since [`DeviceVersions::started`].
     gap_at: u32,
 }
 
@@ -84,7 +84,7 @@ pub(crate) struct Evidence {
 }
 
 /// The holdings of one formation.
-pub(crate) struct Holdings {
+pub(crate) struct DeviceVersions {
     hasher: RandomState,
     documents: HashMap<Fingerprint, Tracked>,
     devices: Vec<PublicKey>,
@@ -98,7 +98,7 @@ pub(crate) struct Holdings {
     charge: Charge,
 }
 
-impl Holdings {
+impl DeviceVersions {
     pub(crate) fn new(budget: &MemoryBudget) -> Self {
         Self {
             hasher: RandomState::new(),
@@ -134,13 +134,15 @@ impl Holdings {
         }
         let device = self.index_of(device);
         let fingerprint = self.fingerprint(document);
-        let Tracked { holdings, mentioned, .. } = self.documents.entry(fingerprint).or_default();
+        let Tracked { device_versions, mentioned, .. } =
+            self.documents.entry(fingerprint).or_default();
         self.mentions += 1;
         *mentioned = self.mentions;
-        let found = holdings.iter().position(|holding| holding.device == device);
+        let found = device_versions.iter().position(|holding| holding.device == device);
         let at = found.unwrap_or_else(|| {
-            self.charge.add(HOLDING_BYTES + if holdings.is_empty() { DOCUMENT_BYTES } else { 0 });
-            let mut extended = std::mem::take(holdings).into_vec();
+            self.charge
+                .add(HOLDING_BYTES + if device_versions.is_empty() { DOCUMENT_BYTES } else { 0 });
+            let mut extended = std::mem::take(device_versions).into_vec();
             extended.reserve_exact(1);
             extended.push(Holding {
                 device,
@@ -152,10 +154,10 @@ impl Holdings {
                 leads: (0, 0),
                 regressions: 0,
             });
-            *holdings = extended.into_boxed_slice();
-            holdings.len() - 1
+            *device_versions = extended.into_boxed_slice();
+            device_versions.len() - 1
         });
-        &mut holdings[at]
+        &mut device_versions[at]
     }
 
     /// Records that a device reported the current version, which the gateway already had.
@@ -204,7 +206,7 @@ impl Holdings {
         *count >= SOURCE_VERSIONS_MIN
     }
 
-    /// Returns for how long [`Holdings::record_regression`] has been true, counted from the first call of this.
+    /// Returns for how long [`DeviceVersions::record_regression`] has been true, counted from the first call of this.
     pub(crate) fn reset_for(
         &mut self,
         document: &DocumentKey,
@@ -237,7 +239,7 @@ impl Holdings {
         }
         if learned.device == device {
             // What the others reported before has been overtaken, and says nothing about who writes now.
-            let others = tracked.holdings.iter_mut().filter(|other| other.device != device);
+            let others = tracked.device_versions.iter_mut().filter(|other| other.device != device);
             others
                 .filter(|other| other.position == Position::Current)
                 .for_each(|other| other.leads.0 = 0);
@@ -331,20 +333,23 @@ impl Holdings {
 
     /// Returns the devices that hold the current version.
     pub(crate) fn of_current(&self, document: &DocumentKey) -> impl Iterator<Item = PublicKey> {
-        let holdings = self
+        let device_versions = self
             .documents
             .get(&self.fingerprint(document))
             .into_iter()
-            .flat_map(|one| &one.holdings);
-        let current = holdings.filter(|one| one.position == Position::Current);
+            .flat_map(|one| &one.device_versions);
+        let current = device_versions.filter(|one| one.position == Position::Current);
         current.map(|one| self.devices[one.device as usize])
     }
 
     /// Records that the current version has been replaced or deleted.
     pub(crate) fn supersede(&mut self, document: &DocumentKey) {
         let fingerprint = self.fingerprint(document);
-        for holding in
-            self.documents.get_mut(&fingerprint).into_iter().flat_map(|one| &mut one.holdings)
+        for holding in self
+            .documents
+            .get_mut(&fingerprint)
+            .into_iter()
+            .flat_map(|one| &mut one.device_versions)
         {
             if holding.position == Position::Current {
                 holding.position = Position::Superseded;
@@ -359,7 +364,9 @@ impl Holdings {
         let threshold = *mentions.select_nth_unstable(quarter).1;
         let evicted = self.documents.extract_if(|_, tracked| tracked.mentioned <= threshold);
         self.charge.subtract(
-            evicted.map(|(_, one)| DOCUMENT_BYTES + one.holdings.len() * HOLDING_BYTES).sum(),
+            evicted
+                .map(|(_, one)| DOCUMENT_BYTES + one.device_versions.len() * HOLDING_BYTES)
+                .sum(),
         );
         self.unconfirmed.retain(|(document, _), _| self.documents.contains_key(document));
         self.resets.retain(|(document, _), _| self.documents.contains_key(document));
@@ -404,16 +411,21 @@ mod tests {
 
     #[test]
     fn limit_drops_only_the_documents_that_were_mentioned_longest_ago() {
-        let (mut holdings, device) =
-            (Holdings::new(&MemoryBudget::of_bytes(1 << 30)), PublicKey([1; 32]));
+        let (mut device_versions, device) =
+            (DeviceVersions::new(&MemoryBudget::of_bytes(1 << 30)), PublicKey([1; 32]));
         let key = |number: usize| DocumentKey::from_trusted(format!("tracks:{number}"));
         let count = 2 * HOLDINGS_BYTES_MAX / (DOCUMENT_BYTES + HOLDING_BYTES);
-        holdings.settle(&key(0), device, Position::Current);
+        device_versions.settle(&key(0), device, Position::Current);
         for number in 1..count {
-            holdings.settle(&key(number), device, Position::Current);
-            assert_eq!(holdings.of(&key(0), device).position, Position::Current);
+            device_versions.settle(&key(number), device, Position::Current);
+            assert_eq!(device_versions.of(&key(0), device).position, Position::Current);
         }
-        assert!(holdings.charge.bytes() <= HOLDINGS_BYTES_MAX + DOCUMENT_BYTES + HOLDING_BYTES);
-        assert_eq!([1, count - 1].map(|number| holdings.of_current(&key(number)).count()), [0, 1]);
+        assert!(
+            device_versions.charge.bytes() <= HOLDINGS_BYTES_MAX + DOCUMENT_BYTES + HOLDING_BYTES
+        );
+        assert_eq!(
+            [1, count - 1].map(|number| device_versions.of_current(&key(number)).count()),
+            [0, 1]
+        );
     }
 }

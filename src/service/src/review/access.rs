@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use peat_gateway_api_types::UsedFor;
 use peat_gateway_state::command::{
     ChangeDirectory, CreateApiToken, DirectoryChange, PutProvider, RotateApiToken,
 };
@@ -11,7 +12,7 @@ use peat_gateway_state::{Reader, query};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::providers::{Definition, UsedFor};
+use crate::provider::Definition;
 use crate::{Caller, Error, Operation, Resource};
 
 /// Size in bytes from which a text is a file, such as SAML metadata. An approver can check only its hash.

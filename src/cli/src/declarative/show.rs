@@ -1,0 +1,48 @@
+//! Prints the settings that a formation or a sink has beside its own fields, for `get`.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::setting::Setting;
+use super::settings::{DECLARATIONS, Owner};
+use crate::output::Format;
+use crate::{Context, Exit, Failure, exit_of};
+
+/// Prints the settings of a formation that differ from their defaults.
+pub(crate) async fn formation_settings(
+    context: &Context,
+    org: &str,
+    app: &str,
+) -> Result<(), Failure> {
+    print(context, org, (Owner::Formation, app)).await
+}
+
+/// Prints the settings of a sink that differ from their defaults.
+pub(crate) async fn sink_settings(context: &Context, org: &str, sink: &str) -> Result<(), Failure> {
+    print(context, org, (Owner::Sink, sink)).await
+}
+
+async fn print(context: &Context, org: &str, (owner, id): (Owner, &str)) -> Result<(), Failure> {
+    if context.format == Format::Json {
+        return Ok(());
+    }
+    let mut rows = Vec::new();
+    // Whether a secret is set needs more than the permission to read its owner.
+    for declaration in DECLARATIONS.iter().filter(|one| one.owner == owner && one.secret.is_none())
+    {
+        let response = match context
+            .client
+            .send(declaration.request(Method::GET, Some(org), Some(id)))
+            .await
+        {
+            // The gateway is an earlier release.
+            Err(error) if exit_of(&error) == Exit::NotFound => continue,
+            response => response?,
+        };
+        for setting in Setting::all_stored(declaration, (Some(org), Some(id)), response.json()) {
+            let row = |name: &str, value: &Value| json!({ "name": format!("{}.{name}", declaration.key), "value": value });
+            rows.extend(setting.changed_values().iter().map(|(name, value)| row(name, value)));
+        }
+    }
+    context.print_details(&[("SETTING", "/name"), ("VALUE", "/value")], &rows)
+}

@@ -1,0 +1,49 @@
+//! Merges changes into the forwarding of an audit chain. Only the gateway can, because clients can't read credentials.
+
+use peat_gateway_api_types::ForwardingPatch;
+use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_cdc::sinks::credentials::SinkCredentials;
+use peat_gateway_state::audit::chain_name;
+use peat_gateway_state::query;
+use peat_gateway_state::record::{Forwarding, ForwardingSettings};
+
+use super::forwarding::{AuditForwarding, ForwardingStatus, authorize_change};
+use crate::sinks::sink_credentials;
+use crate::{Call, Error, Reply};
+
+/// Changes a chain's forwarding, and keeps what `patch` omits.
+///
+/// # Errors
+/// `not_found` if the chain isn't forwarded; `invalid_credentials` if a new destination would lose them unasked.
+pub async fn update(
+    resource: &AuditForwarding,
+    call: &Call,
+    org: Option<&str>,
+    patch: ForwardingPatch,
+    expected_revision: Option<u64>,
+) -> Result<Reply<ForwardingStatus>, Error> {
+    let owner = authorize_change(call, org)?;
+    let stored =
+        query::forwarding(resource.store.read_linearizable(0).await?.reader(), owner.as_ref())?;
+    let Forwarding { settings: old, revision, .. } =
+        stored.ok_or_else(|| Error::not_found("forwarding of", chain_name(owner.as_ref())))?;
+    let sink_type = patch.sink_type.map(|new| SinkType::from(new).stored());
+    let settings = ForwardingSettings {
+        sink_type: sink_type.unwrap_or_else(|| old.sink_type.clone()),
+        checkpoints_only: patch.checkpoints_only.unwrap_or(old.checkpoints_only),
+        all_chains: patch.all_chains.unwrap_or(old.all_chains),
+    };
+    let (mut kept, _) = resource.decrypt_credentials(owner.as_ref(), Some(revision)).await?;
+    // `set` keeps these by itself.
+    kept.signing_secrets.clear();
+    let kept = Some(kept).filter(|kept| *kept != SinkCredentials::default());
+    let credentials = match patch.credentials {
+        Some(given) => Some(sink_credentials(given)),
+        None if kept.is_none() || settings.sink_type == old.sink_type => kept,
+        None => {
+            let detail = "a new destination doesn't inherit the credentials; provide them again, or `{}` for none";
+            return Err(Error::field("invalid_credentials", "/credentials", detail));
+        }
+    };
+    resource.set(call, org, settings, credentials, expected_revision.or(Some(revision))).await
+}
