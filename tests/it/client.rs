@@ -55,7 +55,7 @@ fn responses_decode_into_their_types_without_loss() {
         let client = client(&cluster);
         let fleet = DeviceFleet::start_paced(&cluster.any(), Pacing::Stock).await;
         let file = typed(json!({"sink_type": {"File": {"name": "events"}}}));
-        let sink = round_trip(&client, requests::create_sink("acme", &file)).await.sink_id;
+        let sink = client.call(requests::create_sink("acme", &file)).await.unwrap().sink_id;
         fleet.put("orders:1", 1);
         wait_for("the first delivery", Duration::from_secs(60), || async {
             let attempts = client.call(requests::list_attempts("acme", &sink)).await;
@@ -82,7 +82,7 @@ fn responses_decode_into_their_types_without_loss() {
             create_rule("acme", &typed(rule)),
             start_job(&typed(json!({"kind": "verify"}))),
             test_sink("acme", &sink),
-            list_organizations(), get_usage("acme"), list_formations("acme"), list_sinks("acme"),
+            list_organizations(), get_usage("acme"), list_formations("acme"),
             get_sink_status("acme", &sink), get_cursor("acme", &sink), list_attempts("acme", &sink),
             get_credential_names("acme", &sink), get_mesh_credentials("acme", "field"),
             list_certificates("acme", "field"), list_all_certificates(), list_tokens("acme", "field"),
@@ -106,6 +106,9 @@ fn responses_decode_into_their_types_without_loss() {
             get_move("acme"), begin_move("acme"), cancel_move("acme"),
             health(),
         );
+        // The released `SinkView` can't gain fields such as `destination_kind`.
+        round_trip(&client, requests::specs::list_sinks("acme")).await;
+        assert_eq!(client.call(requests::list_sinks("acme")).await.unwrap()[0].sink_id, sink);
         let dry_run = requests::delete_sink("acme", &sink).query(&query::DryRunQuery { dry_run: Some(true) });
         assert!(round_trip(&client, dry_run).await.is_some());
         assert!(round_trip(&client, requests::delete_sink("acme", &sink)).await.is_none());

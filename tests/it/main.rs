@@ -37,6 +37,8 @@ mod enrollment;
 mod enrollment_import;
 mod formation_limits;
 mod group_commit;
+#[cfg(feature = "webhook")]
+mod guards;
 mod history;
 mod house;
 mod idle;

@@ -191,6 +191,9 @@ CASES = {
         SinkDeadLetters=("Dead letters of sink acme/invoices: 2.", NAMED | {"name": "invoices"})),
     "a lagging sink is deleted": case(
         {INFO: during(0, 20, 1), f"0:{LAG}": during(0, 20, 400), "0:peat_cdc_lag_max_seconds": "400x19 0"}),
+    "a problem has no alert of its own": case(
+        {'peat_problems{kind="pending_enrollments"}': 2, 'peat_problems{kind="no_backups"}': 1},
+        Problem=("Problems of the kind pending_enrollments: 2.", {"kind": "pending_enrollments"})),
     "the ingress is down": case({"peat_ingress_up": 0}, IngressDown=("The leader is not consuming commands from NATS.", {})),
 }
 

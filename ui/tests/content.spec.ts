@@ -147,7 +147,11 @@ test('an application key, a decrypting sink and an audit retention are set up', 
   await user.act('Remove key…');
   await user.sees('No key is stored.');
   await user.enter(site, `/orgs/${org}/sinks/${sink.sink_id}/settings`);
-  await user.act('Decode…', { 'Decrypt values with the application key': 'on' });
+  await user.click('Decode…');
+  await user.fillAll({ 'Decrypt values with the application key': 'on' });
+  await user.click('Save');
+  await user.sees('This delivers decrypted content.');
+  await user.click('Save anyway');
   await user.sees('Encrypted values are decrypted.');
   await user.enter(site, `/orgs/${org}/audit`);
   await user.act('Retention…', { 'Keep entries for': '400 d' });

@@ -41,11 +41,11 @@ impl Site {
         self.send(token, request, &Value::Null).await.json()["code"].clone()
     }
 
-    /// Asserts that a request is blocked, and returns the change that the error describes.
+    /// Asserts that a request is blocked, and returns the action that needs an approval.
     async fn blocked(&self, token: &str, request: &str, body: &Value) -> Value {
         let problem = self.send(token, request, body).await.json();
         assert_eq!(problem["code"], "approval_required", "{request}: {problem}");
-        json!({ "kind": "change", "description": text(&problem["detail"]).split('`').nth(1) })
+        problem["approval"]["act"].clone()
     }
 }
 
@@ -147,7 +147,8 @@ async fn guarded_actions_need_an_exact_approval(site: &Site, ids: &tenant::Ids) 
     ] {
         let request = ids.fill(request);
         let described = site.blocked(&ann, &request, &body).await;
-        site.ok(&bob, &site.request(&ann, &act.unwrap_or(described)).await, &none).await;
+        assert!(act.is_none_or(|act| act == described), "{described}");
+        site.ok(&bob, &site.request(&ann, &described).await, &none).await;
         site.blocked(&bob, &request, &body).await;
         results.push(site.ok(&ann, &request, &body).await);
     }

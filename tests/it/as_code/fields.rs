@@ -30,7 +30,7 @@ const TYPES: &[(&str, &str, &str)] = &[
     ("RuleView", "RuleBody", "rule_id summary"),
     // A rule has no format of its own, so its request could gain a field that `export` has no value for.
     ("RuleBody", "RuleView", ""),
-    ("SinkView SinkBody SinkPatch", "Sink", "sink_id signing_secret"),
+    ("SinkView SinkBody SinkPatch", "Sink", "sink_id signing_secret destination_kind"),
     ("BindingView BindingBody", "RoleBinding", "binding_id permissions dry_run"),
 ];
 

@@ -7,6 +7,8 @@ mod invalid;
 mod people;
 #[cfg(feature = "oidc")]
 mod round_trip;
+#[cfg(feature = "full")]
+mod settings;
 mod spellings;
 mod warnings;
 
@@ -32,6 +34,10 @@ impl Site {
     async fn start(has_shared_port: bool) -> Self {
         let mut cluster = Cluster::prepare(1);
         cluster.set("PEAT_IDP_ALLOW_PRIVATE", "true");
+        // A sink with the node's identity must not look for one.
+        cluster.set("AWS_ACCESS_KEY_ID", "test");
+        cluster.set("AWS_SECRET_ACCESS_KEY", "test");
+        cluster.set("AWS_EC2_METADATA_DISABLED", "true");
         if has_shared_port {
             cluster.set("PEAT_MESH_SHARED_PORT", &ports::free().to_string());
         }

@@ -190,5 +190,5 @@ organizations:
     history_retention: {}
     formations: [{app_id: field}]
     rules: [{label: z, claim_key: a, claim_value: b, tier: Endpoint}]
-    sinks: [{name: HOOK, sink_type: {Webhook: {url: 'http://127.0.0.1:9/'}}}]
+    sinks: [{name: HOOK, sink_type: {Webhook: {url: 'http://127.0.0.1:9/'}}, redact: {drop: [a], hash: [b]}}]
 ";

@@ -66,3 +66,9 @@ fn a_changed_truncated_or_rewritten_export_fails_and_reports_where() {
         assert!(stderr.contains(expected), "{expected}: {stderr}");
     }
 }
+
+#[test]
+fn a_file_without_line_breaks_is_rejected_before_it_is_read() {
+    let rejected = verify(vec![b'x'; 5 << 20], &[]).failed(2);
+    assert!(rejected.contains("line 1 has more than"), "{rejected}");
+}

@@ -42,13 +42,13 @@ fn chosen_sinks_and_reads_get_plaintext_and_the_state_keeps_ciphertext() {
         let (device, stored) =
             (fixture.device("a", &[&fixture.gateway]).await, json!({"value": ENCRYPTED}));
         put_fields(&device, "orders:1", &stored);
-        wait_delivered(&fixture, "orders:1", &stored).await;
+        // A receiver that has the key could read the dropped field.
+        let status = format!("/orgs/acme/sinks/{sink}/status");
+        fixture.wait_text(&status, "withheld encoded content of orders:1").await;
         fixture.ok("sink decode plain --decrypt --records");
         set_key(&fixture, WRONG_KEY);
         fixture.ok("sink seek plain --to snapshot");
-        fixture
-            .wait_text(&format!("/orgs/acme/sinks/{sink}/status"), "failed to decrypt orders:1")
-            .await;
+        fixture.wait_text(&status, "failed to decrypt orders:1").await;
         assert_eq!(fixture.ok("formation application-key show field")["unreadable"], 1);
         let read = api.get(&format!("{FORMATION}/documents/orders:1?decrypt=true")).await.unwrap();
         assert_eq!((read.status, &read.json()["code"]), (409, &json!("decryption_failed")));

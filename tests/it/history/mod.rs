@@ -56,9 +56,9 @@ impl Fixture {
         (fixture, MeshNode::start(config).await.expect("the device starts"))
     }
 
-    fn config(&self, name: &str, habits: PeerProfile) -> NodeConfig {
+    fn config(&self, name: &str, profile: PeerProfile) -> NodeConfig {
         let config = NodeConfig::new(name, "field", self.credentials.formation_secret().clone());
-        NodeConfig { habits, pacing: Pacing::Unlimited, ..config }
+        NodeConfig { habits: profile, pacing: Pacing::Unlimited, ..config }
     }
 
     async fn document(&self, key: &str) -> Value {

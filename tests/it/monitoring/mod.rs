@@ -1,5 +1,6 @@
 //! The metrics reference, and the metrics that real nodes export.
 
+mod alerts;
 #[cfg(all(feature = "nats", feature = "oidc", feature = "vault", feature = "webhook"))]
 mod scrapes;
 
@@ -72,6 +73,7 @@ fn every_metric_is_created_from_the_catalog() {
     let used: BTreeSet<_> = product
         .split("catalog::")
         .filter_map(|rest| {
+            let rest = rest.trim_start_matches("internal::");
             rest.split(|next: char| !next.is_ascii_uppercase() && next != '_').next()
         })
         .collect();

@@ -4,6 +4,8 @@
 mod notifiers;
 #[cfg(feature = "webhook")]
 mod presence;
+#[cfg(feature = "webhook")]
+mod problems;
 mod queries;
 
 #[cfg(feature = "webhook")]

@@ -48,10 +48,10 @@ impl OldDevice {
     }
 
     /// Starts the device with its certificate and the document `units:<name>`.
-    async fn start(&self, peers: &[PeerAddress], habits: PeerProfile) -> MeshNode {
+    async fn start(&self, peers: &[PeerAddress], profile: PeerProfile) -> MeshNode {
         let mut config = NodeConfig::new(self.name(), "field", genesis(1).formation_secret());
         config.endpoint_key = Some(SecretKey::from_bytes(&self.key.to_bytes()));
-        (config.peers, config.habits) = (peers.to_vec(), habits);
+        (config.peers, config.habits) = (peers.to_vec(), profile);
         let node = MeshNode::start(config).await.expect("a device starts");
         certificates::publish(&node, &self.certificate, now_ms()).expect("published");
         let fields = [("a", 1), ("b", 2)].map(|(name, value)| (name.to_owned(), json!(value)));

@@ -34,6 +34,19 @@ impl TestCa {
         Self { pem, issuer: Issuer::new(params, key) }
     }
 
+    /// Returns a CRL that revokes nothing, as PEM.
+    pub fn empty_crl(&self) -> String {
+        let params = rcgen::CertificateRevocationListParams {
+            this_update: rcgen::date_time_ymd(2020, 1, 1),
+            next_update: rcgen::date_time_ymd(2100, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: Vec::new(),
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        params.signed_by(&self.issuer).and_then(|crl| crl.pem()).expect("a CRL")
+    }
+
     /// Signs a loopback certificate that expires at the start of `until_year`.
     pub fn sign(&self, until_year: i32) -> Signed {
         self.sign_for(&["127.0.0.1".to_owned()], until_year)

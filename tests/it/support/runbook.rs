@@ -80,17 +80,23 @@ impl OperatorShell {
                 self.run(&block);
                 continue;
             }
-            // Use `exec` so that the process killed later is the node, not its parent shell.
-            let mut node = self.shell(&format!("exec {block}"));
-            node.stdout(Stdio::null());
-            running.push(Running(node.spawn().expect("the node starts")));
-            let api = Api::new(vec![self.url.clone()]);
-            wait_for("the page's node", TIMEOUT, || async {
-                let response = api.get("/readyz").await?;
-                if response.status == 200 { Ok(()) } else { Err(response.body) }
-            })
-            .await;
+            running.push(self.serve(&block).await);
         }
+        running
+    }
+
+    /// Runs a command that starts a node, and waits until the node is ready.
+    pub async fn serve(&self, command: &str) -> Running {
+        // Use `exec` so that the process killed later is the node, not its parent shell.
+        let mut node = self.shell(&format!("exec {command}"));
+        node.stdout(Stdio::null());
+        let running = Running(node.spawn().expect("the node starts"));
+        let api = Api::new(vec![self.url.clone()]);
+        wait_for("the operator's node", TIMEOUT, || async {
+            let response = api.get("/readyz").await?;
+            if response.status == 200 { Ok(()) } else { Err(response.body) }
+        })
+        .await;
         running
     }
 }

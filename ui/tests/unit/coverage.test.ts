@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 
 const NOT_FOR_PAGES = {
   'apply validates a whole plan before its first write': /\/validate\/(idp|sink)$/,
+  'part of /problems': /^\/cluster\/health$/,
   probes: /^\/(livez|readyz|metrics)$/,
   'done by /enrollments/decisions': /\/deny$/,
   'the command line': /^\/cluster\/(diagnostics|import)$|\/gateway$/,

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-use peat_gateway_state::command::DeleteOrganization;
-use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::command::{ChangeAccess, DeleteOrganization};
+use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::{Command, Envelope, Outcome};
 
 use super::{alarms_are, alarms_seen, other_leads};
@@ -63,6 +63,11 @@ async fn writes_are_rejected_until_a_quorum_has_space() {
         Command::DeleteOrganization(DeleteOrganization { org_id, expected_revision: None });
     let deleted = cluster.handle(2).propose(&Envelope::new(actor(), delete), TIMEOUT).await;
     assert!(!matches!(deleted.unwrap().outcome, Outcome::Refused(_)), "deletions are accepted");
+    let revoke = Command::ChangeAccess(Box::new(ChangeAccess::DeleteApiToken(
+        ScopedId::parse("leaked").unwrap(),
+    )));
+    let revoked = cluster.handle(2).propose(&Envelope::new(actor(), revoke), TIMEOUT).await;
+    assert!(revoked.is_ok(), "revocations are proposed: {revoked:?}");
     for node_index in 0..2 {
         inject(&cluster.handle(node_index), ROOMY);
     }

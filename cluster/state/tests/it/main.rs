@@ -8,6 +8,7 @@ mod content;
 mod cursors;
 mod dead_letters;
 mod delivery;
+mod descriptions;
 mod documents;
 mod enrollment;
 mod envelopes;

@@ -12,21 +12,21 @@ use proptest::prelude::*;
 
 use crate::invariants::steps::{Step, steps};
 use crate::support::make::{self, org};
-use crate::support::{Cluster, Rows};
+use crate::support::{Cluster, Rows, enroll};
 
 fn step(step: MoveStep) -> Command {
     Extension::MoveOrganization(MoveOrganization::new(org("acme"), step)).into()
 }
 
-fn hand_over(receipt: &str) -> Command {
+pub(crate) fn hand_over(receipt: &str) -> Command {
     step(MoveStep::HandOver { receipt: receipt.to_owned(), replaces: false })
 }
 
-fn relocation(cluster: &Cluster) -> Option<Relocation> {
+pub(crate) fn relocation(cluster: &Cluster) -> Option<Relocation> {
     query::relocation(&cluster.rows, &org("acme")).expect("rows are read")
 }
 
-fn stop(cluster: &mut Cluster) -> Relocation {
+pub(crate) fn stop(cluster: &mut Cluster) -> Relocation {
     cluster.done(step(MoveStep::Begin));
     let index = relocation(cluster).expect("the move has begun").index;
     cluster
@@ -44,7 +44,7 @@ fn carried(source: &Cluster) -> Result<Rows, ReadError> {
 }
 
 /// Returns a new cluster that has been restored from the carried rows.
-fn arrive(source: &Cluster, cluster_id: [u8; 16]) -> Cluster {
+pub(crate) fn arrive(source: &Cluster, cluster_id: [u8; 16]) -> Cluster {
     let mut target =
         Cluster { rows: carried(source).expect("the organization has stopped"), ..source.clone() };
     target.hash = target.rows.hash();
@@ -73,7 +73,7 @@ fn arrive(source: &Cluster, cluster_id: [u8; 16]) -> Cluster {
 }
 
 /// Returns the rows whose keys start with an organization's ID.
-fn owned(rows: &Rows, id: &str) -> Rows {
+pub(crate) fn owned(rows: &Rows, id: &str) -> Rows {
     let ((start, end), mut owned) = (keys::organization_range(&org(id)), rows.clone());
     owned.0.retain(|(_, key), _| (&start..&end).contains(&key));
     owned
@@ -104,7 +104,7 @@ proptest! {
         let mut source = Cluster::with_acme();
         apply_all(&mut source, &before);
         source.send(make::create_organization("acme"));
-        stop(&mut source);
+        let receipt = stop(&mut source).receipt([9; 16]);
         let target = arrive(&source, [9; 16]);
         prop_assert_eq!(owned(&target.rows, "acme"), owned(&source.rows, "acme"));
         prop_assert_eq!(owned(&target.rows, "acmf"), Rows::default());
@@ -113,6 +113,9 @@ proptest! {
 
         // The leader may still tidy up, which adds nothing that the target lacks.
         apply_all(&mut source, &after);
+        // After a revocation, the source hands over only to a target that has a newer snapshot.
+        let is_outdated = matches!(source.clone().send(hand_over(&receipt)).outcome, Outcome::Refused(_));
+        let target = if is_outdated { arrive(&source, [9; 16]) } else { target };
         let settled = [
             Space::Organization, Space::Formation, Space::Audit, Space::AuditHead, Space::Revocation, Space::SinkCredentials,
             Space::EventIndex, Space::ChangeIndex, Space::Certificate, Space::EnrollmentToken,
@@ -215,4 +218,31 @@ fn a_lost_target_can_be_replaced_until_the_old_copy_is_pruned() {
     source.done(make::delete_organization("acme"));
     source.done(make::create_organization("acme"));
     assert_eq!(relocation(&source), None);
+}
+
+#[test]
+fn a_revocation_during_a_move_reaches_the_target() {
+    let mut source = Cluster::with_acme();
+    source.done(enroll::create_token("acme", "alpha", "T1", None));
+    let early = stop(&mut source).receipt([9; 16]);
+    source.done(enroll::revoke_token("acme", "T1"));
+    assert_eq!(source.rejected(hand_over(&early)), code::MOVE_CONFLICT);
+
+    let target = arrive(&source, [9; 16]);
+    source.done(hand_over(&relocation(&target).unwrap().receipt([9; 16])));
+    let token = query::token(&target.rows, &org("acme"), &enroll::token_id("T1")).unwrap();
+    assert!(token.unwrap().revoked);
+    assert_eq!(relocation(&source).unwrap().revoked_at, None);
+
+    // Afterward, only an operator can repeat it there.
+    source.done(enroll::delete_token("acme", "T1"));
+    assert!(relocation(&source).unwrap().revoked_at.is_some());
+}
+
+#[test]
+fn version_9_still_rejects_a_revocation_during_a_move() {
+    let mut source = Cluster::with_acme_at(9);
+    source.done(enroll::create_token("acme", "alpha", "T1", None));
+    stop(&mut source);
+    assert_eq!(source.rejected(enroll::revoke_token("acme", "T1")), code::ORGANIZATION_MOVING);
 }

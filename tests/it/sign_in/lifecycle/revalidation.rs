@@ -94,3 +94,62 @@ fn sessions_streams_and_api_tokens_follow_the_provider_on_every_node() {
         .await;
     });
 }
+
+#[test]
+fn neither_a_second_sign_in_nor_a_proxys_error_ends_a_session() {
+    Fixture::run(1, async |fixture| {
+        fixture.add_corp().await;
+        fixture.provider.control("people", json!({"refresh": true, "single": true})).await;
+        let api = fixture.cluster.api(0);
+        let (browser, terminal) =
+            (fixture.corp_session("ann").await, fixture.corp_session("ann").await);
+        // Creating a token has the session revalidated.
+        assert_response(&new_token(&api, &browser, "first").await, 201, "secret");
+        assert_response(&new_token(&api, &terminal, "second").await, 201, "secret");
+
+        fixture.faults(json!({"token_status": 401})).await;
+        assert_response(&new_token(&api, &terminal, "third").await, 503, "revalidation_pending");
+        assert_response(&whoami(&api, &terminal).await, 200, "org-admin");
+        fixture.faults(json!({})).await;
+
+        // The first session lasts only as long as the provider confirms the second.
+        fixture.provider.control("people", json!({"refresh": true, "deleted": ["ann"]})).await;
+        for session in [&terminal, &browser] {
+            wait_for("the session to end", TIMEOUT, || async {
+                let response = new_token(&api, session, "late").await;
+                if response.status == 401 { Ok(()) } else { Err(response) }
+            })
+            .await;
+        }
+    });
+}
+
+#[test]
+fn service_accounts_and_unusual_group_claims_are_noticed() {
+    Fixture::run(1, async |fixture| {
+        fixture.add_corp().await;
+        // Zitadel sends an object that has a key for each role.
+        let robot = fixture
+            .provider
+            .token(json!({"sub": "robot", "groups": {"admins": {"1": "acme"}}}))
+            .await;
+        assert_response(&fixture.corp_access_token(&robot).await, 200, "org-admin");
+        fixture.cli("scim enable corp --org acme").json();
+        wait_for("the service account", TIMEOUT, || {
+            let unmatched = fixture.cli("scim unmatched acme:corp").json();
+            std::future::ready(if unmatched[0]["subject"] == "robot" {
+                Ok(())
+            } else {
+                Err(unmatched)
+            })
+        })
+        .await;
+        fixture.cli("scim disable corp --org acme");
+
+        fixture.cli("role grant org-viewer pilots --group --provider acme:corp --org acme").json();
+        fixture.provider.control("people", json!({"groups": {"bob": ["/pilots", "admins"]}})).await;
+        fixture.corp_session("bob").await;
+        let check = fixture.cli("idp check corp --org acme").stdout;
+        assert!(check.contains("Full group path"), "{check}");
+    });
+}

@@ -412,6 +412,23 @@ fn records(samples: &mut Samples) {
     samples.add("runs", &JournalRow { first_sequence: 300, unused: [], runs: vec![run] });
 }
 
+/// Returns every sample of a command. The golden files have one for each variant, also of the nested enums.
+pub(crate) fn all_commands() -> Vec<Command> {
+    fn of<T: for<'b> minicbor::Decode<'b, ()>>(samples: &Samples, name: &str) -> Vec<T> {
+        let decode =
+            |(_, bytes, _): &(_, Vec<u8>, _)| codec::decode_exact(bytes).expect("a sample");
+        samples.0[name].iter().map(decode).collect()
+    }
+    let samples = samples();
+    let access = of::<ChangeAccess>(&samples, "ChangeAccess").into_iter();
+    of::<Command>(&samples, "Command")
+        .into_iter()
+        .chain(of::<Extension>(&samples, "Extension").into_iter().map(Into::into))
+        .chain(access.map(|change| Command::ChangeAccess(Box::new(change))))
+        .chain(of::<ChangeLifecycle>(&samples, "ChangeLifecycle").into_iter().map(Into::into))
+        .collect()
+}
+
 fn crate_root() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it when it runs tests").into()
 }

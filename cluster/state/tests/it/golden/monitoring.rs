@@ -72,6 +72,9 @@ fn notifiers(samples: &mut Samples, fence: Fence) -> Vec<Extension> {
     (problem.kind, problem.org_id, problem.node) = ("k".into(), Some("o".into()), Some("n".into()));
     (problem.subject, problem.message, problem.since) = ("s".into(), "m".into(), 1);
     samples.add("full", &problem);
+    let mut ended = problem.clone();
+    (ended.link, ended.ending) = (Some("l".into()), Some("muted".into()));
+    samples.add("ended", &ended);
     let mut notification = Notification::default();
     (notification.index, notification.at, notification.raised) = (1, 2, vec![problem.clone()]);
     samples.add("full", &notification);

@@ -22,6 +22,9 @@ pub(super) fn add(samples: &mut Samples) {
     (start.previous_genesis, start.previous_authority) = (Some(sealed(1)), Some(key(5)));
     (start.is_emergency, start.reissued) = (true, vec![reissue]);
     samples.add("full", &start);
+    let mut chosen = start.clone();
+    chosen.is_secret_chosen = Some(true);
+    samples.add("chosen", &chosen);
     samples.add_variants(&[
         TrustChange::StartRotation(Box::new(start)),
         TrustChange::FinishRotation(1),

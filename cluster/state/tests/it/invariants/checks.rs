@@ -18,7 +18,7 @@ use crate::support::{Cluster, Rows};
 #[derive(Default)]
 pub(crate) struct Checks {
     /// The events journaled since each formation's creation. A recreated formation may journal them again.
-    journalled: BTreeMap<(OrgId, AppId), BTreeSet<Hash32>>,
+    journaled: BTreeMap<(OrgId, AppId), BTreeSet<Hash32>>,
 }
 
 impl Checks {
@@ -53,16 +53,16 @@ impl Checks {
                 enrolling::rows_match_each_other(before, rows, &id, &app_id);
             }
         }
-        self.every_event_is_journalled_once(before, envelope, rows);
+        self.every_event_is_journaled_once(before, envelope, rows);
     }
 
-    fn every_event_is_journalled_once(&mut self, before: &Rows, envelope: &Envelope, rows: &Rows) {
+    fn every_event_is_journaled_once(&mut self, before: &Rows, envelope: &Envelope, rows: &Rows) {
         match &envelope.command {
             Command::DeleteOrganization(c) if organization(rows, &c.org_id).is_none() => {
-                self.journalled.retain(|(id, _), _| *id != c.org_id);
+                self.journaled.retain(|(id, _), _| *id != c.org_id);
             }
             Command::DeleteFormation(c) if formation(rows, &c.org_id, &c.app_id).is_none() => {
-                self.journalled.remove(&(c.org_id.clone(), c.app_id.clone()));
+                self.journaled.remove(&(c.org_id.clone(), c.app_id.clone()));
             }
             _ => {}
         }
@@ -71,7 +71,7 @@ impl Checks {
             for event in journal(rows, &id) {
                 if event.sequence > known {
                     let life = (id.clone(), event.event.app_id.clone());
-                    let fresh = self.journalled.entry(life).or_default();
+                    let fresh = self.journaled.entry(life).or_default();
                     assert!(fresh.insert(event.event.event_id), "{event:?} is a duplicate");
                 }
             }
@@ -342,11 +342,11 @@ fn documents_match_their_rows(rows: &Rows, id: &OrgId, app_id: &AppId) {
             query::change_hashes(rows, id, app_id, &summary.doc_id).expect("rows are read");
         let indexed = |hash: &Hash32| hashes.binary_search(hash).is_ok();
         assert!(document.heads.iter().all(indexed));
-        let journalled = |hash: &Hash32| {
+        let journaled = |hash: &Hash32| {
             let event = event_id(id, app_id, &summary.doc_id, EventKind::Snapshot, hash);
             query::has_event(rows, (id, app_id), &summary.doc_id, &event).expect("rows are read")
         };
-        let known = |hash: &Hash32| indexed(hash) || journalled(hash);
+        let known = |hash: &Hash32| indexed(hash) || journaled(hash);
         assert!(content.changes.iter().all(|change| known(&change.hash)));
         assert!(document.heads.windows(2).all(|pair| pair[0] < pair[1]));
     }

@@ -1,0 +1,142 @@
+//! "What needs attention?" has one answer, whoever asks.
+
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+
+use super::webhooks::{received, receiver, site};
+use crate::support::certificates::{CA, CERT, TestCa};
+use crate::support::site::{Site, TIMEOUT, run};
+use crate::support::wait_for;
+use crate::support::webhook::Receiver;
+
+/// The public key of RFC 8032's first test vector.
+const KEY: &str = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a";
+
+fn of_kind<'p>(problems: &'p Value, kind: &str) -> Option<&'p Value> {
+    problems.as_array()?.iter().find(|one| one["kind"] == kind)
+}
+
+/// Adds an expired certificate to the CA bundle of all nodes.
+fn add_expired_ca(site: &Site) {
+    TestCa::new("old").sign(2020).write(&site.operator.folder);
+    site.operator.run(&format!("cat {CERT} >> {}", site.cluster.directory().join(CA).display()));
+}
+
+/// Waits until a notifier has a problem of this kind in `raised` or `resolved`, and returns it.
+async fn notified(notifier: &Receiver, list: &str, kind: &str) -> Value {
+    let find = |all: &[Value]| all.iter().find_map(|one| of_kind(&one[list], kind).cloned());
+    find(&received(notifier, &format!("{kind} in {list}"), |all| find(all).is_some()).await)
+        .expect("it was found")
+}
+
+#[test]
+fn what_expires_or_waits_is_in_the_list_the_metrics_and_the_notifiers() {
+    run(async || {
+        let site = site(1).await;
+        let notifier = receiver(&site, "notifier set ops --platform --delay 0s").await;
+        site.operator.run(&format!(
+            "peat-gateway formation update field --policy strict --org acme
+             peat-gateway api-token create pipeline --role org-operator --valid-for 80s --org acme
+             for app in field; do
+                 peat-gateway certificate issue mast --formation $app --valid-for 80s --public-key {KEY} --org acme
+             done
+             peat-gateway enrollment request drone --formation field --key-file drone.key --org acme || true"
+        ));
+        add_expired_ca(&site);
+
+        let api = site.cluster.any();
+        for kind in ["pending_enrollments", "tls_expiry", "token_expiry", "certificate_expiry"] {
+            let (sent, listed) =
+                (notified(&notifier, "raised", kind).await, api.read("/problems").await);
+            let listed =
+                of_kind(&listed, kind).unwrap_or_else(|| panic!("{kind} isn't in {listed}"));
+            assert!(
+                ["cause", "remedy", "link"].iter().all(|name| listed[name].as_str() > Some("")),
+                "{listed}"
+            );
+            assert!(
+                listed["since"].as_u64() > Some(0) && sent["message"] == listed["message"],
+                "{listed}"
+            );
+            assert!(
+                sent["link"].as_str().unwrap().ends_with(listed["link"].as_str().unwrap()),
+                "{sent}"
+            );
+            let series = format!("peat_problems{{kind=\"{kind}\"}} 1\n");
+            wait_for(&series, TIMEOUT, || async {
+                api.get("/metrics")
+                    .await?
+                    .body
+                    .contains(&series)
+                    .then_some(())
+                    .ok_or_else(String::new)
+            })
+            .await;
+        }
+        for kind in ["token_expiry", "certificate_expiry"] {
+            assert_eq!(notified(&notifier, "resolved", kind).await["ending"], "expired");
+        }
+    });
+}
+
+#[test]
+fn a_problem_that_is_only_muted_or_paused_is_not_called_resolved() {
+    run(async || {
+        let site = site(1).await;
+        let chat = receiver(&site, "notifier set chat --org acme --format slack --delay 0s").await;
+        let posted = async |words: &str| {
+            let find =
+                |all: &[Value]| all.iter().map(Value::to_string).find(|text| text.contains(words));
+            find(&received(&chat, words, |all| find(all).is_some()).await).unwrap()
+        };
+        let sink = receiver(&site, "sink create --name billing --attempts-max 1 --org acme").await;
+        sink.fail(Some(StatusCode::UNPROCESSABLE_ENTITY));
+        site.json("device expect field --every 10s");
+        let mut truck = site.join("truck", "");
+        site.receives(&mut truck, "orders:1").await;
+        truck.switch_off();
+
+        assert!(posted("sink billing").await.contains("/_/orgs/acme/sinks/"));
+        site.json("sink pause billing");
+        posted("(paused): sink billing").await;
+        posted("truck in formation field is silent").await;
+        site.json("device mute field --device truck --for 8h");
+        posted("(muted): truck").await;
+        assert!(!json!(chat.events()).to_string().contains("Resolved"), "{:#?}", chat.events());
+    });
+}
+
+#[test]
+fn a_dead_node_and_a_shared_ca_are_one_problem_each_that_tenants_do_not_see() {
+    run(async || {
+        let mut site = site(3).await;
+        let viewer = site.json("api-token create viewer --role org-viewer")["secret"].clone();
+        add_expired_ca(&site);
+        let api = site.cluster.any();
+        wait_for("one entry for all nodes", TIMEOUT, || async {
+            let all = api.get_json("/problems").await?.to_string();
+            let is_merged =
+                all.matches("tls_expiry").count() == 1 && all.contains("node-1, node-2, node-3");
+            if is_merged { Ok(()) } else { Err(all) }
+        })
+        .await;
+        let dead = (site.cluster.leader().await + 1) % 3;
+        site.cluster.nodes[dead].kill();
+        let listed = wait_for("the node", TIMEOUT, || {
+            let output = site.cli("problems -o json");
+            let listed = serde_json::from_str(&output.stdout).ok();
+            std::future::ready(
+                listed.filter(|all| of_kind(all, "node_down").is_some()).ok_or(output),
+            )
+        })
+        .await;
+        let of_node = listed
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|one| one["node"] == format!("node-{}", dead + 1));
+        assert_eq!(of_node.map(|one| one["critical"].clone()).collect::<Vec<_>>(), [true]);
+        let own = site.cli(&format!("problems --token {} -o json", viewer.as_str().unwrap()));
+        assert_eq!(own.json(), json!([]));
+    });
+}
