@@ -11,7 +11,7 @@ use peat_gateway_cluster::{
 };
 use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_state::ids::{NodeId, OrgId};
-use peat_gateway_state::{Actor, Envelope, Reader};
+use peat_gateway_state::{Actor, Envelope, Reader, query};
 use tokio::sync::watch;
 
 pub use peat_gateway_backup::WriteSnapshot;
@@ -427,10 +427,21 @@ impl Cluster for Handle {
     }
 
     fn check_readiness(&self) -> Result<(), ProbeError> {
-        Ok(Handle::check_readiness(self)?)
+        Handle::check_readiness(self)?;
+        // Consensus works before a new cluster has its settings, but every write fails.
+        match query::is_initialized(&self.local_view()) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(ReadinessError::Bootstrapping {
+                waiting_for: "the leader hasn't written the cluster's initial settings yet; if this lasts, check its \
+                              key provider"
+                    .to_owned(),
+            }
+            .into()),
+            Err(error) => Err(ProbeError::Other(error.to_string())),
+        }
     }
 
     fn ready(&self) -> Result<(), String> {
-        Handle::check_readiness(self).map_err(|error| error.to_string())
+        Cluster::check_readiness(self).map_err(|error| error.to_string())
     }
 }

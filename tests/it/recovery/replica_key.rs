@@ -1,4 +1,4 @@
-//! A restore with the replica of a multi-Region KMS key.
+//! A KMS region that is down: a restore with the replica of a multi-Region key, and a new cluster.
 
 use std::sync::Arc;
 
@@ -6,8 +6,10 @@ use axum::http::{HeaderMap, StatusCode};
 use serde_json::Value;
 use tokio::net::TcpListener;
 
-use super::{Site, run};
+use super::{Site, TIMEOUT, run};
+use crate::support::cluster::Cluster;
 use crate::support::key_servers::Kms;
+use crate::support::{ports, wait_for};
 
 /// Serves one region's replica of `key`, and returns the variables that select it. The emulator can't decrypt with a
 /// multi-Region key, so each region forwards to the same ordinary key.
@@ -60,5 +62,30 @@ fn a_backup_restores_with_the_replica_while_the_first_region_is_down() {
             status["sealing"].as_str().is_some_and(|name| name.contains("us-west-2")),
             "{status}"
         );
+    });
+}
+
+/// A node used to be ready as soon as it led, so a script's first write failed if the key provider was slow.
+#[test]
+fn a_new_cluster_is_not_ready_before_its_key_provider_has_responded() {
+    run(async || {
+        let mut cluster = Cluster::prepare(1);
+        for (name, value) in [
+            ("AWS_ENDPOINT_URL", format!("http://127.0.0.1:{}", ports::free()).as_str()),
+            ("AWS_ACCESS_KEY_ID", "test"),
+            ("AWS_SECRET_ACCESS_KEY", "test"),
+            ("AWS_EC2_METADATA_DISABLED", "true"),
+            ("PEAT_KMS_KEY_ARN", "arn:aws:kms:us-east-1:123456789012:key/down"),
+        ] {
+            cluster.set(name, value);
+        }
+        cluster.start_all();
+        let api = cluster.api(0);
+        wait_for("the node to lead, and wait for its key", TIMEOUT, || async {
+            let response = api.get("/readyz").await?;
+            assert_ne!(response.status, 200, "the node is ready, but can't write");
+            response.body.contains("initial settings").then_some(()).ok_or(response.body)
+        })
+        .await;
     });
 }
