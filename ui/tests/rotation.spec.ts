@@ -29,5 +29,10 @@ test('a rotation shows who has moved, and asks before it locks a device out', as
   await user.fill('Grace period', '14 d');
   await user.click('Save');
   await user.sees('A device can renew for 14');
+  await user.enter(site, formation);
+  await user.act('Edit further settings…', { 'Certificate warning': '30 d' });
+  await expect
+    .poll(() => site.api('GET', `${formation}/settings`))
+    .toEqual({ certificate_warning_ms: 30 * 86_400_000 });
   await site.api('DELETE', formation);
 });

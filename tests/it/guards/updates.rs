@@ -38,6 +38,12 @@ fn an_update_changes_only_what_it_names() {
                 "/delay_ms",
                 json!(6000),
             ),
+            (
+                "formation settings field certificate_warning_ms=2d",
+                "formation settings field",
+                "/certificate_warning_ms",
+                json!(172_800_000),
+            ),
         ] {
             let (mut expected, updated) = (site.json(create), site.json(update));
             let (parent, name) = pointer.rsplit_once('/').unwrap();
@@ -48,6 +54,9 @@ fn an_update_changes_only_what_it_names() {
                 assert!(is_generated || expected[name] == *value, "{update}: {name} in {updated}");
             }
         }
+        assert!(
+            site.cli("formation get field --org acme").stdout.contains("certificate_warning_ms")
+        );
         assert!(site.cli("sink get out --org acme").stdout.contains("decoding.decrypt"));
 
         let unset = site.json("formation policy update field tracks --unset keep-versions");

@@ -35,9 +35,11 @@ fn what_expires_or_waits_is_in_the_list_the_metrics_and_the_notifiers() {
         let site = site(1).await;
         let notifier = receiver(&site, "notifier set ops --platform --delay 0s").await;
         site.operator.run(&format!(
-            "peat-gateway formation update field --policy strict --org acme
+            "peat-gateway formation create quiet --org acme
+             peat-gateway formation settings quiet certificate_warning_ms=0 --org acme
+             peat-gateway formation update field --policy strict --org acme
              peat-gateway api-token create pipeline --role org-operator --valid-for 80s --org acme
-             for app in field; do
+             for app in quiet field; do
                  peat-gateway certificate issue mast --formation $app --valid-for 80s --public-key {KEY} --org acme
              done
              peat-gateway enrollment request drone --formation field --key-file drone.key --org acme || true"
@@ -76,6 +78,7 @@ fn what_expires_or_waits_is_in_the_list_the_metrics_and_the_notifiers() {
         for kind in ["token_expiry", "certificate_expiry"] {
             assert_eq!(notified(&notifier, "resolved", kind).await["ending"], "expired");
         }
+        assert!(!json!(notifier.events()).to_string().contains("quiet"));
     });
 }
 

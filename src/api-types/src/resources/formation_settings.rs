@@ -14,7 +14,12 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 #[non_exhaustive]
-pub struct FormationSettings {}
+pub struct FormationSettings {
+    /// How long before its expiration a device certificate that hasn't been renewed is a problem, in ms. It never is in the
+    /// first three quarters of its life. 0 turns the problem off. Default: 7 days.
+    #[schema(maximum = 31_536_000_000_u64)]
+    pub certificate_warning_ms: Option<u64>,
+}
 
 impl FormationSettings {
     /// Decodes the stored settings, which are JSON by name. Ignores those that a later release has written.

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use peat_gateway_api_types::FormationSettings;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::internal::kinds;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, TenantProblem};
+use peat_gateway_state::internal::formation_settings;
 use peat_gateway_state::record::{Certificate, Formation};
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -16,8 +18,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// With many formations, the pause is this multiple of the time that a check takes, up to the maximum.
 const IDLE_FACTOR: u32 = 200;
 const INTERVAL_MAX: Duration = Duration::from_secs(60);
-/// How long before its expiration a certificate is a problem, in ms (7 days).
-const WARNING_MS: u64 = 7 * 86_400_000;
+/// The default of [`FormationSettings::certificate_warning_ms`] (7 days).
+const WARNING_MS_DEFAULT: u64 = 7 * 86_400_000;
 /// Maximum number of certificates per formation that are examined, in the order of their expiration.
 const CERTIFICATES_MAX: usize = 1000;
 
@@ -40,7 +42,8 @@ fn read(
 ) -> Result<Vec<TenantProblem>, ReadError> {
     let mut found = Vec::new();
     for Formation { org_id: org, app_id: app, .. } in query::active_formations(view)? {
-        let warning_ms = WARNING_MS;
+        let settings = FormationSettings::from_stored(&formation_settings(view, &org, &app)?);
+        let warning_ms = settings.certificate_warning_ms.unwrap_or(WARNING_MS_DEFAULT);
         let due_at = |one: &Certificate| due_at((one.issued_at, one.expires_at), warning_ms);
         let mut due = query::certificates_expiring(
             view,
