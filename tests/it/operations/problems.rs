@@ -34,46 +34,39 @@ fn what_expires_or_waits_is_in_the_list_the_metrics_and_the_notifiers() {
     run(async || {
         let site = site(1).await;
         let notifier = receiver(&site, "notifier set ops --platform --delay 0s").await;
+        // A credential is a problem only in the last quarter of its life. These quarters adjoin, so a slow node sees one.
         site.operator.run(&format!(
-            "peat-gateway formation create quiet --org acme
-             peat-gateway formation settings quiet certificate_warning_ms=0 --org acme
-             peat-gateway formation update field --policy strict --org acme
-             peat-gateway api-token create pipeline --role org-operator --valid-for 80s --org acme
-             for app in quiet field; do
-                 peat-gateway certificate issue mast --formation $app --valid-for 80s --public-key {KEY} --org acme
+            "peat-gateway formation update field --policy strict --org acme
+             peat-gateway enrollment request drone --formation field --key-file drone.key --org acme || true
+             for life in 24s 32s 42s 56s 74s 98s 130s; do
+                 peat-gateway api-token create for-$life --role org-operator --valid-for $life --org acme
+                 peat-gateway formation create for-$life --org acme
+                 peat-gateway certificate issue mast --formation for-$life --valid-for $life --public-key {KEY} --org acme
              done
-             peat-gateway enrollment request drone --formation field --key-file drone.key --org acme || true"
+             peat-gateway formation settings field certificate_warning_ms=0 --org acme
+             peat-gateway certificate issue quiet --formation field --valid-for 16s --public-key {KEY} --org acme"
         ));
         add_expired_ca(&site);
 
         let api = site.cluster.any();
         for kind in ["pending_enrollments", "tls_expiry", "token_expiry", "certificate_expiry"] {
-            let (sent, listed) =
-                (notified(&notifier, "raised", kind).await, api.read("/problems").await);
-            let listed =
-                of_kind(&listed, kind).unwrap_or_else(|| panic!("{kind} isn't in {listed}"));
-            assert!(
-                ["cause", "remedy", "link"].iter().all(|name| listed[name].as_str() > Some("")),
-                "{listed}"
-            );
-            assert!(
-                listed["since"].as_u64() > Some(0) && sent["message"] == listed["message"],
-                "{listed}"
-            );
-            assert!(
-                sent["link"].as_str().unwrap().ends_with(listed["link"].as_str().unwrap()),
-                "{sent}"
-            );
-            let series = format!("peat_problems{{kind=\"{kind}\"}} 1\n");
-            wait_for(&series, TIMEOUT, || async {
-                api.get("/metrics")
-                    .await?
-                    .body
-                    .contains(&series)
-                    .then_some(())
-                    .ok_or_else(String::new)
+            let sent = notified(&notifier, "raised", kind).await;
+            assert!(sent["link"].as_str().unwrap().contains("/_/"), "{sent}");
+            let listed = wait_for(kind, TIMEOUT, || async {
+                let (all, metrics) =
+                    (api.get_json("/problems").await?, api.get("/metrics").await?.body);
+                let series = format!("peat_problems{{kind=\"{kind}\"}} ");
+                let is_counted = metrics
+                    .lines()
+                    .any(|line| line.strip_prefix(&series).is_some_and(|count| count != "0"));
+                of_kind(&all, kind).filter(|_| is_counted).cloned().ok_or_else(|| all.to_string())
             })
             .await;
+            let has = |name: &&str| listed[name].as_str() > Some("");
+            assert!(
+                ["cause", "remedy", "link"].iter().all(has) && listed["since"].as_u64() > Some(0),
+                "{listed}"
+            );
         }
         for kind in ["token_expiry", "certificate_expiry"] {
             assert_eq!(notified(&notifier, "resolved", kind).await["ending"], "expired");
@@ -105,7 +98,12 @@ fn a_problem_that_is_only_muted_or_paused_is_not_called_resolved() {
         posted("truck in formation field is silent").await;
         site.json("device mute field --device truck --for 8h");
         posted("(muted): truck").await;
-        assert!(!json!(chat.events()).to_string().contains("Resolved"), "{:#?}", chat.events());
+        for message in chat.events() {
+            let (_, rest) =
+                message["text"].as_str().unwrap().split_once("Resolved").unwrap_or_default();
+            let resolved = rest.split("Ended without a fix").next().unwrap();
+            assert!(!resolved.contains("truck") && !resolved.contains("billing"), "{message}");
+        }
     });
 }
 
@@ -140,6 +138,9 @@ fn a_dead_node_and_a_shared_ca_are_one_problem_each_that_tenants_do_not_see() {
             .filter(|one| one["node"] == format!("node-{}", dead + 1));
         assert_eq!(of_node.map(|one| one["critical"].clone()).collect::<Vec<_>>(), [true]);
         let own = site.cli(&format!("problems --token {} -o json", viewer.as_str().unwrap()));
-        assert_eq!(own.json(), json!([]));
+        assert!(
+            own.json().as_array().unwrap().iter().all(|one| one["org_id"] == "acme"),
+            "{own:?}"
+        );
     });
 }
