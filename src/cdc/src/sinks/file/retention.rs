@@ -24,30 +24,38 @@ pub async fn expire_files(handle: Handle, root: PathBuf) {
         let (handle, root) = (handle.clone(), root.clone());
         let pass = tokio::task::spawn_blocking(move || {
             let started = Instant::now();
-            match query::all_sinks(&handle.local_view()) {
-                Ok(sinks) => sinks.iter().for_each(|sink| expire_sink(sink, &root)),
-                Err(error) => tracing::warn!(%error, "failed to read the retention of file sinks"),
-            }
-            started.elapsed()
+            let sinks = query::all_sinks(&handle.local_view()).unwrap_or_else(|error| {
+                tracing::warn!(%error, "failed to read the retention of file sinks");
+                Vec::new()
+            });
+            let shortest = sinks.iter().filter_map(|sink| expire_sink(sink, &root)).min();
+            delay(started.elapsed(), shortest)
         });
-        let took = pass.await.unwrap_or_default();
-        tokio::time::sleep((took * DELAY_FACTOR).clamp(INTERVAL, INTERVAL * 300)).await;
+        tokio::time::sleep(pass.await.unwrap_or(INTERVAL)).await;
     }
 }
 
-fn expire_sink(sink: &Sink, root: &Path) {
+/// Returns the pause after a pass. One slow pass on a busy disk must not keep files for many times their retention.
+fn delay(took: Duration, shortest_retention: Option<Duration>) -> Duration {
+    let limit = shortest_retention.unwrap_or_default().clamp(INTERVAL, INTERVAL * 300);
+    (took * DELAY_FACTOR).clamp(INTERVAL, limit)
+}
+
+/// Deletes a sink's expired files, and returns its retention if it has one.
+fn expire_sink(sink: &Sink, root: &Path) -> Option<Duration> {
     let Ok(Settings { sink_type: SinkType::File(settings), options }) =
         Settings::read(&sink.sink_type)
     else {
-        return;
+        return None;
     };
-    if let Some(retention) = options.file.and_then(|file| file.retention_ms)
-        && let Ok(folder) = super::folder(&settings, &sink.org_id)
-        && let Err(error) = expire(&root.join(folder), Duration::from_millis(retention))
+    let retention = Duration::from_millis(options.file?.retention_ms?);
+    if let Ok(folder) = super::folder(&settings, &sink.org_id)
+        && let Err(error) = expire(&root.join(folder), retention)
         && error.kind() != io::ErrorKind::NotFound
     {
         tracing::warn!(org = %sink.org_id, sink = %sink.sink_id, %error, "failed to delete expired files");
     }
+    Some(retention)
 }
 
 /// Deletes the sink's own files in a directory and its partitions. Anything else there belongs to someone else.
@@ -77,4 +85,17 @@ pub(super) fn expire(directory: &Path, retention: Duration) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_pass_delays_the_next_by_no_more_than_the_shortest_retention() {
+        let (took, seconds) = (Duration::from_millis(200), Duration::from_secs);
+        assert_eq!(delay(took, None), INTERVAL);
+        assert_eq!(delay(took, Some(seconds(30))), seconds(30));
+        assert_eq!(delay(took, Some(seconds(86_400))), seconds(200));
+    }
 }
