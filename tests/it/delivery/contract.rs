@@ -54,10 +54,15 @@ impl Target {
                 "proto-max-bulk-len"
             }
             Kind::Postgres => {
-                server.query(&[
-                    "ALTER TABLE peat.events ADD CONSTRAINT small CHECK (length(patches::text) < 1000);
-                     ALTER TABLE whole.events ADD CONSTRAINT small CHECK (length(concat(before, after)) < 1000)",
-                ]);
+                // The limit ends with the restart. Dropping it afterward would let a newer state overtake the poison.
+                for (schema, content) in
+                    [("peat", "patches::text"), ("whole", "concat(before, after)")]
+                {
+                    server.query(&[&format!(
+                        "DO $$ BEGIN EXECUTE format('ALTER TABLE {schema}.events ADD CONSTRAINT small \
+                         CHECK (length({content}) < 1000 OR pg_postmaster_start_time() > %L)', now()); END $$"
+                    )]);
+                }
                 "small"
             }
         }
@@ -81,11 +86,6 @@ impl Target {
             Kind::Redis | Kind::Postgres => {}
         }
         server.restart().await;
-        if server.kind == Kind::Postgres {
-            for (_, schema) in PAYLOADS {
-                server.query(&[&format!("ALTER TABLE {schema}.events DROP CONSTRAINT small")]);
-            }
-        }
     }
 
     /// Returns the events that arrived with the payload at this index of [`PAYLOADS`].
