@@ -10,6 +10,8 @@ fullnameOverride: ""
 global:
   # Lets OpenShift assign the pods' user and group IDs, as its restricted-v2 constraints require.
   openshift: false
+  # A registry, with an optional path, that replaces the registry of image.repository and secretsJob.image.
+  imageRegistry: ""
 
 image:
   # If this includes a tag or a digest, `tag` and `digest` are ignored.
@@ -64,19 +66,27 @@ secretsJob:
   # Set once to renew a CA in its last year, or to replace a lost one. Clients then need the new ca.crt.
   allowNewCA: false
 
-# PEAT_GATEWAY_DATA_DIR: one volume per pod.
+# PEAT_GATEWAY_DATA_DIR: one volume per pod. Kubernetes rejects changes to these values in a running StatefulSet.
 persistence:
   size: 10Gi
   # If empty, the cluster's default storage class is used.
   storageClass: ""
+  # Labels and annotations of each pod's claims, including the one for file sinks.
+  labels: {}
+  annotations: {}
 # Retain or Delete the data volumes when the release is uninstalled, and when it is scaled down.
 persistentVolumeClaimRetentionPolicy:
   whenDeleted: Retain
   whenScaled: Retain
 
-# PEAT_FILE_SINK_DIR: a ReadWriteMany claim that all pods mount. If empty, each leader writes to its own volume.
+# PEAT_FILE_SINK_DIR. Without claimName or size, each leader writes to its data volume.
 fileSinks:
+  # A ReadWriteMany claim that all pods mount.
   claimName: ""
+  # Or the size of a second volume for each pod, such as 20Gi, so that files can't fill the data volume.
+  size: ""
+  # Defaults to persistence.storageClass.
+  storageClass: ""
 
 # PEAT_BACKUP_DIR: where scheduled snapshots are saved. If neither a claim nor a URL is set, none are.
 backups:
@@ -95,6 +105,9 @@ service:
   ipFamilyPolicy: PreferDualStack
   # IPv4, IPv6 or both, with the primary family first. If empty, the cluster's families are used.
   ipFamilies: []
+  # If the type is LoadBalancer: the CIDRs that may connect, and the implementation. If empty, all and the default.
+  loadBalancerSourceRanges: []
+  loadBalancerClass: ""
   annotations: {}
 
 # The Service that devices connect to. Its only endpoint is the leader.
@@ -119,6 +132,8 @@ mesh:
     externalTrafficPolicy: Cluster
     ipFamilyPolicy: PreferDualStack
     ipFamilies: []
+    loadBalancerSourceRanges: []
+    loadBalancerClass: ""
     annotations: {}
 
 # PEAT_TRUSTED_PROXY_NAMES: the ingress controller's pods. The chart creates a headless Service in their namespace.
@@ -221,10 +236,24 @@ spread: required
 affinity: {}
 # If empty, the pods are spread across zones if possible. labelSelector defaults to the gateway's pods.
 topologySpreadConstraints: []
-# A quarter of the memory limit is the budget for cached documents, unless PEAT_MESH_MEMORY_BUDGET_MIB is set.
+# Enough for 500 devices (see docs/operations/README.md#size-a-cluster). A request above its limit is lowered to it.
+# A quarter of the memory limit, which must be at least 512Mi, is the budget unless PEAT_MESH_MEMORY_BUDGET_MIB is set.
 resources:
-  requests: {cpu: 250m, memory: 512Mi}
+  requests: {cpu: 1, memory: 2Gi}
   limits: {memory: 2Gi}
+# Each accepts initialDelaySeconds, periodSeconds, timeoutSeconds and failureThreshold.
+startupProbe: {}
+livenessProbe: {}
+readinessProbe: {}
+podDisruptionBudget:
+  enabled: true
+  # Must leave a majority. With more than 1, don't drain machines while you scale.
+  maxUnavailable: 1
+  # AlwaysAllow lets a drain evict a pod that isn't ready. If empty, Kubernetes's default applies.
+  unhealthyPodEvictionPolicy: ""
+  annotations: {}
+# The dnsConfig of every pod, such as {options: [{name: ndots, value: "2"}]}.
+dnsConfig: {}
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -246,3 +275,5 @@ extraVolumeMounts: []
 # Sidecars and init containers of the gateway's pods. They can mount extraVolumes.
 extraContainers: []
 extraInitContainers: []
+# Further objects of the release, as maps or strings. Each is rendered as a template.
+extraObjects: []

@@ -31,6 +31,8 @@ NAME = {"type": "string", "pattern": "^([a-z]([-a-z0-9]*[a-z0-9])?)?$", "not": {
 IP_FAMILY_POLICY = {"enum": ["SingleStack", "PreferDualStack", "RequireDualStack"]}
 IP_FAMILIES = {"type": "array", "items": {"enum": ["IPv4", "IPv6"]}, "uniqueItems": True}
 CONTAINERS = {"type": "array", "items": {"type": "object", "required": ["name", "image"]}}
+PROBE = closed({"initialDelaySeconds": between(0, 3600), "periodSeconds": between(1, 3600), "timeoutSeconds": between(1, 3600),
+                "failureThreshold": between(1, 100_000)})
 # Values of the single-node gateway's chart. The schema lets them through, so that a template can explain the migration.
 SINGLE_NODE = {
     "": ["replicaCount", "storage", "encryption", "cdc", "metrics", "package", "sso"],
@@ -79,6 +81,15 @@ RULES = {
     "affinity": closed(dict.fromkeys(["nodeAffinity", "podAffinity", "podAntiAffinity"], {"type": "object"})),
     "extraContainers": CONTAINERS,
     "extraInitContainers": CONTAINERS,
+    "extraObjects": {"type": "array", "items": {"type": ["object", "string"]}},
+    "service.loadBalancerSourceRanges": TEXTS,
+    "mesh.service.loadBalancerSourceRanges": TEXTS,
+    "startupProbe": PROBE,
+    "livenessProbe": PROBE,
+    "readinessProbe": PROBE,
+    "podDisruptionBudget.maxUnavailable": between(0, 4),
+    "podDisruptionBudget.unhealthyPodEvictionPolicy": {"enum": ["", "IfHealthyBudget", "AlwaysAllow"]},
+    "dnsConfig": closed({"nameservers": TEXTS, "searches": TEXTS, "options": {"type": "array", "items": closed({"name": TEXT, "value": TEXT})}}),
 }
 
 

@@ -1,4 +1,4 @@
-"""Checks of the values that most charts have: names, accounts, placement, sidecars, retention, OpenShift and IP families."""
+"""Checks of the values that most charts have, such as names, accounts, placement, resources, volumes, probes and Services."""
 
 import json
 import shutil
@@ -16,6 +16,7 @@ NODE_AFFINITY = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelecto
     {"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]}]}]}}
 SIDECAR = {"name": "shipper", "image": "shipper:1", "args": ["a: b", "{{ c }}"]}
 INIT = {"name": "prepare", "image": "prepare:1"}
+DNS = {"options": [{"name": "ndots", "value": "2"}]}
 # Turns on every optional object except the maintenance Job, which excludes the import.
 EVERYTHING = {
     "settings": {"PEAT_PUBLIC_URL": "https://peat.example"},
@@ -29,18 +30,19 @@ EVERYTHING = {
 CUSTOM = {
     "nameOverride": "hub",
     "fullnameOverride": "x" * 70,
-    "global": {"openshift": True},
+    "global": {"openshift": True, "imageRegistry": "mirror.example:5000/team/"},
     "serviceAccount": {"create": False, "name": "existing"},
     "affinity": {"nodeAffinity": NODE_AFFINITY},
     "extraContainers": [SIDECAR],
     "extraInitContainers": [INIT],
+    "dnsConfig": DNS,
 }
 MAINTENANCE = {"replicas": 0, "maintenance": {"args": ["cluster"]}}
 
 
-def template(values, release="release", chart=CHART, **options):
+def template(values, release="release", chart=CHART, flags=(), **options):
     command = f"helm template {release} {chart} --namespace peat --kube-version 1.34.0 --api-versions v1/Pod --values -"
-    return run(*command.split(), input=json.dumps(values), **options)
+    return run(*command.split(), *flags, input=json.dumps(values), **options)
 
 
 def render(values, **options):
@@ -64,6 +66,10 @@ def stateful_set(objects):
 
 def gateway(objects):
     return stateful_set(objects)["spec"]["template"]["spec"]
+
+
+def claims(objects):
+    return stateful_set(objects)["spec"]["volumeClaimTemplates"]
 
 
 def variables(objects):
@@ -185,23 +191,105 @@ class UsualValues(unittest.TestCase):
         found = variables(self.other)
         self.assertEqual((found["PEAT_MESH_ADVERTISE"], found["PEAT_MESH_SHARED_ADVERTISE"]), ("a.example,[2001:db8::1]:31204", "b.example"))
 
+    def test_the_global_registry_and_dns_options_apply_to_every_pod(self):
+        for pod in self.every_pod:
+            self.assertEqual(pod["spec"]["dnsConfig"], DNS)
+            for container in pod["spec"]["containers"] + pod["spec"].get("initContainers", []):
+                if container not in (SIDECAR, INIT):
+                    self.assertRegex(container["image"], r"^mirror\.example:5000/team/peat-gateway:[0-9.]+$")
+        objects = render({"global": {"imageRegistry": "mirror.example"}, "image": {"repository": "old.example/a/gateway:1"},
+                          "secretsJob": {"image": "library/gateway:2"}})
+        self.assertEqual({pod["spec"]["containers"][0]["image"] for pod in pods(objects)},
+                         {"mirror.example/a/gateway:1", "mirror.example/library/gateway:2"})
+
+    def test_load_balancers_get_their_source_ranges_and_class(self):
+        fields = {"loadBalancerSourceRanges": ["192.0.2.0/24"], "loadBalancerClass": "example/internal"}
+        for kind, count in [("LoadBalancer", 2), ("ClusterIP", 0)]:
+            services = of_kind(render({"service": fields | {"type": kind}, "mesh": {"service": fields | {"type": kind}}}), "Service")
+            self.assertEqual([{key: one["spec"].get(key) for key in fields} for one in services].count(fields), count)
+
+    def test_the_default_requests_are_those_of_the_sizing_page_and_never_exceed_a_limit(self):
+        def requests(objects):
+            return gateway(objects)["containers"][0]["resources"]["requests"]
+
+        default = requests(self.default)
+        self.assertIn(f"requests {default['cpu']} core and {default['memory'].removesuffix('Gi')} GiB",
+                      Path("docs/operations/README.md").read_text())
+        for limits, expected in [({"cpu": "500m", "memory": "1G"},) * 2, ({"cpu": 0.5, "memory": 10**9},) * 2,
+                                 ({"cpu": "2", "memory": "2.5Gi"}, default)]:
+            self.assertEqual(requests(render({"resources": {"limits": limits}})), expected)
+        for pod in of_kind(self.default, "Pod"):
+            self.assertEqual(pod["spec"]["containers"][0]["resources"]["requests"], {"cpu": "250m", "memory": "512Mi"})
+
+    def test_a_low_memory_limit_does_not_block_an_upgrade(self):
+        self.assertIn('"memory":"256Mi"', template({"resources": {"limits": {"memory": "256Mi"}}}, flags=["--is-upgrade"]))
+
+    def test_released_values_render_the_released_claim_template(self):
+        def released(size, **more):
+            spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}} | more
+            return [{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": spec}]
+
+        self.assertEqual(claims(self.default), released("10Gi"))
+        values = {"persistence": {"size": "1Ti", "storageClass": "ssd"}, "fileSinks": {"claimName": "files"}}
+        self.assertEqual(claims(render(values)), released("1Ti", storageClassName="ssd"))
+
+    def test_file_sinks_can_have_a_volume_per_pod(self):
+        metadata = {"labels": {"backup": "true"}, "annotations": {"a/b": "c: d"}}
+        objects = render({"persistence": metadata | {"storageClass": "ssd"}, "fileSinks": {"size": "20Gi"}})
+        self.assertEqual([(one["metadata"], one["spec"]["storageClassName"], one["spec"]["resources"]["requests"]["storage"]) for one in claims(objects)],
+                         [(metadata | {"name": "data"}, "ssd", "10Gi"), (metadata | {"name": "sinks"}, "ssd", "20Gi")])
+        pod = gateway(objects)
+        self.assertIn({"name": "sinks", "mountPath": variables(objects)["PEAT_FILE_SINK_DIR"]}, pod["containers"][0]["volumeMounts"])
+        self.assertNotIn("sinks", [volume["name"] for volume in pod["volumes"]])
+        # The upgrade has default values, so it would remove the volume.
+        installed = item("StatefulSet", "peat-gateway", release="") | {"spec": {"volumeClaimTemplates": claims(objects)}}
+        self.assertIn("--cascade=orphan", upgrade([installed], fails=True))
+
+    def test_probes_keep_the_defaults_that_are_not_overridden(self):
+        def timing(objects, name):
+            probe = gateway(objects)["containers"][0][name]
+            return probe["httpGet"]["path"], probe["periodSeconds"], probe["failureThreshold"], probe.get("successThreshold")
+
+        names = ["startupProbe", "livenessProbe", "readinessProbe"]
+        self.assertEqual([timing(self.default, name) for name in names], [("/livez", 2, 300, None), ("/livez", 10, 6, None), ("/readyz", 2, 3, 3)])
+        objects = render(dict.fromkeys(names, {"periodSeconds": 1}))
+        self.assertEqual([timing(objects, name) for name in names], [("/livez", 1, 300, None), ("/livez", 1, 6, None), ("/readyz", 1, 3, 5)])
+
+    def test_the_disruption_budget_can_be_changed_or_omitted(self):
+        fields = {"maxUnavailable": 2, "unhealthyPodEvictionPolicy": "AlwaysAllow"}
+        [budget] = of_kind(render({"replicas": 5, "podDisruptionBudget": fields}), "PodDisruptionBudget")
+        self.assertEqual({key: budget["spec"][key] for key in fields}, fields)
+        self.assertEqual(of_kind(render({"podDisruptionBudget": {"enabled": False}}), "PodDisruptionBudget"), [])
+
+    def test_extra_objects_are_rendered_as_templates(self):
+        objects = render({"extraObjects": [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "{{ .Release.Name }}-a"}},
+                                           "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: {{ .Release.Name }}-b"]})
+        self.assertLessEqual({"release-a", "release-b"}, {one["metadata"]["name"] for one in of_kind(objects, "ConfigMap")})
+
     def test_values_reused_from_a_chart_without_these_values_still_render(self):
         with tempfile.TemporaryDirectory() as folder:
             chart = shutil.copytree(CHART, Path(folder, "chart"))
             values = yaml.safe_load((chart / "values.yaml").read_text())
-            for key in CUSTOM.keys() | {"topologySpreadConstraints", "persistentVolumeClaimRetentionPolicy"}:
+            for key in CUSTOM.keys() | {"topologySpreadConstraints", "persistentVolumeClaimRetentionPolicy", "podDisruptionBudget",
+                                        "startupProbe", "livenessProbe", "readinessProbe", "extraObjects"}:
                 del values[key]
             for service in values["service"], values["mesh"]["service"]:
-                del service["ipFamilyPolicy"], service["ipFamilies"]
+                del service["ipFamilyPolicy"], service["ipFamilies"], service["loadBalancerClass"], service["loadBalancerSourceRanges"]
+            del values["persistence"]["labels"], values["persistence"]["annotations"], values["fileSinks"]["size"]
             (chart / "values.yaml").write_text(json.dumps(values | {"serviceAccount": {"annotations": {}}}))
             objects = render(EVERYTHING, chart=chart)
         self.assertEqual(gateway(objects), gateway(self.default))
-        self.assertEqual(of_kind(objects, "ServiceAccount"), of_kind(self.default, "ServiceAccount"))
+        for kind in "ServiceAccount", "PodDisruptionBudget":
+            self.assertEqual(of_kind(objects, kind), of_kind(self.default, kind))
 
     def test_dangerous_or_invalid_values_are_rejected_with_a_reason(self):
         for values, reasons in [
             ({"serviceAccount": {"create": False}}, ["set serviceAccount.name"]),
             ({"replicas": 0, "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}, ["would delete every data volume"]),
+            ({"resources": {"limits": {"memory": "256Mi"}}}, ["512Mi or more"]),
+            ({"podDisruptionBudget": {"maxUnavailable": 2}}, ["would lose the quorum"]),
+            ({"fileSinks": {"size": "1Gi", "claimName": "files"}}, ["set only one"]),
+            ({"mesh": {"service": {"type": "NodePort", "loadBalancerSourceRanges": ["192.0.2.0/24"]}}}, ["accepts every source"]),
             ({"nameOverride": "no", "fullnameOverride": "My_Hub", "affinity": {"nodeAfinity": {}}, "global": {"openshift": "false"},
               "extraContainers": [{"name": "a"}]}, ["/nameOverride", "/fullnameOverride", "nodeAfinity", "openshift", "image"]),
         ]:

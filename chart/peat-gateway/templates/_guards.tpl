@@ -11,7 +11,25 @@
 {{- fail (printf "%d replicas tolerate no more failures than %d: choose an odd number" $replicas (sub $replicas 1)) }}
 {{- end }}
 
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
+{{- $evictions := dig "maxUnavailable" 1 (.Values.podDisruptionBudget | default dict) | int }}
+{{- if and $replicas (gt $evictions 1) (ge (mul $evictions 2) $replicas) }}
+{{- fail (printf "evicting %d of %d pods would lose the quorum: lower podDisruptionBudget.maxUnavailable" $evictions $replicas) }}
+{{- end }}
+{{- /* An installed release may already have such a limit, and its upgrade only gets a note. */}}
+{{- with and .Release.IsInstall (include "peat.memoryProblem" .) }}{{ fail . }}{{ end }}
+{{- range $key, $service := dict "service" .Values.service "mesh.service" .Values.mesh.service }}
+{{- if and $service.loadBalancerSourceRanges (eq $service.type "NodePort") }}
+{{- fail (printf "a node port accepts every source, regardless of %s.loadBalancerSourceRanges: use the type LoadBalancer, or networkPolicy" $key) }}
+{{- end }}
+{{- end }}
+
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- with dig "spec" "volumeClaimTemplates" list $installed }}
+{{- if ne (len .) (empty $.Values.fileSinks.size | ternary 1 2) }}
+{{- fail (printf "Kubernetes can't add or remove a StatefulSet's volumes, as this change to fileSinks.size would: first run `kubectl delete statefulset %s --cascade=orphan`, which leaves the pods running" $name) }}
+{{- end }}
+{{- end }}
+{{- $running := dig "spec" "replicas" 0 $installed | int }}
 {{- if and $replicas $running (ne $replicas $running) }}
 {{- if not .Values.followStatefulSet }}
 {{- fail "cluster membership can't follow a change in the replica count: set followStatefulSet to true first" }}
@@ -42,6 +60,9 @@
 {{- end }}
 {{- if and (eq .Values.tls.api.source "none") (not (or $proxy.namespace $settings.PEAT_TRUSTED_PROXIES $settings.PEAT_TRUSTED_PROXY_NAMES $settings.PEAT_ALLOW_PLAIN_HTTP)) }}
 {{- fail "without a certificate the API would reject every client: set trustedProxy to the pods that terminate TLS for it" }}
+{{- end }}
+{{- if and .Values.fileSinks.size .Values.fileSinks.claimName }}
+{{- fail "fileSinks: size and claimName can't be used together: set only one" }}
 {{- end }}
 {{- if and .Values.backups.url .Values.backups.claimName }}
 {{- fail "backups: url and claimName can't be used together: set only one" }}

@@ -49,6 +49,17 @@ ipFamilies: {{ toJson . }}
 {{- end }}
 {{- end }}
 
+{{/* The load balancer fields of a Service, from its values. Kubernetes rejects them for any other type. */}}
+{{- define "peat.loadBalancer" -}}
+{{- if eq .type "LoadBalancer" }}
+{{- range $field, $value := pick . "loadBalancerClass" "loadBalancerSourceRanges" }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The egress rules of a network policy that allow DNS. */}}
 {{- define "peat.dnsEgress" -}}
 - ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]

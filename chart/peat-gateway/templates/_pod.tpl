@@ -5,6 +5,9 @@ securityContext: {{ include "peat.podSecurityContext" . }}
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
+{{- with .Values.dnsConfig }}
+dnsConfig: {{ toJson . }}
+{{- end }}
 {{- with get (.Values.affinity | default dict) "nodeAffinity" }}
 affinity: {nodeAffinity: {{ toJson . }}}
 {{- end }}
@@ -13,15 +16,50 @@ affinity: {nodeAffinity: {{ toJson . }}}
 {{/* Fields shared by all containers in the chart. */}}
 {{- define "peat.container" -}}
 {{- with .Values.image -}}
-image: "{{ .repository }}{{ if regexMatch "[:@][^/]*$" .repository }}{{ else if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}"
+{{- $version := .digest | empty | ternary (printf ":%s" (.tag | default $.Chart.AppVersion)) (printf "@%s" .digest) -}}
+image: {{ include "peat.image" (list $ (print .repository (regexMatch "[:@][^/]*$" .repository | ternary "" $version))) | quote }}
 imagePullPolicy: {{ .pullPolicy }}
 {{- end }}
-resources: {{ toJson .Values.resources }}
+resources: {{ include "peat.resources" (list . dict) }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* A container that only calls an API. It must fit beside the gateway's pods, so it doesn't request as much. */}}
+{{- define "peat.clientContainer" -}}
+{{- $resources := include "peat.resources" (list . (dict "cpu" "250m" "memory" "512Mi")) | fromJson }}
+{{- set (include "peat.container" . | fromYaml) "resources" $resources | toYaml }}
+{{- end }}
+
+{{/* Applies global.imageRegistry. Arguments: the root context and an image reference. */}}
+{{- define "peat.image" -}}
+{{- with get ((first .).Values.global | default dict) "imageRegistry" }}
+{{- /* As in Docker, the first component is a registry if it is localhost or has a dot or a port. */}}
+{{- trimSuffix "/" . }}/{{ regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" (last $) "" }}
+{{- else }}
+{{- last . }}
+{{- end }}
+{{- end }}
+
+{{/* The probes of the gateway's container. */}}
+{{- define "peat.probes" -}}
+{{- $startup := dict "periodSeconds" 2 "timeoutSeconds" 3 "failureThreshold" 300 }}
+{{- $liveness := dict "periodSeconds" 10 "timeoutSeconds" 5 "failureThreshold" 6 }}
+{{- /* An election completes before three probes fail, so it doesn't remove any pod from the Service. */}}
+{{- $readiness := dict "periodSeconds" 2 "timeoutSeconds" 3 "failureThreshold" 3 }}
+{{- range $name, $probe := dict "startupProbe" $startup "livenessProbe" $liveness "readinessProbe" $readiness }}
+{{- $probe = mergeOverwrite $probe (get $.Values $name | default dict) }}
+{{- $isReadiness := eq $name "readinessProbe" }}
+{{- $_ := set $probe "httpGet" (dict "path" (ternary "/readyz" "/livez" $isReadiness) "port" "api" "scheme" (include "peat.scheme" $ | upper)) }}
+{{- if $isReadiness }}
+{{- /* A paused rollout gets 4 s to resume before the pod is ready, or Helm and kubectl would report it as complete. */}}
+{{- $_ := set $probe "successThreshold" (divf 4 $probe.periodSeconds | ceil | add1) }}
+{{- end }}
+{{ $name }}: {{ toJson $probe }}
+{{- end }}
 {{- end }}
 
 {{/*
@@ -72,7 +110,7 @@ PEAT_INGRESS_{{ $variable }}: {{ include "peat.settingText" . | replace "$" "$$"
 {{- end }}
 {{- end }}
 {{- end }}
-{{- if .Values.fileSinks.claimName }}
+{{- if or .Values.fileSinks.claimName .Values.fileSinks.size }}
 PEAT_FILE_SINK_DIR: /sinks
 {{- end }}
 {{- if .Values.backups.claimName }}

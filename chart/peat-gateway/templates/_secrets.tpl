@@ -71,7 +71,7 @@ annotations:
 {{- if or $job.allowNewCA $isReinstall }}
 {{- $args = append $args "--allow-new-ca" }}
 {{- end }}
-{{- $container := include "peat.container" . | fromYaml -}}
+{{- $container := include "peat.clientContainer" . | fromYaml -}}
 metadata:
   labels: {{- include "peat.releaseLabels" . | nindent 4 }}
     app.kubernetes.io/component: secrets
@@ -87,6 +87,7 @@ spec:
   automountServiceAccountToken: true
   containers:
     - name: secrets
-      {{- set $container "image" ($job.image | default $container.image) | toYaml | nindent 6 }}
+      {{- with $job.image }}{{ $_ := set $container "image" (include "peat.image" (list $ .)) }}{{ end }}
+      {{- toYaml $container | nindent 6 }}
       args: {{- toYaml $args | nindent 8 }}
 {{- end }}

@@ -6,6 +6,7 @@ metadata:
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  {{- include "peat.loadBalancer" .Values.service | indent 2 }}
   {{- /* Pods that listen on IPv4 only would reject connections to a second, IPv6 address. */}}
   {{- include "peat.ipFamilies" (eq .Values.bindAddress "[::]" | ternary .Values.service (omit .Values.service "ipFamilyPolicy")) | indent 2 }}
   selector: {{- include "peat.nodeLabels" . | nindent 4 }}
@@ -44,6 +45,7 @@ metadata:
   annotations: {{ toJson $service.annotations }}
 spec:
   type: {{ $service.type }}
+  {{- include "peat.loadBalancer" $service | indent 2 }}
   {{- include "peat.ipFamilies" $service | indent 2 }}
   {{- if ne $service.type "ClusterIP" }}
   externalTrafficPolicy: {{ $service.externalTrafficPolicy }}

@@ -1,7 +1,6 @@
 {{- include "peat.guards" . }}
 {{- $name := include "peat.name" . }}
 {{- $shared := dict "sinks" .Values.fileSinks.claimName "backups" .Values.backups.claimName }}
-{{- $scheme := include "peat.scheme" . | upper }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -63,29 +62,12 @@ spec:
           ports:
             - {name: api, containerPort: 8080}
             - {name: peer, containerPort: 7400}
-          startupProbe:
-            httpGet: {path: /livez, port: api, scheme: {{ $scheme }}}
-            periodSeconds: 2
-            timeoutSeconds: 3
-            failureThreshold: 300
-          livenessProbe:
-            httpGet: {path: /livez, port: api, scheme: {{ $scheme }}}
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          # An election completes before three probes fail, so it doesn't remove any pod from the Service.
-          readinessProbe:
-            httpGet: {path: /readyz, port: api, scheme: {{ $scheme }}}
-            periodSeconds: 2
-            timeoutSeconds: 3
-            failureThreshold: 3
-            # A paused rollout must resume before the pod is ready, or Helm and kubectl would report it as complete.
-            successThreshold: 3
+          {{- include "peat.probes" . | trim | nindent 10 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/peat-gateway}
             - {name: secrets, mountPath: /etc/peat-gateway, readOnly: true}
             {{- range $volume, $claim := $shared }}
-            {{- if $claim }}
+            {{- if or $claim (and (eq $volume "sinks") $.Values.fileSinks.size) }}
             - {name: {{ $volume }}, mountPath: /{{ $volume }}}
             {{- end }}
             {{- end }}
@@ -131,15 +113,4 @@ spec:
   {{- with .Values.persistentVolumeClaimRetentionPolicy }}
   persistentVolumeClaimRetentionPolicy: {{ toJson . }}
   {{- end }}
-  volumeClaimTemplates:
-    - apiVersion: v1
-      kind: PersistentVolumeClaim
-      metadata:
-        name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests: {storage: {{ quote .Values.persistence.size }}}
+  volumeClaimTemplates: {{- include "peat.claimTemplates" . | trim | nindent 4 }}

@@ -2,7 +2,7 @@
 {{- define "peat.testStep" }}
 {{- $root := first . -}}
 - name: {{ index . 1 }}
-  {{- include "peat.container" $root | nindent 2 }}
+  {{- include "peat.clientContainer" $root | nindent 2 }}
   args: {{ splitList " " (last .) | toJson }}
   env:
     - name: RUN

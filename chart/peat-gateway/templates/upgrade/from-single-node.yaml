@@ -60,6 +60,6 @@ spec:
       automountServiceAccountToken: false
       containers:
         - name: none
-          {{- include "peat.container" . | nindent 10 }}
+          {{- include "peat.clientContainer" . | nindent 10 }}
           args: [--version]
 {{- end }}
