@@ -129,7 +129,7 @@ pub enum LivenessError {
 /// Why this node isn't ready to serve.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum ReadinessError {
-    /// An alarm keeps the node out of service: its data is corrupt or its disk has stalled.
+    /// An alarm keeps the node from serving, for example because its data is corrupt or its disk has stalled.
     #[error("{}", .0.detail)]
     Unhealthy(Alarm),
     /// The node doesn't belong to a cluster yet.

@@ -6,7 +6,8 @@
 //!  space ─────no_space──────┤           ┌─► ready: 503 with the reason
 //!  quorum ────quorum_no_space├─► Health ─┼─► proposals, reads, leadership
 //!  comparison, scrub ─damaged┤           └─► status: `GET /cluster`, metrics, other nodes
-//!  clock ─────clock_wrong────┘
+//!  clock ─────clock_wrong────┤
+//!  others: `alarm_kinds` ────┘
 //! ```
 
 use std::collections::BTreeMap;
@@ -14,6 +15,8 @@ use std::fmt;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use tokio::sync::watch;
+
+pub(crate) use crate::alarm_kinds::{AddedAlarm, AlarmKind};
 
 /// The kinds of problem that a node reports. Their names are stable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,10 +57,6 @@ impl AlarmCode {
             AlarmCode::ClockWrong => "clock_wrong",
         }
     }
-
-    const fn bit(self) -> u32 {
-        1 << self as u32
-    }
 }
 
 /// An alarm as reported to operators and other nodes. The code is a string, because another build may
@@ -80,7 +79,7 @@ impl fmt::Display for Alarm {
 pub(crate) struct Health {
     /// One bit per raised code, so that each request can check for alarms without a lock.
     raised: AtomicU32,
-    details: watch::Sender<BTreeMap<AlarmCode, String>>,
+    details: watch::Sender<BTreeMap<AlarmKind, String>>,
 }
 
 impl Health {
@@ -89,8 +88,8 @@ impl Health {
     }
 
     /// Raises an alarm, or updates its detail.
-    pub(crate) fn raise(&self, code: AlarmCode, detail: impl Into<String>) {
-        let detail = detail.into();
+    pub(crate) fn raise(&self, code: impl Into<AlarmKind>, detail: impl Into<String>) {
+        let (code, detail) = (code.into(), detail.into());
         self.details.send_if_modified(|alarms| {
             self.raised.fetch_or(code.bit(), Ordering::Release);
             let before = alarms.insert(code, detail.clone());
@@ -102,8 +101,9 @@ impl Health {
     }
 
     /// Clears an alarm, if raised. `Damaged` is never cleared, because corruption is permanent.
-    pub(crate) fn clear(&self, code: AlarmCode) {
-        if code == AlarmCode::Damaged || !self.has(code) {
+    pub(crate) fn clear(&self, code: impl Into<AlarmKind>) {
+        let code = code.into();
+        if code == AlarmCode::Damaged.into() || !self.has(code) {
             return;
         }
         self.details.send_if_modified(|alarms| {
@@ -116,21 +116,41 @@ impl Health {
         });
     }
 
+    /// Raises an alarm if there is a detail, and clears it otherwise.
+    pub(crate) fn set(&self, code: impl Into<AlarmKind>, detail: Option<String>) {
+        match detail {
+            Some(detail) => self.raise(code, detail),
+            None => self.clear(code),
+        }
+    }
+
     /// Whether an alarm is raised.
-    pub(crate) fn has(&self, code: AlarmCode) -> bool {
-        self.raised.load(Ordering::Acquire) & code.bit() != 0
+    pub(crate) fn has(&self, code: impl Into<AlarmKind>) -> bool {
+        self.raised.load(Ordering::Acquire) & code.into().bit() != 0
     }
 
     /// The detail of an alarm that is raised.
-    pub(crate) fn detail(&self, code: AlarmCode) -> Option<String> {
+    pub(crate) fn detail(&self, code: impl Into<AlarmKind>) -> Option<String> {
+        let code = code.into();
         self.has(code).then(|| self.details.borrow().get(&code).cloned()).flatten()
     }
 
     /// Returns an alarm that keeps this node from leading and serving, if any.
     pub(crate) fn disabling_alarm(&self) -> Option<Alarm> {
-        [AlarmCode::Damaged, AlarmCode::DiskStalled].into_iter().find_map(|code| {
-            Some(Alarm { code: code.name().to_owned(), detail: self.detail(code)? })
-        })
+        AlarmKind::disabling().into_iter().find_map(|code| self.alarm(code))
+    }
+
+    /// Returns an alarm that keeps this node from serving, if any.
+    pub(crate) fn unready_alarm(&self) -> Option<Alarm> {
+        use AddedAlarm::{LeaderUnreachable, ReceivingSnapshot, SnapshotNoSpace};
+        let others = [SnapshotNoSpace, ReceivingSnapshot, LeaderUnreachable];
+        self.disabling_alarm()
+            .or_else(|| others.into_iter().find_map(|code| self.alarm(code.into())))
+    }
+
+    fn alarm(&self, code: AlarmKind) -> Option<Alarm> {
+        let detail = self.detail(code)?;
+        Some(Alarm { code: code.name().to_owned(), detail })
     }
 
     /// Returns the detail of [`Health::disabling_alarm`].
@@ -153,7 +173,7 @@ impl Health {
     /// All alarms, ordered by code.
     pub(crate) fn alarms(&self) -> Vec<Alarm> {
         let alarms = self.details.borrow();
-        let alarm = |(code, detail): (&AlarmCode, &String)| Alarm {
+        let alarm = |(code, detail): (&AlarmKind, &String)| Alarm {
             code: code.name().to_owned(),
             detail: detail.clone(),
         };
@@ -161,7 +181,7 @@ impl Health {
     }
 
     /// Watches the alarms.
-    pub(crate) fn changes(&self) -> watch::Receiver<BTreeMap<AlarmCode, String>> {
+    pub(crate) fn changes(&self) -> watch::Receiver<BTreeMap<AlarmKind, String>> {
         self.details.subscribe()
     }
 }
@@ -190,12 +210,5 @@ mod tests {
         assert_eq!(health.unhealthy_reason().as_deref(), Some("flipped"));
         let codes: Vec<_> = health.alarms().into_iter().map(|alarm| alarm.code).collect();
         assert_eq!(codes, ["no_space", "damaged"]);
-    }
-
-    #[test]
-    fn every_code_has_a_unique_name_and_bit() {
-        let names: std::collections::BTreeSet<_> = AlarmCode::ALL.map(AlarmCode::name).into();
-        let bits: u32 = AlarmCode::ALL.iter().map(|code| code.bit()).sum();
-        assert_eq!((names.len(), bits.count_ones()), (AlarmCode::ALL.len(), 6));
     }
 }

@@ -32,6 +32,7 @@ compile_error!(
     "the feature `mutants` injects bugs: it is for the chaos suite only, never for a release build"
 );
 
+mod alarm_kinds;
 pub mod backup;
 mod blocking;
 #[cfg(any(test, feature = "mutants"))]
@@ -42,6 +43,7 @@ pub mod error;
 pub mod handle;
 pub mod health;
 mod identity;
+pub mod internal;
 pub mod listen;
 pub mod membership;
 pub mod node;

@@ -24,6 +24,7 @@ mod certificates;
 mod ci_scripts;
 #[cfg(feature = "oidc")]
 mod client;
+mod clock_jumps;
 mod command_line;
 mod compat;
 mod completeness;
@@ -54,6 +55,7 @@ mod key_rotation;
 mod links;
 mod membership;
 mod memory;
+mod memory_limit;
 mod mesh_enrollment;
 mod monitoring;
 mod netns;

@@ -343,6 +343,37 @@ fn node_whose_sst_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
     });
 }
 
+#[test]
+fn scrub_finds_a_bad_block_whose_good_copy_is_cached() {
+    if let Err(reason) = disks::available(FileSystem::Ext4) {
+        not_run("a bad block behind the page cache", &reason);
+        return;
+    }
+    support::runtime().block_on(async {
+        let root = tempfile::tempdir().expect("a temporary directory");
+        let disk = Disk::make(root.path(), "disk", FileSystem::Ext4).expect("a disk");
+        let mut cluster = Cluster::prepare_with(1, |_, _| disk.mount.join("data"));
+        cluster.relax_timeouts();
+        cluster.set("PEAT_SCRUB_INTERVAL_S", "1");
+        cluster.start_all();
+        cluster.any().create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
+        // A graceful shutdown flushes the memtables to SST files.
+        cluster.nodes[0].stop();
+        cluster.start_all();
+        cluster.wait_ready().await;
+        let data = &cluster.nodes[0].data;
+        let files = std::fs::read_dir(data.join("db")).expect("the database").flatten();
+        for path in files.map(|file| file.path()) {
+            if path.extension().is_some_and(|extension| extension == "sst") {
+                disk.corrupt_behind_the_cache(&path);
+            }
+        }
+        let marker = data.join("OUT-OF-SERVICE");
+        wait_for("the scrub to find it", TIMEOUT, || async { marker.metadata().map(drop) }).await;
+        drop(cluster);
+    });
+}
+
 fn log_of(cluster: &Cluster, node: usize) -> String {
     cluster.nodes[node].log_tail()
 }

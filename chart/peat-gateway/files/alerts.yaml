@@ -79,7 +79,7 @@ groups:
           description: "Check for CPU throttling, slow disk syncs and packet loss between the nodes."
           runbook_url: "RUNBOOK#frequent-elections"
       - alert: PeatGatewayAlarm
-        expr: peat_alarm{SCOPE} == 1
+        expr: peat_alarm{SCOPE, code!="receiving_snapshot"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:

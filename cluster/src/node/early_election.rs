@@ -23,7 +23,8 @@ use super::core::Core;
 /// Maximum number of pending reports of a lost leader connection. Further reports are redundant and are
 /// dropped.
 const LOST_MAX: usize = 4;
-/// Each follower waits this much longer than the one before it.
+/// Each follower waits this much longer than the one before it, and a round trip more, in which that one's pre-vote
+/// turns into a vote.
 const STAGGER: Duration = Duration::from_millis(30);
 /// Delay between attempts. The other followers' leases expire slightly earlier or later than this
 /// node's.
@@ -120,7 +121,7 @@ fn stagger(core: &Core, leader: u64) -> Option<Duration> {
         metrics.membership_config.voter_ids().filter(|voter| *voter != leader).collect();
     others.sort_unstable();
     let rank = others.iter().position(|voter| *voter == own)?;
-    Some(STAGGER * u32::try_from(rank).unwrap_or(u32::MAX))
+    Some((STAGGER + core.peers.round_trip()) * u32::try_from(rank).unwrap_or(u32::MAX))
 }
 
 fn still_leads(core: &Core, leader: u64) -> bool {

@@ -18,6 +18,7 @@ use super::peer_query::PeerQueries;
 use super::raise::VersionUpgrader;
 use super::read::ReadRounds;
 use super::readiness::{Readiness, check_readiness};
+use super::snapshot_receiver::SnapshotReceiver;
 use super::versions::{KnownVersion, Versions};
 use super::write::streams::ProposalStreams;
 use super::write::{Proposals, WriteQueues};
@@ -45,6 +46,7 @@ pub(crate) struct Parts {
     /// The votes and acks that this node has received from other nodes.
     pub(super) peer_acks: PeerAcks,
     pub(super) exit: Exit,
+    pub(super) snapshots: SnapshotReceiver,
 }
 
 impl Parts {

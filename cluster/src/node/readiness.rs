@@ -77,7 +77,7 @@ pub(super) fn check_readiness(
     readiness: &Readiness,
     apply_lag_max: u64,
 ) -> Result<(), ReadinessError> {
-    if let Some(alarm) = core.health.disabling_alarm() {
+    if let Some(alarm) = core.health.unready_alarm() {
         return Err(ReadinessError::Unhealthy(alarm));
     }
     readiness.check()?;

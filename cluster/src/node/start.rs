@@ -13,6 +13,7 @@ use super::bootstrap::{BootstrapMode, initial_members};
 use super::core::clocks::Clocks;
 use super::core::contact::LeaderContact;
 use super::core::disk::ConfirmedDisk;
+use super::core::jumps::JumpDetector;
 use super::core::{Core, Raft};
 use super::credentials::Credentials;
 use super::departure::Exit;
@@ -25,6 +26,7 @@ use super::peer_query::PeerQueries;
 use super::read::{LeaderState, ReadRounds};
 use super::readiness::Readiness;
 use super::serve::serve;
+use super::snapshot_receiver::SnapshotReceiver;
 use super::tasks::Tasks;
 use super::versions::KnownVersion;
 use super::write::WriteQueues;
@@ -49,7 +51,7 @@ use crate::transport::token::TokenKey;
 /// The readiness message of a node that is waiting for an operator.
 const WAITING_FOR_OPERATOR: &str = "this node is waiting for an operator: run peat-gateway cluster init or cluster join here, or \
                      peat-gateway cluster add on a member";
-/// How long a snapshot transfer may make no progress.
+/// Timeout for one part of a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of entries per append. The log reader also limits appends by size.
 const APPEND_ENTRIES_MAX: u64 = 512;
@@ -158,36 +160,38 @@ impl Node {
             leadership: leadership.clone(),
             sent_commit,
         };
+        let core = Core {
+            contact: Arc::new(LeaderContact::new()),
+            member,
+            timing: config.timing.clone(),
+            leadership,
+            health: Arc::new(Health::new()),
+            jumps: Arc::new(JumpDetector::new(clocks.clone())),
+            clocks,
+            started: std::time::Instant::now(),
+            boot_id: getrandom::u64().map_err(|error| StartError::Consensus(error.to_string()))?,
+            disk,
+            raft,
+            store,
+            identity,
+            peers,
+        };
         let parts = Arc::new(Parts {
             reads: ReadRounds::start(leader_state, finder),
-            writes: WriteQueues::open(&raft, &clocks, config.writes, &shutdown),
+            writes: WriteQueues::open(&core, config.writes, &shutdown),
             checks: Default::default(),
             forwarded: ProposalStreams::default(),
             credentials: Credentials { certificates, token: token.clone() },
             readiness: Readiness::default(),
             known_version: KnownVersion::new(),
-            handshakes: HandshakeClient { peers: peers.clone(), token: token.clone() },
+            handshakes: HandshakeClient { peers: core.peers.clone(), token: token.clone() },
             other_initial_members: other_initial_peers(&config),
             membership: MembershipState::new(config.membership.clone()),
             peer_queries: PeerQueries::default(),
             peer_acks,
             exit: Exit::default(),
-            core: Core {
-                contact: Arc::new(LeaderContact::new()),
-                member,
-                timing: config.timing.clone(),
-                leadership,
-                health: Arc::new(Health::new()),
-                clocks,
-                started: std::time::Instant::now(),
-                boot_id: getrandom::u64()
-                    .map_err(|error| StartError::Consensus(error.to_string()))?,
-                disk,
-                raft,
-                store,
-                identity,
-                peers,
-            },
+            snapshots: SnapshotReceiver::new(&core),
+            core,
         });
         let (lost_leader, lost_leaders) = LostLeader::channel();
         let listener = listener.map(|listener| serve(&parts, lost_leader, listener, &shutdown));
@@ -219,6 +223,7 @@ impl Node {
         tasks.follow_versions();
         tasks.follow_members();
         tasks.watch_health();
+        tasks.watch_network();
         tasks.watch_recovery(startup_index);
         Ok(node)
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::join3;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -13,10 +14,12 @@ use super::membership::route::HasMembers;
 use super::membership::{self, reconcile};
 use super::monitor::disk_confirmation::{self, Confirmation};
 use super::monitor::scrub::{self, ScrubTrigger};
-use super::monitor::{clock, consistency, corruption, log_bound, space, watchdog};
+use super::monitor::{
+    clock, consistency, corruption, database, log_bound, network, space, watchdog,
+};
 use super::parts::Parts;
 use super::readiness::watch_recovery;
-use super::{leadership, quorum_probe, raise, versions};
+use super::{leadership, quorum_loss, quorum_probe, raise, versions};
 use crate::config::StorageLimits;
 use crate::status::Leadership;
 use crate::store::PeerAcksFile;
@@ -121,6 +124,16 @@ impl Tasks<'_> {
         });
         let scrub = trigger.clone();
         self.spawn(|parts, shutdown| async move {
+            let core = parts.shared_core();
+            let tasks = join3(
+                database::watch(&core, stall, scrub),
+                database::reclaim(&core),
+                parts.snapshots.watch(),
+            );
+            shutdown.run_until_cancelled(tasks).await;
+        });
+        let scrub = trigger.clone();
+        self.spawn(|parts, shutdown| async move {
             consistency::run(&parts.shared_core(), &parts.checks, interval, scrub, shutdown).await;
         });
         self.spawn(|parts, shutdown| async move {
@@ -131,6 +144,19 @@ impl Tasks<'_> {
         });
         self.spawn(|parts, shutdown| async move {
             clock::run(&parts.shared_core(), shutdown).await;
+        });
+    }
+
+    /// Starts the tasks that check the connections to the other members.
+    pub(super) fn watch_network(&self) {
+        self.spawn(|parts, shutdown| async move {
+            let core = &parts.core;
+            let tasks = join3(
+                network::measure_round_trips(core),
+                network::check_leader(core),
+                quorum_loss::run(core),
+            );
+            shutdown.run_until_cancelled(tasks).await;
         });
     }
 

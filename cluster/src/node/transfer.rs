@@ -94,3 +94,11 @@ pub(super) async fn stop_leading(core: SharedCore) {
         Err(error) => tracing::warn!(%error, "could not transfer leadership"),
     }
 }
+
+/// Lets this node campaign and send heartbeats again, unless another alarm prevents it.
+pub(super) fn resume_leading(core: &Core) {
+    core.update_election_eligibility();
+    if core.health.unhealthy_reason().is_none() {
+        core.raft.runtime_config().heartbeat(true);
+    }
+}

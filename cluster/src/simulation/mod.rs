@@ -23,6 +23,7 @@ mod history;
 mod host;
 mod invariants;
 mod leader_work;
+mod liveness;
 mod names;
 pub(crate) mod net;
 mod observe;

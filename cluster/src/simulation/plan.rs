@@ -1,5 +1,6 @@
 //! The plan of a run, and the kinds of faults.
 
+use super::liveness::Lasting;
 use super::random::Random;
 
 /// The parameters that are derived from the seed before the run begins.
@@ -17,10 +18,12 @@ pub(super) struct Plan {
     pub(super) faults_from_start: bool,
     /// Whether a member's disk is rolled back after the fault phase.
     pub(super) rolls_disk_back: bool,
+    /// The fault that is made permanent after the recovery, in half of the runs.
+    pub(super) lasting: Option<Lasting>,
 }
 
 impl Plan {
-    pub(super) fn new(random: &mut Random) -> Self {
+    pub(super) fn new(random: &mut Random, seed: u64) -> Self {
         Self {
             hosts: if random.chance(70) { 3 } else { 5 },
             snapshot_entries: random.of(20..150),
@@ -32,6 +35,7 @@ impl Plan {
             fault_phase_ms: random.of(4_000..12_000),
             faults_from_start: random.chance(20),
             rolls_disk_back: random.chance(20),
+            lasting: Lasting::ALL.get(seed as usize % (2 * Lasting::ALL.len())).copied(),
         }
     }
 }

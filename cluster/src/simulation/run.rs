@@ -46,7 +46,7 @@ pub(super) struct Run<'s> {
     pub(super) random: Random,
     pub(super) seen: ClusterObservation,
     plan: Plan,
-    history: Rc<RefCell<History>>,
+    pub(super) history: Rc<RefCell<History>>,
     invariants: Vec<Box<dyn Invariant>>,
     trace: Trace,
     wakes: BTreeMap<u64, Vec<ScheduledEvent>>,
@@ -69,7 +69,7 @@ pub(super) fn run(seed: u64, bug: Option<Bug>, directory: &Path) -> Report {
     bugs::inject(bug);
     panics::watch();
     let mut random = Random::new(seed ^ 0x5157_1a70);
-    let plan = Plan::new(&mut random);
+    let plan = Plan::new(&mut random, seed);
     disk::create(plan.hosts, &mut random);
     let history = Rc::new(RefCell::new(History::default()));
     let timing = host::timing(plan.snapshot_entries, plan.entries_kept);
@@ -130,6 +130,9 @@ impl Run<'_> {
             self.set_up()?;
         }
         self.progress()?;
+        if let Some(fault) = self.plan.lasting {
+            self.survive(fault)?;
+        }
         if self.plan.rolls_disk_back {
             self.roll_back_disk()?;
         }
@@ -249,7 +252,7 @@ impl Run<'_> {
         })
     }
 
-    fn what_is_missing(&self) -> String {
+    pub(super) fn what_is_missing(&self) -> String {
         let history = self.history.borrow();
         let last: Vec<_> = history.operations.values().rev().take(12).collect();
         format!("members {:?}, agree: {}, {last:#?}", self.members(), self.members_agree())
@@ -395,13 +398,13 @@ impl Run<'_> {
         self.send(host_index, request);
     }
 
-    fn new_write(&mut self, retries: bool) -> ClientRequest {
+    pub(super) fn new_write(&mut self, retries: bool) -> ClientRequest {
         self.values += 1;
         let register = self.random.of(0..REGISTERS as u64) as usize;
         ClientRequest::Write { register, value: format!("value {}", self.values), retries }
     }
 
-    fn send(&mut self, host_index: usize, request: ClientRequest) -> u64 {
+    pub(super) fn send(&mut self, host_index: usize, request: ClientRequest) -> u64 {
         let number = clients::begin(&self.hosts[host_index], REGISTERS, request, &self.history);
         self.trace.record(self.now_ms(), &format!("{number} sent to node {host_index}"));
         number

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use super::liveness::Lasting;
 use super::plan::Fault;
 use super::run::run;
 use crate::bugs::Bug;
@@ -72,6 +73,12 @@ fn every_invariant_holds_in_every_seed() {
     assert!(seeds.is_empty(), "invariants were violated in seeds {seeds:?}, see above");
     // Runs in which nothing happens prove nothing.
     if ran >= 100 {
+        for fault in Lasting::ALL {
+            assert!(
+                counts.get(&*format!("{fault:?}")).is_some_and(|count| *count >= 5),
+                "too few {fault:?}"
+            );
+        }
         let faults = Fault::ALL.map(|fault| format!("{fault:?}"));
         let events = ["written", "read", "unknown", "nothing", "leader work", "truncated logs"];
         let events = events.into_iter().chain([

@@ -15,6 +15,7 @@ use super::error::StoreError;
 use super::flush_stagger::FlushStagger;
 use super::flusher::Counters;
 use super::layout::{META, key, state_column};
+use super::reclaim::Garbage;
 use super::rows::{CachedView, RowCache};
 use super::steps::step;
 use super::tap_changes::TapChanges;
@@ -29,11 +30,12 @@ const BATCH_BYTES_PER_ROW: usize = 16;
 /// Space reserved in a batch for the applied ID and the state hash.
 const BATCH_BYTES_OF_META: usize = 4 << 10;
 
-/// The row cache and the tap's change records, which are kept across batches.
+/// The row cache, the tap's change records and the ranges of deleted rows, which are kept across batches.
 #[derive(Default)]
 pub(super) struct Applier {
     pub rows: Mutex<RowCache>,
     pub tap: Mutex<Option<TapChanges>>,
+    pub garbage: Mutex<Garbage>,
 }
 
 impl Applier {
@@ -73,6 +75,7 @@ impl Applier {
             });
             position.applied = Some(id);
         }
+        let released_bytes = peat_gateway_state::internal::released_bytes(&overlay);
         let rows = overlay.finish(&mut position.hash);
         let rows_changed = !rows.is_empty();
         // Hold the lock until the batch is published, so that a tap's change records always match its view.
@@ -90,6 +93,7 @@ impl Applier {
         let [records, journal, documents] =
             Family::ALL.map(|family| database.column(&state_column(family, position.generation)));
         let (records, journal, documents) = (records?, journal?, documents?);
+        let mut deleted = Vec::new();
         for (space, key, value) in rows {
             #[cfg(any(test, feature = "mutants"))]
             if crate::bugs::drops_row(space, &value) {
@@ -104,7 +108,10 @@ impl Applier {
             let key = into_full_key(space, key);
             match &value {
                 Some(value) => batch.put_cf(column, &key, value),
-                None => batch.delete_cf(column, &key),
+                None => {
+                    batch.delete_cf(column, &key);
+                    deleted.push(key.clone());
+                }
             }
             kept.keep(key, value);
         }
@@ -122,6 +129,11 @@ impl Applier {
         let written = batch.size_in_bytes();
         database.write_applied(batch)?;
         step!(ApplyWritten);
+        if !deleted.is_empty() {
+            let mut garbage = self.garbage.lock().unwrap_or_else(PoisonError::into_inner);
+            deleted.iter().for_each(|key| garbage.record(key, released_bytes > 0));
+            garbage.record_batch(released_bytes, database.db.latest_sequence_number());
+        }
         Counters::add(&core.counters.apply_batches, 1);
         Counters::add(&core.counters.applied_entries, entries.len() as u64);
         drop(kept);

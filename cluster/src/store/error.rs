@@ -65,6 +65,9 @@ pub(crate) enum StoreError {
     /// A snapshot is corrupt, or from another cluster, program or version. The state is unchanged.
     #[error("could not use the snapshot: {0}")]
     Snapshot(String),
+    /// A snapshot doesn't fit beside the current state, which is unchanged.
+    #[error("could not store the snapshot: the disk has too little free space")]
+    SnapshotTooLarge,
     /// The directory belongs to another cluster.
     #[error("could not join cluster {wanted}: this data directory belongs to cluster {own}")]
     OtherCluster {

@@ -25,6 +25,7 @@ use super::error::StoreError;
 use super::persist::{FlushMode, Persistence};
 use super::snapshot::{SnapshotBuilder, SnapshotData, install};
 use super::snapshot_work::SnapshotWork;
+use crate::blocking::blocking;
 use crate::raft::{AppliedBatch, ApplyResult, LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::wire::entry::encoded_bytes;
 
@@ -55,13 +56,16 @@ impl Machine {
         SnapshotBuilder::create(&self.core, &self.persistence, &self.snapshots, flush_mode)
     }
 
-    fn apply_batch(&self, batch: Vec<EntryResponder<TypeConfig>>) -> Result<(), StoreError> {
+    /// Applies on a blocking thread. A cache miss or a write stall would otherwise delay heartbeats.
+    async fn apply_batch(&self, batch: Vec<EntryResponder<TypeConfig>>) -> Result<(), StoreError> {
         let (entries, responders): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
-        let Self { core, applier, persistence, .. } = self;
+        let (core, applier, persistence) =
+            (self.core.clone(), self.applier.clone(), self.persistence.clone());
         let started_at = peat_gateway_trace::now();
-        let results = applier.apply_entries(core, &persistence.turns, &entries)?;
+        let applied = blocking(move || applier.apply_entries(&core, &persistence.turns, &entries));
+        let results = applied.await.map_err(|_| StoreError::Panicked("the state machine"))??;
         let batch = started_at.map(|started_at| AppliedBatch {
-            entries: entries.len(),
+            entries: results.len(),
             started_at,
             ended_at: SystemTime::now(),
         });
@@ -106,11 +110,11 @@ impl RaftStateMachine<TypeConfig> for Machine {
             batch.push((entry, responder));
             if ends_batch || batch.len() == BATCH_ENTRIES_MAX || bytes >= BATCH_BYTES_MAX {
                 bytes = 0;
-                self.core.check(self.apply_batch(std::mem::take(&mut batch)))?;
+                self.core.check(self.apply_batch(std::mem::take(&mut batch)).await)?;
             }
         }
         if !batch.is_empty() {
-            self.core.check(self.apply_batch(batch))?;
+            self.core.check(self.apply_batch(batch).await)?;
         }
         Ok(())
     }
@@ -145,7 +149,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         &mut self,
     ) -> Result<Option<SnapshotOf<TypeConfig, SnapshotData>>, io::Error> {
         let snapshot = SnapshotData::held(&self.core, &self.snapshots);
-        let meta = snapshot.meta()?;
+        let meta = snapshot.meta();
         let exists = meta.last_log_id.is_some();
         Ok(exists.then_some(openraft::storage::Snapshot { meta, snapshot }))
     }

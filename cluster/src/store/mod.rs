@@ -17,8 +17,8 @@
 //! * `core`: state shared by all components. `applier`, `persist`, `snapshot_work`: per-component state. Each
 //!   handle holds the core and only the component state that it uses.
 //! * `layout`, `directory`, `synced`: the on-disk format.
-//! * `space`, `stall`: free disk space and sync latency. `checkpoints`, `scrub`, `quarantine`: detecting
-//!   corruption and taking the directory out of service.
+//! * `space`, `reclaim`, `stall`: free disk space and sync latency. `checkpoints`, `scrub`, `scrub_disk`, `quarantine`:
+//!   detecting corruption and taking the directory out of service.
 //! * `flusher`: group commit. `log`, `reader`, `cache`, `log_files`, `segments`: the log. `machine`, `rows`:
 //!   apply. `persist`: flushing rows so that the log can be purged. `turns`: staggering flushes across nodes.
 //! * `snapshot`: send, receive, install. `restore`: building a new cluster's directory from an old state.
@@ -47,10 +47,12 @@ mod peer_acks;
 mod persist;
 mod quarantine;
 mod reader;
+mod reclaim;
 pub(crate) mod removed;
 pub(crate) mod restore;
 mod rows;
 pub(crate) mod scrub;
+mod scrub_disk;
 mod segments;
 mod snapshot;
 mod snapshot_work;
@@ -92,7 +94,7 @@ pub(crate) use log::LogStore;
 pub(crate) use machine::Machine;
 pub use peat_gateway_host::open_files::sst_files_max;
 pub(crate) use peer_acks::{LoadedPeerAcks, PeerAcksFile};
-pub(crate) use snapshot::{IncomingSnapshot, SnapshotData, SnapshotFile};
+pub(crate) use snapshot::{IncomingSnapshot, OutgoingSnapshot, SnapshotData};
 pub use view::View;
 
 /// A node's storage. Cheap to clone. The database closes when the last view and the last reference to the
@@ -346,13 +348,5 @@ impl Store {
         to: &mut dyn Write,
     ) -> Result<(), StoreError> {
         snapshot::stream_organization(&self.core, view, org, to)
-    }
-
-    /// Begins to receive a snapshot from another node.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub(crate) fn receive_snapshot(&self) -> Result<IncomingSnapshot, StoreError> {
-        IncomingSnapshot::create(self.core.clone(), self.snapshots.clone())
     }
 }

@@ -3,6 +3,7 @@
 use std::io;
 
 use peat_gateway_state::ids::Hash32;
+use rocksdb::properties::{BACKGROUND_ERRORS, IS_WRITE_STOPPED};
 use tokio::sync::watch;
 
 use super::Store;
@@ -13,7 +14,31 @@ use super::log_metadata::LogWrite;
 /// Minimum number of bytes between two samples of [`Store::measure_log`].
 const MARK_BYTES: u64 = 1 << 20;
 
+/// The state of RocksDB's flushes and compactions.
+pub(crate) struct BackgroundWork {
+    /// Number of flushes and compactions that have failed since startup.
+    pub errors: u64,
+    pub are_writes_stopped: bool,
+}
+
 impl Store {
+    /// Reads the state of RocksDB's flushes and compactions. Blocks.
+    ///
+    /// # Errors
+    /// RocksDB doesn't know the properties.
+    pub(crate) fn background_work(&self) -> Result<BackgroundWork, StoreError> {
+        let property = |name| {
+            let value = self.core.database.db.property_int_value(name);
+            value
+                .map(Option::unwrap_or_default)
+                .map_err(StoreError::database("read a RocksDB property"))
+        };
+        Ok(BackgroundWork {
+            errors: property(BACKGROUND_ERRORS)?,
+            are_writes_stopped: property(IS_WRITE_STOPPED)? > 0,
+        })
+    }
+
     /// Watches for corruption detected by a reader.
     pub(crate) fn corruption(&self) -> watch::Receiver<Option<String>> {
         self.core.database.corruption.watch()

@@ -5,7 +5,7 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
-use futures_util::stream::{self, Stream, StreamExt};
+use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 use openraft::errors::LeaderChanged;
 use openraft::storage::LeaderBoundedStreamError;
 use openraft::type_config::alias::LeaderIdOf;
@@ -14,6 +14,7 @@ use openraft::{OptionalSend, RaftLogReader};
 use super::core::Core;
 use super::error::StoreError;
 use super::log_state::{Found, Limit};
+use crate::blocking::blocking;
 use crate::raft::{Entry, TypeConfig, Vote};
 
 /// Maximum size of one request to a follower, so that it fits in a message and within the timeout.
@@ -67,13 +68,28 @@ impl LogReader {
         self.read(start, end, UNLIMITED)
     }
 
-    fn read_checked(&self, start: u64, end: u64, limit: Limit) -> Result<Vec<Entry>, io::Error> {
-        Ok(self.core.check(self.read(start, end, limit))?)
+    /// Reads from the cache directly, and from the disk on a blocking thread, which a lagging follower's stream needs.
+    async fn read_checked(
+        &self,
+        start: u64,
+        end: u64,
+        limit: Limit,
+    ) -> Result<Vec<Entry>, io::Error> {
+        let is_cached =
+            start >= end || self.core.log().cache.first().is_some_and(|first| first <= start);
+        let entries = if is_cached {
+            self.read(start, end, limit)
+        } else {
+            let reader = self.clone();
+            let read = blocking(move || reader.read(start, end, limit)).await;
+            read.unwrap_or(Err(StoreError::Panicked("the log reader")))
+        };
+        Ok(self.core.check(entries)?)
     }
 
     /// One chunk of a stream; empty at the end of the range or of the log.
-    fn next_chunk(&self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        let entries = self.read_checked(start, end, REQUEST_LIMIT)?;
+    async fn next_chunk(&self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
+        let entries = self.read_checked(start, end, REQUEST_LIMIT).await?;
         match entries.first() {
             // A purge has overtaken the stream, and continuing would skip entries.
             Some(first) if first.log_id.index != start && self.purged_beyond(start) => {
@@ -105,7 +121,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
         let (start, end) = half_open(&range);
-        self.read_checked(start, end, UNLIMITED)
+        self.read_checked(start, end, UNLIMITED).await
     }
 
     async fn limited_get_log_entries(
@@ -113,7 +129,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        let entries = self.read_checked(start, end, REQUEST_LIMIT)?;
+        let entries = self.read_checked(start, end, REQUEST_LIMIT).await?;
         if start < end && entries.first().is_none_or(|first| first.log_id.index != start) {
             if self.purged_beyond(start) || !self.leads() {
                 // A stream to a follower can briefly outlive this node's leadership, and its next entries
@@ -165,34 +181,15 @@ fn chunks<E: From<io::Error> + Send + 'static>(
     end: u64,
     check: impl Fn(&LogReader) -> Result<(), E> + Send + 'static,
 ) -> impl Stream<Item = Result<Entry, E>> + Send {
-    let read = move |at: u64| -> Result<Vec<Entry>, E> {
-        check(&reader)?;
-        let entries = reader.next_chunk(at, end)?;
-        check(&reader)?;
-        Ok(entries)
-    };
-    stream::iter(Chunks { read, next: Some(start) }).flat_map(stream::iter)
-}
-
-/// Yields chunks until the end of the range or the log. Stops after an error.
-struct Chunks<F> {
-    read: F,
-    next: Option<u64>,
-}
-
-impl<E, F: FnMut(u64) -> Result<Vec<Entry>, E>> Iterator for Chunks<F> {
-    type Item = Vec<Result<Entry, E>>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let chunk = (self.read)(self.next.take()?);
-        match chunk {
-            Err(error) => Some(vec![Err(error)]),
-            Ok(entries) => {
-                self.next = Some(entries.last()?.log_id.index.checked_add(1)?);
-                Some(entries.into_iter().map(Ok).collect())
-            }
-        }
-    }
+    let chunks =
+        stream::try_unfold((reader, check, start), move |(reader, check, at)| async move {
+            check(&reader)?;
+            let entries = reader.next_chunk(at, end).await?;
+            check(&reader)?;
+            let next = entries.last().and_then(|last| last.log_id.index.checked_add(1));
+            Ok::<_, E>(next.map(|next| (stream::iter(entries).map(Ok), (reader, check, next))))
+        });
+    Box::pin(chunks.try_flatten())
 }
 
 /// Converts a range of indexes to an inclusive start and an exclusive end.

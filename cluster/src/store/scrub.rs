@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!  a view ──all rows──► checksums by RocksDB ──► sum ──equal?── the hash that `apply` keeps
+//!  the SST files ──all blocks, past every cache──► their checksums (`scrub_disk`)
 //!  the log ──all records──► their own checksums, no gap
 //! ```
 //!
@@ -14,7 +15,6 @@ use peat_gateway_state::{Family, Space};
 
 use super::Store;
 use super::error::StoreError;
-use super::layout::META;
 use crate::causes::chain;
 
 /// Number of bytes read between rate limit checks.
@@ -57,7 +57,7 @@ impl<'p> ScrubThrottle<'p> {
     }
 
     /// Counts bytes read, and sleeps to stay within the rate limit.
-    fn read(&mut self, bytes: u64) -> Result<(), ScrubFailure> {
+    pub(super) fn read(&mut self, bytes: u64) -> Result<(), ScrubFailure> {
         self.bytes += bytes;
         self.unthrottled_bytes += bytes;
         if self.unthrottled_bytes < PACE_BYTES {
@@ -84,8 +84,8 @@ impl Store {
         let mut done = ScrubStats::default();
         self.scrub_state(throttle, &mut done)?;
         self.scrub_log(throttle, &mut done)?;
-        self.scrub_meta()?;
         done.bytes = throttle.bytes;
+        self.scrub_files(throttle)?;
         Ok(done)
     }
 
@@ -140,20 +140,9 @@ impl Store {
         }
         Ok(())
     }
-
-    fn scrub_meta(&self) -> Result<(), ScrubFailure> {
-        let database = &self.core.database;
-        let column = database.column(META).map_err(failed)?;
-        let mut rows = database.db.raw_iterator_cf(&column);
-        rows.seek_to_first();
-        while rows.valid() {
-            rows.next();
-        }
-        rows.status().map_err(StoreError::database("read raft_meta")).map_err(failed)
-    }
 }
 
-fn failed(error: StoreError) -> ScrubFailure {
+pub(super) fn failed(error: StoreError) -> ScrubFailure {
     let is_corrupt = error.is_corruption() || matches!(error, StoreError::Decode { .. });
     if is_corrupt { ScrubFailure::Corrupt(chain(&error)) } else { ScrubFailure::Failed(error) }
 }
@@ -162,7 +151,7 @@ fn failed(error: StoreError) -> ScrubFailure {
 impl Store {
     /// Injects a row into the state without a command. With `updates_hash`, the state hash includes the row.
     pub(crate) fn inject_row(&self, key: &[u8], value: &[u8], updates_hash: bool) {
-        use super::layout::{key as meta_key, state_column};
+        use super::layout::{META, key as meta_key, state_column};
         use super::view::full_key;
         let core = &self.core;
         let mut position = core.view().position().clone();

@@ -24,22 +24,27 @@ pub(super) struct SnapshotWork {
 }
 
 impl SnapshotWork {
-    /// Returns an unused path for a temporary file or directory.
-    pub(super) fn temporary_path(&self, directory: &Directory) -> PathBuf {
+    /// Creates a directory for temporary files.
+    pub(super) fn temporary_directory(
+        &self,
+        directory: &Directory,
+    ) -> Result<Temporary, StoreError> {
         let number = self.temporary_files.fetch_add(1, Ordering::Relaxed);
-        directory.snapshots().join(format!("{number}.tmp"))
+        let path = directory.snapshots().join(format!("{number}.tmp"));
+        fs::create_dir(&path).map_err(StoreError::file("create", &path))?;
+        Ok(Temporary(path))
     }
 }
 
-/// Removes a file when dropped. If that fails, the file is removed at the next startup.
+/// Removes a directory when dropped. If that fails, the directory is removed at the next startup.
 pub(super) struct Temporary(pub PathBuf);
 
 impl Drop for Temporary {
     fn drop(&mut self) {
-        if let Err(error) = fs::remove_file(&self.0)
+        if let Err(error) = fs::remove_dir_all(&self.0)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(%error, path = %self.0.display(), "could not remove a file");
+            tracing::warn!(%error, path = %self.0.display(), "could not remove a directory");
         }
     }
 }

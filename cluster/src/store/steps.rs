@@ -61,9 +61,8 @@ mod registry {
         JobsTaken HalfWritten LogSynced MarkRecorded MarkSynced JobDone LastSync
         // The state.
         ApplyWritten ApplyPublished ApplyAnnounced RowsPersisted AdoptWritten AdoptSynced
-        // Sending, receiving and installing a snapshot.
-        SendCreated SendSynced
-        ReceiveCreated ReceiveWritten ReceiveSynced ReceiveChecked InstallFolderMade
+        // Receiving and installing a snapshot.
+        InstallFolderMade
         InstallColumnCreated InstallTableBegun InstallTableFinished InstallTableLoaded
         InstallFolderRemoved SwitchWritten SwitchSynced InstallPublished ColumnDropped
     }

@@ -115,17 +115,31 @@ impl View {
         family: Family,
         mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
+        self.rows_after(family, &[], |key, value| visit(key, value).map(|()| true))
+    }
+
+    /// Like [`View::each_row`], for the rows whose full keys follow `after`, and while `visit` returns `true`.
+    pub(super) fn rows_after(
+        &self,
+        family: Family,
+        after: &[u8],
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<bool, StoreError>,
+    ) -> Result<(), StoreError> {
         let held = self.inner.rows.borrow_dependent();
         let mut options = ReadOptions::default();
         // A full scan must not evict the cached blocks that requests use.
         options.fill_cache(false);
         let mut rows = held.snapshot.raw_iterator_cf_opt(held.family(family), options);
-        rows.seek_to_first();
-        while let Some((key, value)) = rows.item() {
-            visit(key, value)?;
+        rows.seek([after, &[0]].concat());
+        while let Some((key, value)) = rows.item()
+            && visit(key, value)?
+        {
             rows.next();
         }
-        rows.status().map_err(StoreError::database("read all rows"))
+        let corruption = &self.inner.rows.borrow_owner().corruption;
+        let status =
+            rows.status().inspect_err(|error| corruption.record_if_corrupt("read all rows", error));
+        status.map_err(StoreError::database("read all rows"))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 #[cfg(not(test))]
@@ -13,6 +14,13 @@ use tokio_rustls::TlsStream;
 pub(crate) use crate::listen::bind_tcp;
 #[cfg(test)]
 pub(crate) use crate::simulation::net::{TcpListener, TcpStream, bind_tcp, lookup_host};
+
+/// Makes the kernel close a connection whose data stays unacknowledged for `timeout`.
+pub(crate) fn set_user_timeout(stream: &TcpStream, timeout: Duration) -> io::Result<()> {
+    #[cfg(test)]
+    let TcpStream::Real(stream) = stream else { return Ok(()) };
+    Ok(rustix::net::sockopt::set_tcp_user_timeout(stream, timeout.as_millis() as u32)?)
+}
 
 /// A connection between two nodes.
 pub(crate) enum PeerStream {

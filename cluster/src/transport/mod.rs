@@ -12,6 +12,7 @@
 //! identifies the cluster and both nodes. A call that involves a node of another cluster, or a node that took
 //! over an address, is rejected before its message has any effect.
 
+pub(crate) mod address;
 pub(crate) mod admission;
 pub(crate) mod commits;
 pub(crate) mod connection;
@@ -20,6 +21,7 @@ pub(crate) mod network;
 pub(crate) mod peer_acks;
 pub(crate) mod peers;
 pub(crate) mod snapshot;
+pub(crate) mod snapshot_file;
 pub(crate) mod tls;
 pub(crate) mod token;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use futures_util::stream::FuturesUnordered;
 use futures_util::{Stream, StreamExt};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -34,8 +35,11 @@ use crate::wire::rpc;
 const STREAM_OPEN_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long to wait for a follower's response to an append before the stream is considered broken.
 ///
-/// Longer than a slow disk needs. Keepalives detect a dead connection sooner.
-const APPEND_RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longer than a slow disk or a narrow link needs. TCP detects a dead connection sooner.
+const APPEND_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for a heartbeat, a vote or a leadership transfer. openraft suggests less than a heartbeat interval, which a
+/// distant node can never meet. It judges a late response by the time of its request, so waiting is safe.
+const URGENT_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How often an append stream checks for an overdue response.
 const APPEND_RESPONSE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -65,6 +69,7 @@ impl Network {
 
     fn client(&self, node_id: u64, node: &Member, heartbeats: bool) -> PeerClient {
         PeerClient {
+            peers: self.peers.clone(),
             peer: self.peers.peer(node_id, &node.peer_address),
             sent_commit: self.sent_commit.clone(),
             follower: Arc::new(Follower::new(node_id, self.peer_acks.clone())),
@@ -87,6 +92,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
 /// A Raft client for one node. openraft replaces it when the node's address changes.
 pub(crate) struct PeerClient {
+    peers: Arc<Peers>,
     peer: Arc<Peer>,
     sent_commit: SentCommitIndex,
     follower: Arc<Follower>,
@@ -118,7 +124,9 @@ impl PeerClient {
         let peer = &self.peer;
         let mut client = peer.raft(Lane::Log)?;
         let request = peer.request(messages)?;
-        let responses = within(STREAM_OPEN_TIMEOUT, client.stream_append(request)).await?;
+        let responses = within(STREAM_OPEN_TIMEOUT, client.stream_append(request)).await;
+        // A proxy keeps the connection alive even if it leads nowhere.
+        let responses = responses.inspect_err(|_| peer.reconnect(Lane::Log))?;
         #[cfg(any(test, feature = "mutants"))]
         if is_injected(Bug::ReplicatedWhenSent) {
             let responses = append_responses(responses, in_flight, self.follower.clone());
@@ -128,17 +136,30 @@ impl PeerClient {
         Ok(Box::pin(append_responses(responses, in_flight, self.follower.clone())))
     }
 
+    /// Sends a heartbeat, and repeats it every `interval` until one copy has a response. openraft sends the next
+    /// heartbeat only then, and a follower with a slow link or disk must not miss its leader in the meantime.
     async fn heartbeat(
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
-        timeout: Duration,
+        interval: Duration,
     ) -> Result<AppendResult<TypeConfig>, Status> {
         let peer = &self.peer;
-        let mut client = peer.raft(Lane::Urgent)?;
         self.sent_commit.record(request);
-        let call = peer.request(rpc::append_to_wire(request))?;
         self.follower.record_term(request.vote.leader_id.term);
-        let response = within(timeout, client.append(call)).await?;
+        let send = || async {
+            let call = peer.request(rpc::append_to_wire(request))?;
+            peer.raft(Lane::Urgent)?.append(call).await
+        };
+        let first_response = async {
+            let mut copies = FuturesUnordered::new();
+            loop {
+                copies.push(send());
+                if let Ok(Some(response)) = tokio::time::timeout(interval, copies.next()).await {
+                    return response;
+                }
+            }
+        };
+        let response = within(URGENT_TIMEOUT, first_response).await?;
         let response = rpc::append_result_from_wire(&response).map_err(invalid)?;
         self.follower.check(&response)?;
         Ok(response)
@@ -148,16 +169,15 @@ impl PeerClient {
         &self,
         request: &VoteRequest<TypeConfig>,
         before_campaign: bool,
-        option: &RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let peer = &self.peer;
         let send = async {
             let mut client = peer.raft(Lane::Urgent)?;
             let call = peer.request(rpc::vote_request_to_wire(request))?;
             let response = if before_campaign {
-                within(option.soft_ttl(), client.pre_vote(call)).await?
+                within(URGENT_TIMEOUT, client.pre_vote(call)).await?
             } else {
-                within(option.soft_ttl(), client.vote(call)).await?
+                within(URGENT_TIMEOUT, client.vote(call)).await?
             };
             rpc::vote_response_from_wire(&response).map_err(invalid)
         };
@@ -185,6 +205,12 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
+            if self.peers.is_silent() {
+                let silent = Status::unavailable(
+                    "this leader has lost its quorum, and waits for an election",
+                );
+                return Err(unreachable(&self.peer, &silent));
+            }
             if !self.heartbeats {
                 let opened = self.open_append_stream(input).await;
                 return opened.map_err(|status| unreachable(&self.peer, &status));
@@ -193,7 +219,7 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
                 return Ok(Box::pin(futures_util::stream::empty()) as StreamAppendStream<'s>);
             };
             let response = self
-                .heartbeat(&request, option.soft_ttl())
+                .heartbeat(&request, option.hard_ttl())
                 .await
                 .map_err(|status| unreachable(&self.peer, &status));
             Ok(Box::pin(futures_util::stream::once(ready(response))) as StreamAppendStream<'s>)
@@ -205,18 +231,18 @@ impl NetVote<TypeConfig> for PeerClient {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.request_vote(&request, false, &option).await
+        self.request_vote(&request, false).await
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         // An unreachable node doesn't grant a pre-vote, because an isolated node must not raise its term.
-        self.request_vote(&request, true, &option).await
+        self.request_vote(&request, true).await
     }
 }
 
@@ -245,13 +271,13 @@ impl NetTransferLeader<TypeConfig> for PeerClient {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let peer = &self.peer;
         let send = async {
             let mut client = peer.raft(Lane::Urgent)?;
             let call = peer.request(rpc::transfer_to_wire(&request))?;
-            within(option.soft_ttl(), client.transfer_leader(call)).await
+            within(URGENT_TIMEOUT, client.transfer_leader(call)).await
         };
         let response = send.await.map_err(|status| unreachable(peer, &status))?;
         if response.accepted {

@@ -2,16 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::cluster::cluster_client::ClusterClient;
 use peat_gateway_proto::cluster::raft_client::RaftClient;
 use tonic::transport::{Channel, Endpoint, Uri};
-use tonic::{Request, Status};
+use tonic::{Code, Request, Status};
 
-use super::connection::{PeerStream, TcpStream};
+use super::address::PeerAddress;
+use super::connection::{PeerStream, TcpStream, set_user_timeout};
 use super::tls::PeerCertificates;
 use super::{MESSAGE_BYTES_MAX, admission};
 use crate::identity::Identity;
@@ -22,6 +25,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A connection whose keepalive ping isn't acknowledged within this time is closed, and its calls fail.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same for a lane with bulk data, where a ping waits behind that data on a narrow link.
+const BULK_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(120);
+/// A connection is closed once TCP has had no acknowledgment for this long, so any progress counts as life.
+const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(5);
 /// HTTP/2 flow control window: the number of in-flight bytes that the receiver hasn't consumed yet.
 const WINDOW_BYTES: u32 = 4 << 20;
 
@@ -40,11 +47,27 @@ pub(crate) enum Lane {
 
 const LANES: usize = 4;
 
+impl Lane {
+    fn keepalive_timeout(self) -> Duration {
+        // Simulated sockets have no timeouts of their own.
+        #[cfg(test)]
+        if crate::simulation::active() {
+            return KEEPALIVE_TIMEOUT;
+        }
+        match self {
+            Lane::Urgent | Lane::Requests => KEEPALIVE_TIMEOUT,
+            Lane::Log | Lane::Snapshot => BULK_KEEPALIVE_TIMEOUT,
+        }
+    }
+}
+
 /// All nodes that this node has contacted.
 pub(crate) struct Peers {
     identity: Arc<Identity>,
     certificates: Option<Arc<PeerCertificates>>,
     known: Mutex<BTreeMap<u64, Arc<Peer>>>,
+    round_trip_ms: AtomicU64,
+    is_silent: AtomicBool,
 }
 
 impl Peers {
@@ -52,20 +75,44 @@ impl Peers {
         identity: Arc<Identity>,
         certificates: Option<Arc<PeerCertificates>>,
     ) -> Self {
-        Self { identity, certificates, known: Mutex::new(BTreeMap::new()) }
+        Self {
+            identity,
+            certificates,
+            known: Mutex::default(),
+            round_trip_ms: AtomicU64::new(0),
+            is_silent: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the round trip time to the farthest voter that responds, by which short timeouts are extended.
+    pub(crate) fn round_trip(&self) -> Duration {
+        Duration::from_millis(self.round_trip_ms.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn set_round_trip(&self, round_trip: Duration) {
+        self.round_trip_ms.store(round_trip.as_millis() as u64, Ordering::Relaxed);
+    }
+
+    /// Whether this node withholds heartbeats and appends. See `node::quorum_loss`.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.is_silent.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_silent(&self, is_silent: bool) {
+        self.is_silent.store(is_silent, Ordering::Relaxed);
     }
 
     /// Returns the channels to a node, creating new ones if its address has changed.
     pub(crate) fn peer(&self, node_id: u64, address: &str) -> Arc<Peer> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         match known.get(&node_id) {
-            Some(peer) if peer.address == address => peer.clone(),
+            Some(peer) if peer.address.as_str() == address => peer.clone(),
             _ => {
                 let peer = Arc::new(Peer {
                     identity: self.identity.clone(),
                     certificates: self.certificates.clone(),
                     node_id,
-                    address: address.to_owned(),
+                    address: PeerAddress::new(address),
                     channels: Default::default(),
                     foreign: admission::LogRateLimiter::default(),
                 });
@@ -83,7 +130,8 @@ impl Peers {
         &self,
         address: &str,
     ) -> Result<ClusterClient<Channel>, String> {
-        channel(address, self.certificates.clone()).map(cluster_client)
+        channel(&PeerAddress::new(address), Lane::Requests, self.certificates.clone())
+            .map(cluster_client)
     }
 }
 
@@ -92,8 +140,8 @@ pub(crate) struct Peer {
     identity: Arc<Identity>,
     certificates: Option<Arc<PeerCertificates>>,
     node_id: u64,
-    address: String,
-    channels: [OnceLock<Channel>; LANES],
+    address: PeerAddress,
+    channels: [Mutex<Option<Channel>>; LANES],
     foreign: admission::LogRateLimiter,
 }
 
@@ -110,7 +158,7 @@ impl Peer {
             let own = self.identity.cluster_id().map(hex::encode).unwrap_or_default();
             tracing::warn!(
                 node = format!("{:016x}", self.node_id),
-                address = self.address,
+                address = self.address.as_str(),
                 cluster = theirs,
                 own,
                 "the node at this address belongs to another cluster and rejects this node's calls; if \
@@ -156,15 +204,44 @@ impl Peer {
         connected.map(drop).map_err(|error| Status::unavailable(error.to_string()))
     }
 
+    /// Makes the cheapest call that there is, which also opens the lane.
+    ///
+    /// # Errors
+    /// The node can't be reached, or another node responds at its address.
+    pub(crate) async fn ping(&self, lane: Lane) -> Result<(), Status> {
+        let request = self.request(proto::PromisedRequest {})?;
+        match cluster_client(self.channel(lane)?).promised(request).await {
+            // An older build doesn't know the call, but it has responded.
+            Err(status) if status.code() != Code::Unimplemented => {
+                // An outdated result of a lookup may have led to another node, whose connections would last.
+                if admission::reached_node(&status).is_some()
+                    || admission::foreign_cluster(&status).is_some()
+                {
+                    self.channels.iter().for_each(|slot| drop(lock(slot).take()));
+                }
+                Err(status)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Makes the next call on a lane open a new connection.
+    pub(crate) fn reconnect(&self, lane: Lane) {
+        lock(&self.channels[lane as usize]).take();
+    }
+
     fn channel(&self, lane: Lane) -> Result<Channel, Status> {
-        let slot = &self.channels[lane as usize];
-        if let Some(open) = slot.get() {
+        let mut slot = lock(&self.channels[lane as usize]);
+        if let Some(open) = &*slot {
             return Ok(open.clone());
         }
-        let new =
-            channel(&self.address, self.certificates.clone()).map_err(Status::invalid_argument)?;
-        Ok(slot.get_or_init(|| new).clone())
+        let new = channel(&self.address, lane, self.certificates.clone());
+        Ok(slot.insert(new.map_err(Status::invalid_argument)?).clone())
     }
+}
+
+fn lock(slot: &Mutex<Option<Channel>>) -> std::sync::MutexGuard<'_, Option<Channel>> {
+    slot.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn cluster_client(channel: Channel) -> ClusterClient<Channel> {
@@ -175,18 +252,23 @@ fn cluster_client(channel: Channel) -> ClusterClient<Channel> {
 
 /// Creates a channel that resolves its address on every connect, so that a node can move, and that uses the
 /// certificates that are current at that time.
-fn channel(address: &str, certificates: Option<Arc<PeerCertificates>>) -> Result<Channel, String> {
+fn channel(
+    address: &PeerAddress,
+    lane: Lane,
+    certificates: Option<Arc<PeerCertificates>>,
+) -> Result<Channel, String> {
+    let text = address.as_str();
     // The scheme is always `http`, because the connector handles TLS below the channel.
-    let endpoint = Endpoint::from_shared(format!("http://{address}"))
+    let endpoint = Endpoint::from_shared(format!("http://{text}"))
         .map_err(|error| {
-            format!("could not use the peer address '{address}': {error}; it must be host:port")
+            format!("could not use the peer address '{text}': {error}; it must be host:port")
         })?
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
-        .keep_alive_timeout(KEEPALIVE_TIMEOUT)
+        .keep_alive_timeout(lane.keepalive_timeout())
         .keep_alive_while_idle(true)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES);
-    let address: Arc<str> = address.into();
+    let address = address.clone();
     let connector = tower::service_fn(move |_: Uri| {
         let (address, certificates) = (address.clone(), certificates.clone());
         async move { connect(&address, certificates).await.map(TokioIo::new) }
@@ -197,26 +279,38 @@ fn channel(address: &str, certificates: Option<Arc<PeerCertificates>>) -> Result
 /// Connects to a node. Its certificate must match the DNS name by which the node was discovered, or
 /// else the host of `address`.
 pub(super) async fn connect(
-    address: &str,
+    address: &PeerAddress,
     certificates: Option<Arc<PeerCertificates>>,
 ) -> io::Result<PeerStream> {
     let Some(certificates) = certificates else {
         return open(address).await.map(PeerStream::Plain);
     };
     let mut tls_stream = None;
-    if let Some(name) = certificates.name_of(address) {
+    if let Some(name) = certificates.name_of(address.as_str()) {
         tls_stream = certificates.connect(&name, open(address).await?).await.ok();
     }
     let stream = match tls_stream {
         Some(stream) => stream,
-        None => certificates.connect(address, open(address).await?).await?,
+        None => certificates.connect(address.as_str(), open(address).await?).await?,
     };
     Ok(PeerStream::Tls(Box::new(stream.into())))
 }
 
-async fn open(address: &str) -> io::Result<TcpStream> {
-    let connecting = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address));
-    let stream = connecting.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
+async fn open(address: &PeerAddress) -> io::Result<TcpStream> {
+    let candidates = address.resolve().await?;
+    let connecting = async {
+        let mut connected = Err(io::ErrorKind::AddrNotAvailable.into());
+        for candidate in &candidates {
+            connected = TcpStream::connect(candidate.as_str()).await;
+            if connected.is_ok() {
+                break;
+            }
+        }
+        connected
+    };
+    let connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
+    let stream = connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
+    set_user_timeout(&stream, UNACKNOWLEDGED_TIMEOUT)?;
     stream.set_nodelay(true)?;
     Ok(stream)
 }

@@ -1,160 +1,201 @@
-//! Snapshot transfer between nodes: a start message, then the file in chunks.
+//! Sends a snapshot to another node, one compressed part at a time.
 //!
-//! The receiver writes a temporary file, verifies it, and loads the rows alongside the current state.
-//! Only then is the snapshot passed to Raft. An interrupted transfer leaves nothing behind and
-//! restarts from the beginning.
+//! ```text
+//!  sender    ── where are you? ──►   ── rows after key K ──►   ── the last rows ──►
+//!  receiver  ◄──── at key K ──────   ◄───── at key L ───────   ◄──── installed ────
+//! ```
+//!
+//! Each response says where to continue, so an interrupted transfer resumes. A part is sized to take a fraction of a
+//! second, so that heartbeats don't queue behind it on a narrow link. `node::snapshot_receiver` is the other side.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::io::{self, Read, Write};
 use std::time::Duration;
 
-use futures_util::{Stream, StreamExt};
-use openraft::Snapshot;
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
 use openraft::raft::SnapshotResponse;
 use openraft::type_config::alias::SnapshotOf;
 use peat_gateway_proto::cluster as proto;
-use peat_gateway_proto::cluster::snapshot_chunk::Part;
-use tonic::{Response, Status, Streaming};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Code, Status};
 
 use super::peers::{Lane, Peer};
+use super::snapshot_file;
+use crate::causes::chain;
 use crate::raft::{TypeConfig, Vote};
-use crate::store::{IncomingSnapshot, Machine, SnapshotData, SnapshotFile, Store};
-use crate::wire::rpc;
+use crate::store::{OutgoingSnapshot, SnapshotData};
 use crate::wire::stored::{vote_from_stored, vote_to_stored};
 
-/// Number of file bytes per message.
-const CHUNK_BYTES: usize = 256 << 10;
+/// The bounds of a part's uncompressed size. Its last row may exceed them.
+const PART_BYTES: (usize, usize) = (32 << 10, 4 << 20);
+/// Maximum size of a part once it is decompressed.
+const DECOMPRESSED_BYTES_MAX: u64 = 64 << 20;
+/// How long a part should take, besides a round trip.
+const PART_TIME: Duration = Duration::from_millis(200);
+/// Delay before an interrupted transfer resumes.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// Number of part timeouts for which a transfer may make no progress. It then starts again with a newer snapshot, because
+/// its view keeps deleted rows on the disk.
+const STALLED_TIMEOUTS_MAX: u32 = 5;
 
-/// Sends a snapshot and waits until the other node has installed it, however long its disk takes.
+/// Sends a snapshot and waits until the other node has installed it.
 ///
 /// # Errors
-/// The node is unreachable or rejected the snapshot, the file can't be read, or the transfer made
-/// no progress for `stall`.
+/// The node is unreachable, has rejected the snapshot or has lost what it received, or the rows can't be read.
 pub(crate) async fn send(
     peer: &Peer,
     vote: &Vote,
     snapshot: SnapshotOf<TypeConfig, SnapshotData>,
-    stall: Duration,
+    part_timeout: Duration,
 ) -> Result<SnapshotResponse<TypeConfig>, Status> {
-    // Connect first. Otherwise each retry for a node that is down would write the whole state to a
-    // file and delay log purging.
+    let SnapshotData::Held(snapshot) = snapshot.snapshot else {
+        return Err(Status::internal("a snapshot that was received can't be sent"));
+    };
+    let part = proto::SnapshotPart {
+        vote: Some(vote_to_stored(vote)),
+        header: Some(snapshot.header().map_err(internal)?),
+        ..proto::SnapshotPart::default()
+    };
+    // Each retry for a node that is down would otherwise delay log purging.
     peer.check_reachable().await?;
-    let _kept_log = snapshot.snapshot.keep_log();
-    let file = snapshot.snapshot.into_file().await;
-    let file = file.map_err(|error| Status::internal(error.to_string()))?;
-    let sent_bytes = Arc::new(AtomicU64::new(0));
-    let start = proto::SnapshotChunk {
-        part: Some(Part::Start(proto::SnapshotStart {
-            vote: Some(vote_to_stored(vote)),
-            header: Some(file.header().clone()),
-            size: file.bytes(),
-        })),
+    let (_kept_log, began) = (snapshot.keep_log(), Instant::now());
+    let mut transfer = Transfer {
+        peer,
+        snapshot,
+        part,
+        part_timeout,
+        part_bytes: PART_BYTES.0,
+        fastest: Duration::MAX,
     };
-    let all_bytes = file.bytes();
-    tracing::info!(node = peer.node_id(), bytes = all_bytes, "sending a snapshot");
-    let first = futures_util::stream::once(std::future::ready(start));
-    let messages = first.chain(chunks(file, sent_bytes.clone()));
-    let mut client = peer.raft(Lane::Snapshot)?;
-    let call = client.install_snapshot(peer.request(messages)?);
-    let mut call = std::pin::pin!(call);
-    let mut seen_bytes = 0;
-    let response = loop {
-        match tokio::time::timeout(stall, &mut call).await {
-            Ok(response) => break response.map(Response::into_inner)?,
-            Err(_) => {
-                let now_bytes = sent_bytes.load(Ordering::Relaxed);
-                // A receiver that has all bytes is busy loading them. If the receiver dies, the
-                // connection's keepalive ends the wait.
-                if now_bytes == seen_bytes && now_bytes < all_bytes {
-                    return Err(Status::deadline_exceeded("a snapshot transfer has stalled"));
-                }
-                seen_bytes = now_bytes;
-            }
+    let response = match transfer.call(transfer.part.clone()).await {
+        Err(status) if status.code() == Code::Unimplemented => {
+            return snapshot_file::send(peer, vote, transfer.snapshot, part_timeout).await;
         }
+        Err(status) if status.code() == Code::DeadlineExceeded => {
+            proto::SnapshotPartResponse::default()
+        }
+        response => response?,
     };
-    let vote = rpc::required_vote(response.vote.as_ref());
-    vote.map(SnapshotResponse::new).map_err(|error| Status::internal(error.to_string()))
+    let vote = transfer.run(response).await?;
+    tracing::info!(node = peer.node_id(), seconds = began.elapsed().as_secs(), "sent a snapshot");
+    Ok(SnapshotResponse::new(vote))
 }
 
-/// Streams the file in chunks. A read error ends the stream early, and the receiver rejects the
-/// truncated file.
-fn chunks(
-    file: SnapshotFile,
-    sent_bytes: Arc<AtomicU64>,
-) -> impl Stream<Item = proto::SnapshotChunk> + Send + 'static {
-    futures_util::stream::unfold((file, 0), move |(file, offset)| {
-        let sent_bytes = sent_bytes.clone();
-        async move {
-            match file.read_chunk(offset, CHUNK_BYTES).await {
-                Ok(data) if data.is_empty() => None,
-                Ok(data) => {
-                    let next = offset + data.len() as u64;
-                    sent_bytes.store(next, Ordering::Relaxed);
-                    Some((proto::SnapshotChunk { part: Some(Part::Data(data)) }, (file, next)))
-                }
-                Err(error) => {
-                    tracing::error!(%error, "could not read a snapshot to send it");
-                    None
-                }
-            }
-        }
-    })
+struct Transfer<'p> {
+    peer: &'p Peer,
+    snapshot: OutgoingSnapshot,
+    /// What all parts have in common, and the receiver's last key.
+    part: proto::SnapshotPart,
+    part_timeout: Duration,
+    part_bytes: usize,
+    /// The shortest time that a part has taken, which is about a round trip.
+    fastest: Duration,
 }
 
-/// Receives a snapshot and passes it to Raft.
-///
-/// # Errors
-/// The snapshot is corrupt, incomplete or from another cluster. The state is unchanged.
-pub(crate) async fn receive(
-    raft: &openraft::Raft<TypeConfig, Machine>,
-    store: &Store,
-    mut chunks: Streaming<proto::SnapshotChunk>,
-) -> Result<proto::SnapshotResponse, Status> {
-    let first = chunks.next().await.transpose()?.and_then(|chunk| chunk.part);
-    let Some(Part::Start(start)) = first else {
-        return Err(Status::invalid_argument("a snapshot must begin with a start message"));
-    };
-    let vote = start.vote.as_ref().map(vote_from_stored);
-    let vote = vote.ok_or_else(|| Status::invalid_argument("the start message has no vote"))?;
-    let mut incoming = blocking({
-        let store = store.clone();
-        move || store.receive_snapshot().map_err(failed)
-    })
-    .await?;
-    let mut received_bytes = 0;
-    while let Some(chunk) = chunks.next().await.transpose()? {
-        let Some(Part::Data(data)) = chunk.part else {
-            return Err(Status::invalid_argument("a snapshot must have only one start message"));
+impl Transfer<'_> {
+    /// Continues from a response until the receiver returns its vote.
+    async fn run(&mut self, mut response: proto::SnapshotPartResponse) -> Result<Vote, Status> {
+        if response.vote.is_none() {
+            let snapshot = self.snapshot.clone();
+            self.part.total_bytes = blocking(move || snapshot.measure().map_err(internal)).await?;
+            tracing::info!(
+                node = self.peer.node_id(),
+                bytes = self.part.total_bytes,
+                "sending a snapshot"
+            );
+        }
+        loop {
+            if let Some(vote) = &response.vote {
+                return Ok(vote_from_stored(vote));
+            }
+            if response.last_key.is_empty() && !self.part.after_key.is_empty() {
+                return Err(Status::aborted(
+                    "the node has lost the part of the snapshot that it had received",
+                ));
+            }
+            self.part.after_key = response.last_key;
+            response = self.send_next().await?;
+        }
+    }
+
+    /// Sends the rows after the receiver's last key, and retries while the connection is interrupted.
+    async fn send_next(&mut self) -> Result<proto::SnapshotPartResponse, Status> {
+        let give_up_at = Instant::now() + self.part_timeout * STALLED_TIMEOUTS_MAX;
+        loop {
+            let (snapshot, mut part, bytes) =
+                (self.snapshot.clone(), self.part.clone(), self.part_bytes);
+            let part = blocking(move || {
+                let rows = snapshot.rows_after(&part.after_key, bytes).map_err(internal)?;
+                (part.rows, part.is_last) =
+                    (compress(&rows.encoded).map_err(internal)?, rows.is_last);
+                Ok(part)
+            });
+            let (part, began) = (part.await?, Instant::now());
+            let result = self.call(part).await;
+            let elapsed = began.elapsed();
+            if result.is_ok() {
+                self.fastest = self.fastest.min(elapsed);
+            }
+            let wanted = PART_TIME + self.fastest.min(elapsed);
+            let next_bytes = match &result {
+                Ok(_) if elapsed < wanted => bytes + bytes / 2,
+                Ok(_) if elapsed < wanted * 2 => bytes,
+                _ => bytes / 2,
+            };
+            self.part_bytes = next_bytes.clamp(PART_BYTES.0, PART_BYTES.1);
+            match result {
+                Err(status) if !is_rejection(&status) && Instant::now() < give_up_at => {
+                    tracing::debug!(node = self.peer.node_id(), %status, "a snapshot transfer was interrupted; resuming");
+                    sleep(RETRY_DELAY).await;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn call(&self, part: proto::SnapshotPart) -> Result<proto::SnapshotPartResponse, Status> {
+        let (mut client, call) = (self.peer.raft(Lane::Snapshot)?, self.peer.request(part)?);
+        let Ok(response) = timeout(self.part_timeout, client.send_snapshot_part(call)).await else {
+            self.peer.reconnect(Lane::Snapshot);
+            return Err(Status::deadline_exceeded("a snapshot transfer has stalled"));
         };
-        received_bytes += data.len() as u64;
-        incoming = blocking(move || write(incoming, &data)).await?;
+        response.map(tonic::Response::into_inner)
     }
-    if received_bytes != start.size {
-        return Err(Status::data_loss(format!(
-            "the snapshot is {} bytes, but {received_bytes} were received",
-            start.size
-        )));
-    }
-    let data = incoming.finish().await.map_err(failed)?;
-    let meta = data.meta().map_err(failed)?;
-    tracing::info!(bytes = received_bytes, "received a snapshot");
-    let installed = raft.install_full_snapshot(vote, Snapshot { meta, snapshot: data }).await;
-    let response = installed.map_err(|error| Status::unavailable(error.to_string()))?;
-    Ok(proto::SnapshotResponse { vote: Some(vote_to_stored(&response.vote)) })
 }
 
-fn write(mut incoming: IncomingSnapshot, data: &[u8]) -> Result<IncomingSnapshot, Status> {
-    incoming.write(data).map(|()| incoming).map_err(failed)
+/// Whether the receiver has responded, so that sending the same rows again wouldn't help.
+fn is_rejection(status: &Status) -> bool {
+    matches!(
+        status.code(),
+        Code::FailedPrecondition
+            | Code::InvalidArgument
+            | Code::PermissionDenied
+            | Code::Unimplemented
+    )
+}
+
+fn compress(rows: &[u8]) -> io::Result<Bytes> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::new(2));
+    encoder.write_all(rows)?;
+    encoder.finish().map(Bytes::from)
+}
+
+/// Returns a part's rows. Rows beyond the limit are cut off, which their checks then detect.
+pub(crate) fn decompress(part: &[u8]) -> io::Result<Vec<u8>> {
+    let mut rows = Vec::new();
+    GzDecoder::new(part).take(DECOMPRESSED_BYTES_MAX).read_to_end(&mut rows)?;
+    Ok(rows)
 }
 
 /// Runs disk I/O on a blocking thread.
-async fn blocking<T: Send + 'static>(
+pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Status> + Send + 'static,
 ) -> Result<T, Status> {
-    let done = crate::blocking::blocking(work).await;
-    done.map_err(|error| Status::internal(error.to_string())).and_then(|result| result)
+    crate::blocking::blocking(work).await.map_err(internal)?
 }
 
-fn failed(error: impl std::fmt::Display) -> Status {
-    Status::failed_precondition(format!("could not receive the snapshot: {error}"))
+pub(crate) fn internal(error: impl std::error::Error + 'static) -> Status {
+    Status::internal(chain(&error))
 }

@@ -412,7 +412,8 @@ mod tests {
             });
             let name = discovered_as.map(|name| (address.clone(), format!("{name}:7000")));
             node.set_discovered_names(name.into_iter().collect());
-            let connected = connect(&address, Some(node)).await;
+            let connected =
+                connect(&crate::transport::address::PeerAddress::new(&address), Some(node)).await;
             assert_eq!(
                 connected.is_ok(),
                 accepted,

@@ -1,6 +1,7 @@
 //! Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 
 pub use crate::command::formation_settings::ChangeFormationSettings;
+pub use crate::command::maintenance::{ChangeClock, ClockJump, ContinueDeletion};
 pub use crate::description::{
     Approval, Audit, AuditName, Change, Description, Effect, OPERATION_DETAIL, Operation,
     Permission, Proposer, RESOURCE_NAME_DETAIL, Request, Target, audit_name, describe, quoted,
@@ -8,6 +9,8 @@ pub use crate::description::{
 };
 pub use crate::keys::kinds::row_kind;
 pub use crate::query::formation_settings::formation_settings;
+pub use crate::query::maintenance::{clock_jump, deleting_organizations, is_being_deleted};
+pub use crate::record::pending_deletion::PendingDeletion;
 pub use crate::record::presence::PRESENCE_ACTOR;
 pub use crate::record::response::{with_response, without_response};
 
@@ -20,3 +23,17 @@ pub const DESCRIPTIONS_FROM: u16 = 10;
 pub const FORMATION_SETTINGS_FROM: u16 = 10;
 /// The cluster version since which a notified problem has a link, and says how it ended.
 pub const PROBLEM_ENDINGS_FROM: u16 = 10;
+
+/// The cluster version since which a large deletion frees its rows in steps.
+pub const DELETION_STEPS_FROM: u16 = 10;
+
+/// The cluster version since which a jump of the clock is recorded, and can be undone.
+pub const CLOCK_JUMPS_FROM: u16 = 10;
+
+/// The code of a rejection because a deletion is still in progress.
+pub const DELETION_IN_PROGRESS: &str = crate::outcome::code::DELETION_IN_PROGRESS;
+
+/// Returns the size of the rows that were deleted in an overlay together with their organization or formation.
+pub fn released_bytes(overlay: &crate::apply::Overlay<'_>) -> u64 {
+    overlay.released_bytes
+}

@@ -137,8 +137,8 @@ impl From<Rejection> for Outcome {
 /// The stable codes of all rejections. Scripts depend on them, so a code is never renamed.
 pub mod code {
     macro_rules! codes {
-        ($($(#[$doc:meta])* $name:ident = $text:literal;)*) => {
-            $($(#[$doc])* pub const $name: &str = $text;)*
+        ($($(#[$doc:meta])* $name:ident $(in $scope:tt)? = $text:literal;)*) => {
+            $($(#[$doc])* pub $(($scope))? const $name: &str = $text;)*
 
             /// All codes in alphabetical order.
             pub const ALL: &[&str] = &[$($name,)*];
@@ -158,8 +158,12 @@ pub mod code {
         CERTIFICATE_REVOKED = "certificate_revoked";
         /// The clock of a certificate's signer is ahead of the cluster's.
         CLOCK_AHEAD = "clock_ahead";
+        /// The cluster's clock isn't in the state that the request assumes.
+        CLOCK_CONFLICT in crate = "clock_conflict";
         /// The sink has reached its limit of dead letters.
         DEAD_LETTERS_FULL = "dead_letters_full";
+        /// The rows of a deleted organization or formation with this ID are still being removed.
+        DELETION_IN_PROGRESS in crate = "deletion_in_progress";
         /// The document has a tombstone.
         DOCUMENT_DELETED = "document_deleted";
         /// There is no such document.

@@ -2,7 +2,9 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::{ClusterView, ReleaseEffect, SettingsPatch, SettingsView};
+use peat_gateway_control::internal::change_clock;
 use peat_gateway_state::command::UpdateSettings;
+use peat_gateway_state::internal::ChangeClock;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -15,6 +17,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(get_cluster))
         .routes(routes!(preview_release, release_cluster))
+        .routes(routes!(confirm_clock))
+        .routes(routes!(reset_clock))
         .routes(routes!(get_settings, update_settings))
 }
 
@@ -28,6 +32,23 @@ async fn get_cluster(
     let index = reply.value.membership.index;
     let restored = api.service.restore.get(&request.call).await?;
     Ok(ApiResponse::of(reply, |status| cluster_view(status, restored)).tagged(index))
+}
+
+/// Confirms that the time is right after the alarm `clock_jumped`. Data is deleted by its age again.
+#[utoipa::path(post, path = "/cluster/clock/confirm", tag = "cluster", responses((status = 204)))]
+async fn confirm_clock(State(api): State<Api>, request: WriteRequest<Empty>) -> HandlerResult<()> {
+    Ok(ApiResponse::no_content(
+        change_clock(&api.service.settings, &request.call, ChangeClock::Confirm).await?,
+    ))
+}
+
+/// Sets the cluster's clock back to the leader's after the alarm `clock_ahead`. No credential that was revoked, used up or
+/// expired before the jump becomes valid again.
+#[utoipa::path(post, path = "/cluster/clock/reset", tag = "cluster", responses((status = 204)))]
+async fn reset_clock(State(api): State<Api>, request: WriteRequest<Empty>) -> HandlerResult<()> {
+    Ok(ApiResponse::no_content(
+        change_clock(&api.service.settings, &request.call, ChangeClock::Reset).await?,
+    ))
 }
 
 /// Lists what releasing a restored cluster does to each sink's destination. Empty unless the cluster is held.

@@ -63,7 +63,7 @@ impl Collector for StorageMetrics {
         let mut families: Vec<_> =
             FAMILIES.iter().flat_map(|(metric, read)| metric.sample(read(&health))).collect();
         let alarms = catalog::ALARM.gauge_vec();
-        for code in AlarmCode::ALL.iter().map(|code| code.name()) {
+        for code in peat_gateway_cluster::internal::alarm_names() {
             alarms.with_label_values(&[code]).set(is_raised(&health, code));
         }
         families.extend(alarms.collect());

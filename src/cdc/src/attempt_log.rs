@@ -153,6 +153,7 @@ impl AttemptLog {
         self.report_warnings(journal).await?;
         // If the halt fails to commit, it is requested again for as long as its cause persists.
         match halt {
+            Some(HaltCause::Failing) if journal.has_clock_jumped() => Ok(()),
             Some(cause) => halt_sink(journal, &self.sink, cause).await,
             None => Ok(()),
         }

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use peat_gateway_host::internal::{Charged, DeliveryMemory, Turn};
 use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{JournalEvent, Sink};
@@ -24,6 +25,8 @@ use super::sinks::Delivery;
 
 /// Number of batches to read ahead of the worker before reading pauses.
 pub(crate) const BATCHES_AHEAD: usize = 1;
+/// An event of this size makes its feed wait for memory before it reads the next batch.
+const LARGE_EVENT_BYTES_MIN: usize = 1 << 20;
 /// The journal is read again after this long without a notification, or after a failed read.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -38,6 +41,28 @@ pub(crate) struct Batch {
     pub(crate) lacks_images: bool,
     /// Set if the events are a backfill's snapshots. Signals that all of them are delivered or dead-lettered.
     pub(crate) backfilled: Option<oneshot::Sender<()>>,
+}
+
+/// A batch, and its charge to the memory budget.
+pub(crate) type ChargedBatch = (Batch, Option<Box<dyn Charged>>);
+
+/// Charges a feed's batches, and makes it wait for memory while its events are large.
+struct Meter<'m> {
+    memory: Option<&'m dyn DeliveryMemory>,
+    has_large_events: bool,
+}
+
+impl Meter<'_> {
+    async fn admit(&self) -> Turn {
+        self.memory.filter(|_| self.has_large_events)?.admit().await
+    }
+
+    fn charge(&mut self, batch: Batch) -> ChargedBatch {
+        let sizes = || batch.deliveries.iter().map(|delivery| delivery.body.len());
+        self.has_large_events = sizes().any(|bytes| bytes >= LARGE_EVENT_BYTES_MIN);
+        let charge = self.memory.map(|memory| memory.charge(sizes().sum()));
+        (batch, charge)
+    }
 }
 
 /// Selects and encodes the events that a feed reads.
@@ -64,13 +89,17 @@ pub(crate) async fn run<J: Journal>(
     source: Arc<Source>,
     mut contents: Option<Contents>,
     mut after: u64,
-    batches: mpsc::Sender<Batch>,
+    batches: mpsc::Sender<ChargedBatch>,
 ) {
     let (mut changes, mut replay) = (journal.changes(), None);
     let mut backfills = Backfills::default();
+    let mut meter = Meter { memory: journal.memory(), has_large_events: false };
     loop {
         if let Some(contents) = contents.take() {
-            let Some(through) = catch_up(&source, contents, after, &batches).await else { return };
+            let Some(through) = catch_up(&source, contents, after, (&batches, &mut meter)).await
+            else {
+                return;
+            };
             (after, replay) = (through, None);
             // A chunk that was read earlier would now follow newer snapshots.
             if backfills.due_at().is_some() {
@@ -79,6 +108,7 @@ pub(crate) async fn run<J: Journal>(
         }
         // Reserve a slot first, so that a batch can be sent as soon as it is read.
         let Ok(slot) = batches.reserve().await else { return };
+        let turn = meter.admit().await;
         // Sample the counter before reading, so that a row written during the read wakes the wait below.
         let seen = changes.borrow_and_update().journal;
         backfills.advance(&journal, &source).await;
@@ -88,7 +118,8 @@ pub(crate) async fn run<J: Journal>(
             Ok(Some(batch)) => {
                 after = batch.through;
                 let lacks_images = batch.lacks_images;
-                slot.send(batch);
+                slot.send(meter.charge(batch));
+                drop(turn);
                 if lacks_images {
                     contents =
                         Some(switch_to_contents(journal.as_ref(), &source.sink, after).await);
@@ -97,7 +128,7 @@ pub(crate) async fn run<J: Journal>(
             }
             Ok(None) => {
                 if let Some(batch) = backfills.take_batch(after) {
-                    slot.send(batch);
+                    slot.send(meter.charge(batch));
                     continue;
                 }
             }
@@ -105,7 +136,7 @@ pub(crate) async fn run<J: Journal>(
                 tracing::error!(org = %source.sink.org_id, after, %reason, "failed to read the journal");
             }
         }
-        drop(slot);
+        drop((slot, turn));
         tokio::select! {
             () = batches.closed() => return,
             () = backfills.settled() => {}
@@ -154,10 +185,11 @@ async fn catch_up(
     source: &Arc<Source>,
     mut contents: Contents,
     mut after: u64,
-    batches: &mpsc::Sender<Batch>,
+    (batches, meter): (&mpsc::Sender<ChargedBatch>, &mut Meter<'_>),
 ) -> Option<u64> {
     while after < contents.through {
         let slot = batches.reserve().await.ok()?;
+        let turn = meter.admit().await;
         let encoding = Arc::clone(source);
         let batch;
         (batch, contents) = tokio::task::spawn_blocking(move || {
@@ -168,9 +200,10 @@ async fn catch_up(
         match batch {
             Ok(batch) => {
                 after = batch.through;
-                slot.send(batch);
+                slot.send(meter.charge(batch));
             }
             Err(error) => {
+                drop(turn);
                 tracing::error!(org = %source.sink.org_id, after, %error, "failed to read documents for a sink");
                 tokio::time::sleep(RECHECK_INTERVAL).await;
             }

@@ -74,6 +74,11 @@ impl Lanes {
         }
     }
 
+    /// Returns the size of all events.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Whether there is room for an event of this size.
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
         self.events == 0

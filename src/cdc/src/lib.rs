@@ -51,6 +51,7 @@ mod decoder;
 mod encoder;
 mod feed;
 mod gate;
+pub mod internal;
 mod journal;
 mod lanes;
 mod lineage;
@@ -77,6 +78,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peat_gateway_host::internal::DeliveryMemory;
 use peat_gateway_leader::LeaderWork;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -89,9 +91,18 @@ pub use sinks::file::retention::expire_files;
 ///
 /// Only one call may be active per process, because it unregisters its metrics when it returns.
 pub async fn run(work: LeaderWork, settings: sinks::NodeSettings, registry: prometheus::Registry) {
+    deliver(work, settings, registry, None).await;
+}
+
+async fn deliver(
+    work: LeaderWork,
+    settings: sinks::NodeSettings,
+    registry: prometheus::Registry,
+    memory: Option<Arc<dyn DeliveryMemory>>,
+) {
     let shutdown = work.shutdown.clone();
     let metrics = metrics::Registered::new(registry);
-    let journal = Arc::new(journal::ReplicatedJournal::new(work.clone()));
+    let journal = Arc::new(journal::ReplicatedJournal::new(work.clone()).within(memory));
     let gates = Arc::new(gate::Gates::default());
     let verifying = verify::run(work, Arc::clone(&journal), settings.clone(), Arc::clone(&gates));
     let _verifying = AbortOnDropHandle::new(tokio::spawn(verifying));

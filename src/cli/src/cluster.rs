@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::fields::{columns, field};
 use super::output::{Column, Format};
 use super::{
-    Connection, Context, Exit, Failure, amount, output, recover, release, upgrade, vitals,
+    Connection, Context, Exit, Failure, amount, clock, output, recover, release, upgrade, vitals,
 };
 
 /// The field that `status` adds to a node whose `/health` has problems.
@@ -51,6 +51,9 @@ enum Verb {
     },
     /// Start delivery and mesh observation on a restored cluster; `cluster status` lists what the backup may be missing
     Release(release::Arguments),
+    /// Resolve a jump of the clock, after the alarm `clock_jumped` or `clock_ahead`
+    #[command(subcommand)]
+    Clock(clock::Verb),
     /// Show the cluster-wide settings, or change the specified ones
     Settings(upgrade::Changes),
     /// Bootstrap a cluster from a waiting node's configuration (PEAT_BOOTSTRAP=wait)
@@ -177,6 +180,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Settings(changes) => return upgrade::settings(&context, changes).await,
         Verb::Release(arguments) => return release::run(&context, arguments).await,
+        Verb::Clock(verb) => return clock::run(&context, verb).await,
         Verb::Init => return context.execute(requests::init_cluster()).await,
         Verb::Join { addresses } => {
             return context.execute(requests::join_cluster(&JoinRequest { addresses })).await;

@@ -11,6 +11,7 @@ mod access;
 mod amount;
 mod audit;
 mod certificate;
+mod clock;
 mod cluster;
 mod compat;
 mod completeness;

@@ -134,6 +134,8 @@ operations! {
     promote_member(node_id): POST "/cluster/members/{node_id}/promote" body Promotion => MembershipChangedView;
     preview_release(): GET "/cluster/release" => Vec<ReleaseEffect>;
     release_cluster(): POST "/cluster/release" => ();
+    confirm_clock(): POST "/cluster/clock/confirm" => ();
+    reset_clock(): POST "/cluster/clock/reset" => ();
     get_settings(): GET "/cluster/settings" => SettingsView;
     update_settings(): PATCH "/cluster/settings" body SettingsPatch => SettingsView;
     get_snapshot(): GET "/cluster/snapshot" => Stream;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_cluster::internal::retention_time;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{ContinueErasure, Extension, TrimAudit};
 use peat_gateway_state::ids::OrgId;
@@ -73,11 +73,12 @@ async fn step(
 
 /// Returns the number of a chain's last removed entry, and how many more may be removed.
 async fn removable(work: &LeaderWork, chain: Option<OrgId>) -> Result<(u64, u64), Failure> {
+    let now = retention_time(&work.handle);
     let read = work.read(move |view| {
         let floor = query::audit_floor(view, chain.as_ref())?.number;
         Ok((
             floor,
-            query::removable_audit(view, chain.as_ref(), unix_ms())?.map_or(0, |last| last - floor),
+            query::removable_audit(view, chain.as_ref(), now)?.map_or(0, |last| last - floor),
         ))
     });
     Ok(read.await?)

@@ -4,6 +4,8 @@ pub use peat_gateway_service::internal::NeededApproval;
 
 pub use crate::audit::filter::{Filter as AuditFilter, Searches as AuditSearches};
 pub use crate::audit::forwarding_update::update as update_audit_forwarding;
+pub use crate::clock::change_clock;
+pub use crate::deletions::finish_deletions;
 pub use crate::formations::settings::{
     get as formation_settings, update as update_formation_settings,
 };

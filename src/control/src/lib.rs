@@ -23,8 +23,10 @@
 
 pub mod audit;
 pub mod cleanup;
+mod clock;
 mod compat;
 pub mod completeness;
+mod deletions;
 pub mod devices;
 pub mod disconnections;
 pub mod documents;

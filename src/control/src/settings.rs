@@ -11,7 +11,7 @@ use super::{Call, Error, Kind, Reply, Snapshot};
 /// Reads and updates the cluster settings.
 #[derive(Clone)]
 pub struct ReplicatedSettings {
-    store: Store,
+    pub(crate) store: Store,
 }
 
 impl ReplicatedSettings {

@@ -21,6 +21,7 @@ mod metrics;
 mod open_files;
 mod peer_queries;
 mod process_metrics;
+mod reachability;
 mod reload;
 mod stop;
 mod watch;
@@ -175,8 +176,16 @@ where
     let tiles = (config.gateway.ui_tile_url.as_deref(), config.gateway.ui_tile_credit.as_deref());
     let server = api::Server::new(service.clone(), api_settings.clone(), http_shutdown.clone())
         .with_map_tiles(tiles.0, tiles.1);
-    let _peer_query_handler =
-        peer_queries::start(&config, &handle, (&server, &api_settings), &backups, &observer);
+    let prober =
+        reachability::Prober::new(handle.clone(), sink_settings(&config), config.mesh.bind.ip());
+    let _peer_query_handler = peer_queries::start(
+        &config,
+        &handle,
+        (&server, &api_settings),
+        &backups,
+        &observer,
+        &prober,
+    );
     background.spawn(service.formations.bound_ports().clone().follow());
     background.spawn(service.flow.clone().run_sampler());
     let stop_flow_history = CancellationToken::new();
@@ -210,6 +219,7 @@ where
         sink_settings.file_sink_root.clone(),
     ));
     let providers = service.providers.clone();
+    let memory = std::sync::Arc::new(observer.metrics.memory.clone());
     let leadership = Leadership {
         handle: handle.clone(),
         keyring: keyring.clone(),
@@ -217,14 +227,25 @@ where
             // If either the observer or delivery exits, stop the other too, so that both are restarted.
             let stop = work.shutdown.clone();
             let held = (work.handle.clone(), held_problems.clone(), work.shutdown.clone());
+            let reachability = Box::pin(reachability::run(
+                work.handle.clone(),
+                prober.clone(),
+                observer.peers.clone(),
+            ));
             let observer = observer::run(work.clone(), observer.clone());
-            let delivery = cdc::run(work.clone(), sink_settings.clone(), sink_registry.clone());
+            let delivery = cdc::internal::run_within(
+                work.clone(),
+                sink_settings.clone(),
+                sink_registry.clone(),
+                memory.clone(),
+            );
             let outside = async move {
                 let (handle, problems, shutdown) = held;
                 if held::released(&handle, &problems, &shutdown).await {
                     tokio::join!(
                         observer.inspect(|()| stop.cancel()),
                         delivery.inspect(|()| stop.cancel()),
+                        stop.run_until_cancelled(reachability),
                     );
                 }
             };

@@ -1,4 +1,5 @@
-//! Handles peer queries about this node's vitals, problems, backups, diagnostics, CRLs and observed formations.
+//! Handles peer queries about this node's vitals, problems, backups, diagnostics, CRLs, observed formations and
+//! what it can reach.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,6 +18,8 @@ use peat_gateway_control::vitals::{MemberQuery, Vitals};
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_observer::{Gaps, Observer, Peers};
 
+use super::reachability::Prober;
+
 /// Maximum size of the metrics in diagnostics, which must fit in a peer message. Larger metrics are omitted.
 const METRICS_BYTES_MAX: usize = 4 << 20;
 
@@ -33,6 +36,7 @@ struct LocalQueryHandler {
     peers: Peers,
     ports: BoundPorts,
     providers: Providers,
+    prober: Prober,
     runtime: tokio::runtime::Handle,
 }
 
@@ -43,6 +47,7 @@ pub(super) fn start(
     (server, api): (&Server, &ApiSettings),
     backups: &Backups,
     observer: &Observer,
+    prober: &Prober,
 ) -> Arc<dyn PeerQueryHandler> {
     let handler: Arc<dyn PeerQueryHandler> = Arc::new(LocalQueryHandler {
         configuration: config.redacted(),
@@ -57,6 +62,7 @@ pub(super) fn start(
         peers: observer.peers.clone(),
         ports: observer.service.formations.bound_ports().clone(),
         providers: observer.service.providers.clone(),
+        prober: prober.clone(),
         runtime: tokio::runtime::Handle::current(),
     });
     handle.set_query_handler(&handler);
@@ -69,7 +75,10 @@ impl PeerQueryHandler for LocalQueryHandler {
             return serde_json::to_string(&self.problems()).ok();
         }
         let Ok(parsed) = serde_json::from_str(query) else {
-            return self.runtime.block_on(Box::pin(self.providers.respond_about_crls(query)));
+            let reached = self.runtime.block_on(Box::pin(self.prober.respond(query)));
+            return reached.or_else(|| {
+                self.runtime.block_on(Box::pin(self.providers.respond_about_crls(query)))
+            });
         };
         match parsed {
             MemberQuery::Vitals => return serde_json::to_string(&self.vitals()).ok(),

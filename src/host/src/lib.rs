@@ -3,6 +3,7 @@
 pub mod causes;
 pub mod clock;
 mod compat;
+mod delivery_memory;
 pub mod environment;
 pub mod exit;
 pub mod internal;

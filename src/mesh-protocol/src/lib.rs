@@ -41,6 +41,7 @@ pub mod guess;
 pub mod handshake;
 mod handshake_slots;
 pub mod identity;
+pub mod internal;
 pub mod json;
 pub mod link;
 mod link_error;

@@ -16,8 +16,8 @@
 //! stops reading soon can't send either, and the two deadlock.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -31,6 +31,7 @@ use crate::dialect::Dialect;
 use crate::frame::{
     Frame, FrameError, FrameHeader, FrameKind, FrameLimits, read_header, read_payload,
 };
+use crate::internal::{RESERVED_BYTES_MIN, Reservation, Reserve};
 pub use crate::link_stats::LinkStats;
 use crate::link_stats::{Expected, Traffic};
 
@@ -88,22 +89,33 @@ pub enum SendError {
 /// A queued event, with the memory permit that a large one holds.
 struct Queued {
     event: LinkEvent,
+    memory: Memory,
+}
+
+/// What a payload needed before it was read.
+#[derive(Default)]
+struct Memory {
     /// Released when the event is received.
     large: Option<OwnedSemaphorePermit>,
+    reservation: Option<Reservation>,
 }
 
 /// An authenticated connection. Dropping it closes the connection with code 0.
-#[derive(Debug)]
 pub struct Link {
     sender: LinkSender,
     events: mpsc::Receiver<Queued>,
     events_received: u64,
     dialect: Dialect,
+    pub(crate) reserve: Arc<OnceLock<Reserve>>,
 }
 
-impl std::fmt::Debug for Queued {
+impl std::fmt::Debug for Link {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.event.fmt(formatter)
+        formatter
+            .debug_struct("Link")
+            .field("sender", &self.sender)
+            .field("dialect", &self.dialect)
+            .finish_non_exhaustive()
     }
 }
 
@@ -122,7 +134,9 @@ impl Link {
         let (events_in, events) = mpsc::channel(INBOUND_EVENTS_MAX);
         let (streams, own_streams) = mpsc::channel(OUTBOUND_STREAMS_MAX);
         let traffic = Arc::new(Traffic::default());
+        let reserve = Arc::default();
         let inbound = Inbound {
+            reserve: Arc::clone(&reserve),
             // On a slow link, a stream may wait minutes for its turn. Only the link as a whole can stall.
             limits: FrameLimits { stall_max: Duration::MAX, ..FrameLimits::default() },
             large: Arc::new(Semaphore::new(1)),
@@ -136,7 +150,7 @@ impl Link {
             outbound: Arc::new(Semaphore::new(OUTBOUND_STREAMS_MAX)),
             traffic,
         };
-        Self { sender, events, events_received: 0, dialect }
+        Self { sender, events, events_received: 0, dialect, reserve }
     }
 
     /// Returns how the peer authenticated.
@@ -160,10 +174,14 @@ impl Link {
     /// Waits for the next event. Returns `None` once the connection is closed and the queue is drained. Events
     /// are ordered within a stream, but not across streams. Cancel-safe.
     pub async fn recv(&mut self) -> Option<LinkEvent> {
-        let Queued { event, large } = self.events.recv().await?;
+        self.receive_reserved().await.map(|(event, _)| event)
+    }
+
+    pub(crate) async fn receive_reserved(&mut self) -> Option<(LinkEvent, Option<Reservation>)> {
+        let Queued { event, memory: Memory { large, reservation } } = self.events.recv().await?;
         drop(large);
         self.events_received += 1;
-        Some(event)
+        Some((event, reservation))
     }
 
     /// Returns the number of events that [`Link::recv`] has returned.
@@ -335,6 +353,7 @@ impl Readers {
 struct Inbound {
     limits: FrameLimits,
     large: Arc<Semaphore>,
+    reserve: Arc<OnceLock<Reserve>>,
     events: mpsc::Sender<Queued>,
     traffic: Arc<Traffic>,
 }
@@ -397,7 +416,7 @@ impl Inbound {
         let ended = self.read_frames(&mut stream.receive).await;
         if let Err(Ended::Malformed(error)) = ended {
             // Delivery fails only if the link's receiver was dropped.
-            drop(self.forward(LinkEvent::Malformed(error), None).await);
+            drop(self.forward(LinkEvent::Malformed(error), Memory::default()).await);
         }
         let Stream { send, receive, permit } = stream;
         drop((send, receive, permit));
@@ -424,8 +443,8 @@ impl Inbound {
         if header.kind == FrameKind::SyncBatch {
             return self.read_batch(receive, header.payload_bytes, expected).await;
         }
-        let (frame, large) = self.read_frame(receive, header).await?;
-        self.forward(LinkEvent::Frame(frame), large).await
+        let (frame, memory) = self.read_frame(receive, header).await?;
+        self.forward(LinkEvent::Frame(frame), memory).await
     }
 
     /// Reads a batch entry by entry, because a whole batch may not fit in memory.
@@ -443,12 +462,12 @@ impl Inbound {
             let header = read_header(receive, &self.limits).await?.ok_or_else(truncated)?;
             left = left.checked_sub(header.frame_bytes()).ok_or_else(truncated)?;
             if batch::takes(header.kind) {
-                let (frame, large) = self.read_frame(receive, header).await?;
+                let (frame, memory) = self.read_frame(receive, header).await?;
                 let event = match entries {
                     1 => LinkEvent::Frame(frame),
                     _ => LinkEvent::Listed(frame),
                 };
-                self.forward(event, large).await?;
+                self.forward(event, memory).await?;
             } else {
                 read_payload(receive, header, &self.limits).await?;
             }
@@ -461,24 +480,28 @@ impl Inbound {
         &self,
         receive: &mut RecvStream,
         header: FrameHeader,
-    ) -> Result<(Frame, Option<OwnedSemaphorePermit>), Ended> {
+    ) -> Result<(Frame, Memory), Ended> {
         let large = if header.payload_bytes > SMALL_PAYLOAD_BYTES_MAX {
             // The semaphore is never closed, so this waits until it succeeds.
             Arc::clone(&self.large).acquire_owned().await.ok()
         } else {
             None
         };
-        Ok((read_payload(receive, header, &self.limits).await?, large))
+        let reservation =
+            match self.reserve.get().filter(|_| header.payload_bytes >= RESERVED_BYTES_MIN) {
+                Some(reserve) => tokio::select! {
+                    reservation = reserve(header.payload_bytes) => Some(reservation),
+                    () = self.events.closed() => return Err(Ended::Quietly),
+                },
+                None => None,
+            };
+        Ok((read_payload(receive, header, &self.limits).await?, Memory { large, reservation }))
     }
 
-    async fn forward(
-        &self,
-        event: LinkEvent,
-        large: Option<OwnedSemaphorePermit>,
-    ) -> Result<(), Ended> {
+    async fn forward(&self, event: LinkEvent, memory: Memory) -> Result<(), Ended> {
         let slot = self.events.reserve().await.map_err(|_| Ended::Quietly)?;
         self.traffic.events.fetch_add(1, Ordering::Relaxed);
-        slot.send(Queued { event, large });
+        slot.send(Queued { event, memory });
         Ok(())
     }
 }

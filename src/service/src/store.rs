@@ -6,14 +6,19 @@ use std::time::Duration;
 use peat_gateway_cluster::{Changes, Consistency, KeyDepth, NodeStatus, Tap};
 use peat_gateway_state::command::{Guard, IDENTITY_FROM, Idempotency, ORIGIN_FROM, Origin};
 use peat_gateway_state::ids::{Hash32, NodeId};
-use peat_gateway_state::internal::describe;
+use peat_gateway_state::internal::{DELETION_IN_PROGRESS, describe, is_being_deleted};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, query};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
 use crate::review::authorize_request;
 use crate::{Call, Caller, Cluster, Error, Kind, PROPOSAL_TIMEOUT, READ_TIMEOUT, Reply, Snapshot};
+
+/// How long a creation waits for the rows of its predecessor to be removed. After that, the client gets a 503.
+const DELETION_WAIT_MAX: Duration = Duration::from_secs(8);
+const DELETION_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Reads the state and proposes commands. Cheap to clone.
 ///
@@ -115,11 +120,33 @@ impl Store {
 
     /// Proposes a command with its actor. A rejection is returned as an error.
     pub async fn propose_envelope(&self, envelope: &Envelope) -> Result<Reply<Outcome>, Error> {
-        let committed = self.cluster.propose(envelope, PROPOSAL_TIMEOUT).await?;
+        let mut committed = self.cluster.propose(envelope, PROPOSAL_TIMEOUT).await?;
+        if matches!(&committed.outcome, Outcome::Refused(rejection) if rejection.code == DELETION_IN_PROGRESS)
+            && let Ok(Ok(())) = timeout(
+                DELETION_WAIT_MAX,
+                self.wait_for_deletion(&envelope.command, committed.applied_index),
+            )
+            .await
+        {
+            committed = self.cluster.propose(envelope, PROPOSAL_TIMEOUT).await?;
+        }
         match committed.outcome {
             Outcome::Refused(rejection) => Err(rejection.into()),
             outcome => Ok(Reply { value: outcome, index: committed.applied_index }),
         }
+    }
+
+    /// Waits until the ID that a command was rejected for at `index` is free.
+    async fn wait_for_deletion(&self, command: &Command, index: u64) -> Result<(), Error> {
+        let (org, app) = match command {
+            Command::CreateOrganization(create) => (&create.org_id, None),
+            Command::CreateFormation(create) => (&create.org_id, Some(&create.app_id)),
+            _ => return Ok(()),
+        };
+        while is_being_deleted(self.read_since(index).await?.reader(), org, app)? {
+            sleep(DELETION_POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     /// Proposes a command as this node. Idempotent for the same `batch`.

@@ -1,6 +1,6 @@
 //! Gateways in network namespaces: links are cut and nodes freeze, lose disks, join and leave, under client load.
 //!
-//! Every scenario runs clients against all nodes throughout. At the end it checks that their history is
+//! Most scenarios run clients against all nodes throughout. At the end they check that the history is
 //! linearizable, that all nodes have the same state, and that writes still succeed (INV-1, INV-2, INV-10).
 
 mod bootstrap;
@@ -9,7 +9,9 @@ mod growth;
 mod install;
 mod ip_families;
 mod partitions;
+mod reachability;
 mod restarts;
+mod snapshots;
 mod stale_leader;
 
 use std::time::Duration;

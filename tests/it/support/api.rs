@@ -1,5 +1,6 @@
 //! An HTTP API client that distinguishes three outcomes: succeeded, failed and unknown.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -130,6 +131,14 @@ impl Api {
     /// Retries a GET until it returns 200, because reads fail during an election. Returns the JSON body.
     pub async fn read(&self, path: &str) -> Value {
         super::wait_for(&format!("GET {path}"), READ_TIMEOUT, || self.get_json(path)).await
+    }
+
+    /// Returns the details of one node's own alarms, by their code.
+    pub async fn alarms(&self) -> Result<BTreeMap<String, String>, String> {
+        let health = self.get("/health").await?.json();
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let alarms = health["alarms"].as_array().into_iter().flatten();
+        Ok(alarms.map(|alarm| (text(&alarm["code"]), text(&alarm["detail"]))).collect())
     }
 
     /// Retries a POST with the same idempotency key for up to a minute, until it returns 200 or 201.

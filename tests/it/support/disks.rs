@@ -5,6 +5,7 @@
 //! processes are killed and the file system is mounted again, which replays its journal. A drive
 //! that lies about a flush is not modeled.
 
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -120,6 +121,21 @@ impl Disk {
 
     fn filler(&self) -> PathBuf {
         self.mount.join("filler")
+    }
+
+    /// Flips a bit at the start of a file in the image only, so that the page cache keeps the good copy.
+    pub fn corrupt_behind_the_cache(&self, path: &Path) {
+        let cached = std::fs::read(path).expect("the file is readable");
+        let extents = Command::new("filefrag").args(["-sv", "-b1024"]).arg(path).output();
+        let extents = String::from_utf8(extents.expect("filefrag runs").stdout).expect("text");
+        // The columns of an extent: its number, and the first and last logical and physical blocks.
+        let first = extents.lines().find(|line| line.trim_start().starts_with("0:"));
+        let block = first.and_then(|line| {
+            line.split([' ', '.', ':']).filter_map(|word| word.parse::<u64>().ok()).nth(3)
+        });
+        let image = std::fs::File::options().write(true).open(&self.image).expect("the image");
+        let written = image.write_all_at(&[cached[0] ^ 1], block.expect("an extent") * 1024);
+        written.expect("the image is writable");
     }
 
     /// Unmounts the file system, and keeps its image.

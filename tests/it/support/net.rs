@@ -19,8 +19,8 @@ const INSIDE: &str = "PEAT_TEST_NETWORK";
 const PREFIX: &str = "peat-test-";
 /// Where `ip netns` keeps namespaces.
 const NAMESPACES: &str = "/run/netns";
-/// The last byte of the client's address.
-const CLIENT: usize = 100;
+/// The last byte of the client's address, and its number in a partition.
+pub const CLIENT: usize = 100;
 
 /// The namespaces of one scenario.
 pub struct Network {
@@ -181,6 +181,27 @@ impl Network {
     pub fn isolate(&self, node: usize) {
         let others: Vec<_> = (1..=self.nodes).filter(|other| *other != node).collect();
         self.partition(&[node], &others);
+    }
+
+    /// Drops the TCP packets that one node sends to a port of another, as a wrong egress rule would.
+    pub fn block_port(&self, from: usize, to: usize, port: u16) {
+        let rule = format!("ip daddr {} tcp dport {port} drop", Self::address(to));
+        let chain = format!("chain out {{ type filter hook output priority 0; {rule}; }}");
+        self.run_in(from, &["nft", "-f", "-"], &format!("table ip egress {{\n{chain}\n}}\n"));
+    }
+
+    /// Limits the traffic to a node to a rate such as `8mbit`.
+    pub fn limit_rate(&self, node: usize, rate: &str) -> Result<(), String> {
+        let command =
+            format!("qdisc replace dev to-{node} root tbf rate {rate} burst 32k latency 500ms\n");
+        run("tc", &["-netns", &self.namespace("hub"), "-batch", "-"], &command)
+    }
+
+    /// Runs a command in a node's namespace.
+    pub fn run_in(&self, node: usize, command: &[&str], input: &str) {
+        let namespace = self.namespace(&node.to_string());
+        let arguments = [&["netns", "exec", &namespace], command].concat();
+        run("ip", &arguments, input).expect("the command succeeds");
     }
 
     /// Removes all partitions.

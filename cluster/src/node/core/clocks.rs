@@ -2,6 +2,7 @@
 //! the readings.
 
 use std::collections::{BTreeMap, BTreeSet};
+#[cfg(test)]
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -45,7 +46,6 @@ pub(crate) struct Clocks {
     rounds: watch::Sender<u64>,
     /// Requests an immediate round.
     pub(crate) needed: Notify,
-    last_stamp_ms: AtomicU64,
     /// The offset that a test adds to this node's clock.
     #[cfg(test)]
     injected_offset_ms: AtomicU64,
@@ -58,7 +58,6 @@ impl Clocks {
             wrong: Mutex::default(),
             rounds: watch::Sender::new(0),
             needed: Notify::new(),
-            last_stamp_ms: AtomicU64::new(0),
             #[cfg(test)]
             injected_offset_ms: Default::default(),
         }
@@ -111,15 +110,14 @@ impl Clocks {
         self.problem().map_or(Ok(()), Err)
     }
 
-    /// Returns the timestamp for a new proposal, in Unix ms. Timestamps never decrease, even if the clock
-    /// moves backward.
+    /// Returns the timestamp for a new proposal, in Unix ms. The cluster's clock ignores one that is lower
+    /// than an earlier one.
     ///
     /// # Errors
     /// This node's clock is wrong, so it must not propose anything.
     pub(crate) async fn stamp(&self) -> Result<u64, String> {
         self.check().await?;
-        let now_ms = self.now_ms();
-        Ok(self.last_stamp_ms.fetch_max(now_ms, Ordering::Relaxed).max(now_ms))
+        Ok(self.now_ms())
     }
 
     /// Describes the clock's offset if it is too large to timestamp proposals.

@@ -4,6 +4,7 @@
 pub(super) mod clocks;
 pub(super) mod contact;
 pub(super) mod disk;
+pub(super) mod jumps;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use crate::transport::peers::Peers;
 use clocks::Clocks;
 use contact::LeaderContact;
 use disk::ConfirmedDisk;
+use jumps::JumpDetector;
 
 /// Delay between leader lookups. A leader change cuts the delay short.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(25);
@@ -48,6 +50,7 @@ pub(crate) struct Core {
     pub(crate) health: Arc<Health>,
     /// The voters' clocks, and whether this node's clock agrees.
     pub(crate) clocks: Arc<Clocks>,
+    pub(crate) jumps: Arc<JumpDetector>,
     /// Whether the other nodes have confirmed this one's disk.
     pub(crate) disk: ConfirmedDisk,
     /// When this node's process started.

@@ -14,10 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use peat_gateway_state::internal::{ClockJump, clock_jump};
+use peat_gateway_state::{ReadError, query};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::health::AlarmCode;
+use crate::blocking::blocking;
+use crate::health::{AddedAlarm, AlarmCode};
 use crate::node::core::clocks::{OFFSET_MS_MAX, Reading, describe};
 use crate::node::core::{Core, SharedCore};
 use crate::node::status;
@@ -39,6 +42,7 @@ pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
     loop {
         let delay = if compare_clocks(core).await {
             update_clock_alarm(core);
+            update_jump_alarms(core).await;
             INTERVAL
         } else {
             RETRY_DELAY
@@ -96,5 +100,48 @@ fn update_clock_alarm(core: &SharedCore) {
     } else if core.health.has(AlarmCode::ClockWrong) && distance_ms <= OFFSET_MS_CLEAR {
         core.health.clear(AlarmCode::ClockWrong);
         core.update_election_eligibility();
+    }
+}
+
+/// Raises or clears the alarms about the cluster's own clock.
+async fn update_jump_alarms(core: &SharedCore) {
+    let (shared, wall_ms) = (core.clone(), core.clocks.now_ms());
+    let read = blocking(move || {
+        let view = shared.store.view();
+        // A node that is catching up has an old state, and one with a wrong clock has its own alarm.
+        let is_judge =
+            shared.leader() == Some(shared.node_id()) && !shared.health.has(AlarmCode::ClockWrong);
+        let jump = shared.jumps.jump(&view, wall_ms)?;
+        Ok::<_, ReadError>((
+            query::clock(&view)?.now,
+            if is_judge { jump } else { clock_jump(&view)? },
+        ))
+    });
+    let Ok(Ok((cluster_ms, jump))) = read.await else { return };
+    let is_ahead =
+        cluster_ms > wall_ms + ClockJump::TOLERANCE_MS && !core.health.has(AlarmCode::ClockWrong);
+    let ahead = is_ahead.then(|| {
+        format!(
+            "the cluster's clock is {} ahead of the nodes' clocks, so devices can't enroll and new records have wrong \
+             times; if the nodes' clocks are right, run `peat-gateway cluster clock reset`",
+            duration(cluster_ms - wall_ms)
+        )
+    });
+    let jumped = jump.filter(|_| !is_ahead).map(|jump| {
+        format!(
+            "the clock has jumped {} ahead, so nothing is deleted because of its age; if the time is right, run \
+             `peat-gateway cluster clock confirm`, and otherwise correct it on all nodes",
+            duration(jump.to.saturating_sub(jump.from))
+        )
+    });
+    core.health.set(AddedAlarm::ClockAhead, ahead);
+    core.health.set(AddedAlarm::ClockJumped, jumped);
+}
+
+fn duration(ms: u64) -> String {
+    match (ms + 30_000) / 60_000 {
+        minutes @ ..120 => format!("{minutes} minutes"),
+        minutes @ ..2_880 => format!("{} hours", minutes / 60),
+        minutes => format!("{} days", (minutes + 720) / 1_440),
     }
 }

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::checks::Checks;
 use super::corruption::take_out_of_service;
 use crate::blocking::blocking;
+use crate::causes::chain;
 use crate::config::StorageLimits;
 use crate::node::core::SharedCore;
 use crate::store::scrub::{ScrubFailure, ScrubThrottle};
@@ -18,14 +19,22 @@ use crate::store::scrub::{ScrubFailure, ScrubThrottle};
 /// occurred while the node was down, without slowing startup.
 const FIRST_PASS: Duration = Duration::from_secs(300);
 
-/// Triggers a scrub pass ahead of schedule.
+/// Triggers a scrub pass ahead of schedule, and knows whether the last one could read the disk.
 #[derive(Clone, Default)]
-pub(crate) struct ScrubTrigger(Arc<Notify>);
+pub(crate) struct ScrubTrigger {
+    requested: Arc<Notify>,
+    unreadable: Arc<watch::Sender<Option<String>>>,
+}
 
 impl ScrubTrigger {
     /// Requests a pass. Multiple requests made before the pass starts are coalesced.
     pub(super) fn now(&self) {
-        self.0.notify_one();
+        self.requested.notify_one();
+    }
+
+    /// Returns what the last pass could not read, worded for an alarm.
+    pub(super) fn unreadable(&self) -> Option<String> {
+        self.unreadable.borrow().clone()
     }
 }
 
@@ -46,9 +55,10 @@ pub(crate) async fn run(
         tokio::select! {
             () = shutdown.cancelled() => return,
             () = sleep(delay) => {}
-            () = trigger.0.notified() => {}
+            () = trigger.requested.notified() => {}
         }
-        pass(core, checks, limits.scrub_bytes_per_second, &shutdown).await;
+        let unreadable = pass(core, checks, limits.scrub_bytes_per_second, &shutdown).await;
+        trigger.unreadable.send_replace(unreadable);
         if !limits.scrub_interval.is_zero() {
             delay = limits.scrub_interval;
         }
@@ -62,12 +72,13 @@ async fn sleep(delay: Duration) {
     }
 }
 
+/// Returns what the pass could not read, if anything.
 async fn pass(
     core: &SharedCore,
     checks: &Checks,
     bytes_per_second: u64,
     shutdown: &CancellationToken,
-) {
+) -> Option<String> {
     let (store, stopped) = (core.store.clone(), shutdown.clone());
     let begin = Instant::now();
     let passed = blocking(move || {
@@ -89,8 +100,9 @@ async fn pass(
         }
         Ok(Err(ScrubFailure::Failed(error))) => {
             checks.scrub_failures.fetch_add(1, Ordering::Relaxed);
-            tracing::warn!(%error, "scrub could not read all stored data");
+            return Some(format!("a scrub {}; check the disk", chain(&error)));
         }
         Err(error) => tracing::error!(%error, "scrub panicked"),
     }
+    None
 }

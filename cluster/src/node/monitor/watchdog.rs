@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use crate::error::LivenessError;
 use crate::health::AlarmCode;
 use crate::node::core::{Core, SharedCore};
-use crate::node::transfer::stop_leading;
+use crate::node::transfer::{resume_leading, stop_leading};
 
 /// Number of times that the flusher is checked per stall limit while the alarm is raised.
 const POLLS_PER_LIMIT: u32 = 8;
@@ -44,10 +44,7 @@ pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: Cancellati
             }
             (None, Some(last)) if last.elapsed() >= RECOVERY => {
                 core.health.clear(AlarmCode::DiskStalled);
-                core.update_election_eligibility();
-                if core.corruption().is_none() {
-                    core.raft.runtime_config().heartbeat(true);
-                }
+                resume_leading(core);
                 last_slow = None;
             }
             (None, _) => {}

@@ -1,6 +1,7 @@
 //! Requests the read index from the leader over one long-lived stream, one request at a time.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use peat_gateway_proto::cluster as proto;
 use tokio::sync::mpsc;
@@ -10,7 +11,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::leader::LeaderState;
-use super::rounds::{ROUND_TIMEOUT, ReadIndexSource, Rounds};
+use super::rounds::{ReadIndexSource, Rounds, round_timeout};
 use crate::node::find_leader::FindLeader;
 use crate::transport::peers::Peer;
 use crate::wire::stored::vote_to_stored;
@@ -67,9 +68,13 @@ impl<L> ReadIndexClient<L> {
 }
 
 impl<L: FindLeader> ReadIndexSource for ReadIndexClient<L> {
+    fn timeout(&self) -> Duration {
+        round_timeout(&self.leader_state.peers)
+    }
+
     async fn request_index(&mut self) -> Result<u64, String> {
         let Some(leader) = self.leader.find()? else {
-            return self.local.index(Instant::now() + ROUND_TIMEOUT).await;
+            return self.local.index(Instant::now() + self.timeout()).await;
         };
         let had_stream = self.stream.is_some();
         let response = match self.on_stream(leader.clone()).await {

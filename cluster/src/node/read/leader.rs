@@ -8,7 +8,7 @@ use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 
-use super::rounds::ReadIndexSource;
+use super::rounds::{ReadIndexSource, round_timeout};
 use super::voters::{Confirmed, Voters};
 #[cfg(any(test, feature = "mutants"))]
 use crate::bugs::{Bug, is_injected};
@@ -19,7 +19,8 @@ use crate::store::Store;
 use crate::transport::commits::SentCommitIndex;
 use crate::transport::peers::Peers;
 
-/// How long to wait for the voters before falling back to openraft's confirmation, which takes a heartbeat.
+/// How long to wait for the voters, besides two round trips, before falling back to openraft's confirmation, which takes
+/// a heartbeat.
 const VOTE_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The parts of a node from which a leader derives its term and read index.
@@ -137,10 +138,15 @@ impl Confirm {
 }
 
 impl ReadIndexSource for Confirm {
+    fn timeout(&self) -> Duration {
+        round_timeout(&self.leader_state.peers)
+    }
+
     async fn request_index(&mut self) -> Result<u64, String> {
         let Self { leader_state, voters } = self;
+        let timeout = VOTE_TIMEOUT + 2 * leader_state.peers.round_trip();
         let confirmation =
-            tokio::time::timeout(VOTE_TIMEOUT, Self::confirm_by_votes(leader_state, voters));
+            tokio::time::timeout(timeout, Self::confirm_by_votes(leader_state, voters));
         if let Ok(Some(index)) = confirmation.await {
             return Ok(index);
         }

@@ -35,7 +35,7 @@ use super::find_leader::FindLeader;
 use crate::wire::stored::vote_from_stored;
 use client::ReadIndexClient;
 use leader::Confirm;
-use rounds::{ROUND_TIMEOUT, Rounds};
+use rounds::{Rounds, round_timeout};
 
 pub(crate) use leader::LeaderState;
 
@@ -74,7 +74,7 @@ impl ReadRounds {
     /// # Errors
     /// This node isn't the leader, or no quorum confirmed its leadership.
     pub(crate) async fn index_as_leader(&self) -> Result<u64, String> {
-        self.confirmations.index(Instant::now() + ROUND_TIMEOUT).await
+        self.confirmations.index(Instant::now() + round_timeout(&self.leader_state.peers)).await
     }
 
     /// Returns the read index for another node, whose vote counts toward the confirming quorum.

@@ -6,18 +6,27 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::transport::peers::Peers;
+
 /// Maximum number of local reads or peer requests waiting for a round. Further ones are rejected.
 const READS_MAX: usize = 65_536;
-/// Timeout for one round. Its reads then retry until their own deadlines.
-pub(super) const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
+/// Timeout for one round on a local network. Its reads then retry until their own deadlines.
+const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
+
+/// Returns the timeout for one round, which may open a stream to the leader and wait for two of the leader's rounds.
+pub(super) fn round_timeout(peers: &Peers) -> Duration {
+    ROUND_TIMEOUT + 5 * peers.round_trip()
+}
 
 type Responder = oneshot::Sender<Result<u64, String>>;
 
 /// The source of a round's read index.
 pub(super) trait ReadIndexSource: Send + 'static {
     /// Requests an index that contains every write acknowledged before this call. The future is
-    /// dropped after [`ROUND_TIMEOUT`].
+    /// dropped after [`ReadIndexSource::timeout`].
     fn request_index(&mut self) -> impl Future<Output = Result<u64, String>> + Send;
+
+    fn timeout(&self) -> Duration;
 }
 
 /// Shares one request among all waiting reads. A read that arrives while a request is in flight gets the
@@ -34,7 +43,7 @@ impl Rounds {
         tokio::spawn(async move {
             let mut batch = Vec::new();
             while waiting.recv_many(&mut batch, READS_MAX).await > 0 {
-                let round = tokio::time::timeout(ROUND_TIMEOUT, source.request_index());
+                let round = tokio::time::timeout(source.timeout(), source.request_index());
                 let index = round.await.unwrap_or_else(|_| Err("request timed out".to_owned()));
                 for read in batch.drain(..) {
                     read.send(index.clone()).ok();
@@ -76,6 +85,10 @@ mod tests {
     }
 
     impl ReadIndexSource for Numbered {
+        fn timeout(&self) -> Duration {
+            Duration::from_secs(60)
+        }
+
         async fn request_index(&mut self) -> Result<u64, String> {
             self.requests.send_modify(|requests| *requests += 1);
             self.permits.acquire().await.unwrap().forget();

@@ -45,6 +45,7 @@ pub(super) fn serve(
         store: parts.core.store.clone(),
         contact: parts.core.contact.clone(),
         lost_leader,
+        snapshots: parts.snapshots.clone(),
         peer_acks: parts.peer_acks.clone(),
         disk: parts.core.disk.clone(),
     });

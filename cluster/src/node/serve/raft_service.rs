@@ -13,12 +13,13 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::node::core::contact::LeaderContact;
 use crate::node::core::disk::ConfirmedDisk;
 use crate::node::early_election::LostLeader;
+use crate::node::snapshot_receiver::SnapshotReceiver;
 use crate::raft::TypeConfig;
 use crate::store::{Machine, Store};
+use crate::transport::admission;
 use crate::transport::peer_acks::PeerAcks;
-use crate::transport::{admission, snapshot};
 use crate::wire::rpc;
-use crate::wire::stored::InvalidMessage;
+use crate::wire::stored::{InvalidMessage, vote_to_stored};
 
 /// Passes calls to openraft. The interceptor has already admitted the caller.
 pub(crate) struct RaftService {
@@ -27,6 +28,7 @@ pub(crate) struct RaftService {
     pub(crate) contact: Arc<LeaderContact>,
     pub(crate) lost_leader: LostLeader,
     pub(crate) peer_acks: PeerAcks,
+    pub(crate) snapshots: SnapshotReceiver,
     /// Calls wait until the other nodes have confirmed this node's disk.
     pub(crate) disk: ConfirmedDisk,
 }
@@ -111,7 +113,16 @@ impl Raft for RaftService {
         request: Request<Streaming<proto::SnapshotChunk>>,
     ) -> Result<Response<proto::SnapshotResponse>, Status> {
         self.disk.confirmed().await?;
-        snapshot::receive(&self.raft, &self.store, request.into_inner()).await.map(Response::new)
+        let vote = self.snapshots.receive_file(request.into_inner()).await?;
+        Ok(Response::new(proto::SnapshotResponse { vote: Some(vote_to_stored(&vote)) }))
+    }
+
+    async fn send_snapshot_part(
+        &self,
+        request: Request<proto::SnapshotPart>,
+    ) -> Result<Response<proto::SnapshotPartResponse>, Status> {
+        self.disk.confirmed().await?;
+        self.snapshots.receive_part(request.into_inner()).await.map(Response::new)
     }
 
     async fn transfer_leader(

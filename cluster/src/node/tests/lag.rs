@@ -48,12 +48,7 @@ async fn cluster_loading_snapshot() -> (Cluster, usize, impl Sized + Send) {
     for other in others {
         cluster.start(other).await;
     }
-    let arriving = cluster.configs[behind].data_dir.join("snapshots");
-    wait("a snapshot arrives", || match arriving.read_dir().unwrap().count() {
-        0 => Err("none"),
-        _ => Ok(()),
-    })
-    .await;
+    super::alarms_are(&cluster.handle(behind), &["receiving_snapshot"]).await;
     (cluster, behind, hold)
 }
 

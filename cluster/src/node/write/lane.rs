@@ -25,16 +25,18 @@ use tokio::time::Instant;
 
 use super::attempt::Attempt;
 use super::spans;
-use crate::node::core::Raft;
+use super::stamps::Stamps;
 use crate::node::core::clocks::Clocks;
+use crate::node::core::{Core, Raft};
 use crate::raft::{LogCommand, TypeConfig};
 use crate::request::Committed;
+use crate::transport::peers::Peers;
 
 /// Maximum number of commands waiting for Raft to accept them. `propose` holds a permit for each, so the lane
 /// never exceeds this.
 pub(crate) const LANE_COMMANDS_MAX: usize = 16_384;
-/// How long a command waits for the first quorum ack. A leader that gets none is partitioned, and its callers
-/// look for another leader.
+/// How long a command waits for the next quorum ack, besides two round trips. A leader that gets none is
+/// partitioned, and its callers look for another leader.
 const QUORUM_WAIT_MAX: Duration = Duration::from_millis(100);
 /// Maximum number of commands that share one timestamp.
 const STAMP_BATCH: usize = 512;
@@ -80,14 +82,16 @@ pub(crate) struct ProposalLane {
     commands: mpsc::Sender<Waiting>,
     raft: Raft,
     clocks: Arc<Clocks>,
+    peers: Arc<Peers>,
 }
 
 impl ProposalLane {
     /// Opens the lane, which closes when the last clone is dropped or Raft shuts down.
-    pub(crate) fn open(raft: Raft, clocks: Arc<Clocks>) -> Self {
+    pub(crate) fn open(core: &Core) -> Self {
         let (commands, waiting) = mpsc::channel(LANE_COMMANDS_MAX);
-        tokio::spawn(run(raft.clone(), waiting, clocks.clone()));
-        Self { commands, raft, clocks }
+        let (raft, clocks) = (core.raft.clone(), core.clocks.clone());
+        tokio::spawn(run(raft.clone(), waiting, Stamps::new(core)));
+        Self { commands, raft, clocks, peers: core.peers.clone() }
     }
 
     /// Proposes on this node and waits until the command is applied here.
@@ -100,7 +104,8 @@ impl ProposalLane {
         if let Ok(attempt) = self.attempt(envelope.clone(), leader, deadline).await {
             return attempt;
         }
-        let give_up_at = deadline.min(Instant::now() + QUORUM_WAIT_MAX);
+        let give_up_at =
+            deadline.min(Instant::now() + QUORUM_WAIT_MAX + 2 * self.peers.round_trip());
         let mut metrics = self.raft.data_metrics();
         loop {
             let last_ack = metrics.borrow_and_update().last_quorum_acked;
@@ -142,10 +147,10 @@ impl ProposalLane {
     }
 }
 
-async fn run(raft: Raft, mut waiting: mpsc::Receiver<Waiting>, clocks: Arc<Clocks>) {
+async fn run(raft: Raft, mut waiting: mpsc::Receiver<Waiting>, mut stamps: Stamps) {
     let mut batch = Vec::with_capacity(STAMP_BATCH);
     while waiting.recv_many(&mut batch, STAMP_BATCH).await > 0 {
-        let Ok(time_ms) = clocks.stamp().await else {
+        let Some(time_ms) = stamps.next(&raft).await else {
             batch.drain(..).for_each(Waiting::reject);
             continue;
         };

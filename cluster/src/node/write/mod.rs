@@ -7,9 +7,9 @@ pub(super) mod forward;
 mod group_commit;
 mod lane;
 pub(super) mod spans;
+mod stamps;
 pub(super) mod streams;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,8 +20,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::core::clocks::Clocks;
-use super::core::{Core, RETRY_DELAY, Raft, SHUTTING_DOWN};
+use super::core::{Core, RETRY_DELAY, SHUTTING_DOWN};
 use super::find_leader::{FindLeader, LeaderFinder};
 use super::versions::Versions;
 #[cfg(any(test, feature = "mutants"))]
@@ -40,7 +39,8 @@ use lane::ProposalLane;
 /// Maximum number of in-flight leader work proposals. These permits are separate, so that clients can't
 /// starve leader work.
 const LEADER_PROPOSALS_MAX: usize = 1_024;
-/// Maximum time to wait for a leader to accept a proposal, even if the proposal's timeout is longer.
+/// Maximum time to wait for a leader to accept a proposal, even if the proposal's timeout is longer. The round trips
+/// of an election are added to it.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The queues that proposals wait in, and their bounds.
@@ -54,15 +54,10 @@ pub(crate) struct WriteQueues {
 }
 
 impl WriteQueues {
-    pub(super) fn open(
-        raft: &Raft,
-        clocks: &Arc<Clocks>,
-        limits: WriteLimits,
-        shutdown: &CancellationToken,
-    ) -> Self {
+    pub(super) fn open(core: &Core, limits: WriteLimits, shutdown: &CancellationToken) -> Self {
         Self {
-            lane: ProposalLane::open(raft.clone(), clocks.clone()),
-            forwarder: Forwarder::new(raft.clone(), shutdown.clone()),
+            lane: ProposalLane::open(core),
+            forwarder: Forwarder::new(core.raft.clone(), shutdown.clone()),
             permits: FairPermits::new(limits),
             apply_lag_max: limits.apply_lag_max,
             leader_proposals: Semaphore::new(LEADER_PROPOSALS_MAX),
@@ -101,7 +96,8 @@ impl Proposals<'_> {
             return Err(behind);
         }
         let deadline = Instant::now() + timeout;
-        let mut give_up_at = Instant::now() + timeout.min(LEADER_WAIT_MAX);
+        let mut give_up_at =
+            Instant::now() + timeout.min(LEADER_WAIT_MAX + 8 * self.core.peers.round_trip());
         let _permit =
             self.queues.permits.acquire(organization(&envelope.command), give_up_at).await?;
         let mut changes = RoleWatch::new(self.core);

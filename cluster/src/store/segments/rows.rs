@@ -98,6 +98,7 @@ impl ExpectedSegment {
     /// # Errors
     /// The segment could not be read, or differs from what was written.
     pub(in crate::store) fn check(&self) -> Result<(u64, u64), StoreError> {
+        self.file.forget_cached();
         let bytes = self.file.read_up_to(self.end.end)?;
         if Header::decode(&bytes) != Ok(Some(self.header)) {
             return Err(self.file.corrupt(0));

@@ -72,6 +72,11 @@ impl LogFile {
         read().map_err(StoreError::file("read", &self.path))
     }
 
+    /// Makes the next read come from the disk.
+    pub(super) fn forget_cached(&self) {
+        crate::store::scrub_disk::forget_cached(&self.file);
+    }
+
     /// Returns the error for a corrupt record at offset `at`.
     pub(super) fn corrupt(&self, at: u32) -> StoreError {
         let reason = format!("{} is damaged at byte {at}", self.path.display());

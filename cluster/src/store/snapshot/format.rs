@@ -6,12 +6,9 @@
 //!  end      u32 zero, u64 rows, BLAKE3 of blocks ‖ rows ‖ header region
 //! ```
 //!
-//! All numbers are big-endian. Rows are full keys in key order, family by family. The header is
-//! written last, because it holds the number of rows; the header is therefore hashed last too.
+//! All numbers are big-endian. Rows are full keys in key order, family by family.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::FileExt;
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use peat_gateway_proto::stored as proto;
@@ -30,12 +27,10 @@ const HEADER_REGION_BYTES: usize = 128 << 10;
 const BLOCK_BYTES: usize = 64 << 10;
 /// Maximum size of a block, which holds one maximum-size row. A larger block indicates corruption.
 const BLOCK_BYTES_MAX: usize = 64 << 20;
-/// Size of the read and write buffers.
-const BUFFER_BYTES: usize = 256 << 10;
 const TRAILER_BYTES: usize = 8 + blake3::OUT_LEN;
 
 /// Rejects a snapshot whose format or cluster version this build can't read.
-fn check_format(header: &proto::SnapshotHeader) -> Result<(), StoreError> {
+pub(super) fn check_format(header: &proto::SnapshotHeader) -> Result<(), StoreError> {
     let (format, version) = (header.format, header.cluster_version);
     if format != FORMAT {
         return Err(StoreError::Snapshot(format!(
@@ -91,18 +86,9 @@ impl<W: Write> BlockWriter<W> {
             return Err(StoreError::Snapshot(format!("a row of {row_bytes} bytes is too large")));
         }
         self.family = family;
-        // Both lengths are below BLOCK_BYTES_MAX, so they fit.
-        self.block.extend_from_slice(&(key.len() as u32).to_be_bytes());
-        self.block.extend_from_slice(&(value.len() as u32).to_be_bytes());
-        self.block.extend_from_slice(key);
-        self.block.extend_from_slice(value);
+        put_row(&mut self.block, key, value);
         self.rows += 1;
         Ok(())
-    }
-
-    /// Returns the number of rows added so far.
-    pub(super) fn rows(&self) -> u64 {
-        self.rows
     }
 
     fn end_block(&mut self) -> Result<(), StoreError> {
@@ -140,57 +126,6 @@ impl<W: Write> BlockWriter<W> {
     }
 }
 
-/// Writes a snapshot file. The header, which holds the number of rows, is written last.
-pub(super) struct SnapshotWriter {
-    path: PathBuf,
-    blocks: BlockWriter<BufWriter<File>>,
-}
-
-impl SnapshotWriter {
-    /// Creates a snapshot file.
-    pub(super) fn create(path: &Path) -> Result<Self, StoreError> {
-        let open = || {
-            let mut file =
-                OpenOptions::new().create(true).truncate(true).read(true).write(true).open(path)?;
-            file.seek(SeekFrom::Start(HEADER_REGION_BYTES as u64))?;
-            Ok(file)
-        };
-        let file = open().map_err(StoreError::file("create", path))?;
-        let file = BufWriter::with_capacity(BUFFER_BYTES, file);
-        Ok(Self { path: path.to_owned(), blocks: BlockWriter::new(file, path) })
-    }
-
-    /// Adds a row. Rows must be sorted by family and key.
-    pub(super) fn add(
-        &mut self,
-        family: Family,
-        key: &[u8],
-        value: &[u8],
-    ) -> Result<(), StoreError> {
-        self.blocks.add(family, key, value)
-    }
-
-    /// Finishes and syncs the file. Returns the header with the row count filled in, the file and its size.
-    pub(super) fn finish(
-        self,
-        mut header: proto::SnapshotHeader,
-    ) -> Result<(proto::SnapshotHeader, File, u64), StoreError> {
-        header.rows = self.blocks.rows();
-        let region = header_region(&header)?;
-        let path = self.path;
-        let file = self.blocks.end(&region)?;
-        let end = || -> io::Result<(File, u64)> {
-            let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
-            file.write_all_at(&region, 0)?;
-            file.sync_all()?;
-            let bytes = file.metadata()?.len();
-            Ok((file, bytes))
-        };
-        let (file, bytes) = end().map_err(StoreError::file("write", &path))?;
-        Ok((header, file, bytes))
-    }
-}
-
 /// Encodes the header region.
 pub(super) fn header_region(header: &proto::SnapshotHeader) -> Result<Vec<u8>, StoreError> {
     let encoded = header.encode_to_vec();
@@ -207,27 +142,52 @@ pub(super) fn header_region(header: &proto::SnapshotHeader) -> Result<Vec<u8>, S
     Ok(region)
 }
 
+/// Checks that rows are in order, and that they add up to a state hash.
+#[derive(Default)]
+pub(super) struct RowCheck {
+    sums: StateHash,
+    rows: u64,
+    last_family: Option<Family>,
+    last_key: Vec<u8>,
+}
+
+impl RowCheck {
+    /// Adds a row by its full key, and returns its key space.
+    pub(super) fn add(&mut self, key: &[u8], value: &[u8]) -> Result<Space, StoreError> {
+        let space = space_of(key).ok_or_else(|| corrupt("a row has an unknown key space"))?;
+        if (self.last_family, self.last_key.as_slice()) >= (Some(space.family()), key) {
+            return Err(corrupt("its rows are out of order"));
+        }
+        self.sums.add(space, &key[1..], value);
+        self.rows += 1;
+        self.last_family = Some(space.family());
+        key.clone_into(&mut self.last_key);
+        Ok(space)
+    }
+
+    /// Returns the full key of the last row; empty before the first.
+    pub(super) fn last_key(&self) -> &[u8] {
+        &self.last_key
+    }
+
+    pub(super) fn finish(&self, wanted: &StateHash) -> Result<(), StoreError> {
+        match wanted.digest() == self.sums.digest() {
+            true => Ok(()),
+            false => Err(corrupt("its rows don't match its state hash")),
+        }
+    }
+}
+
+/// Returns the key space of a full key.
+pub(super) fn space_of(key: &[u8]) -> Option<Space> {
+    Space::from_byte(*key.first()?)
+}
+
 /// Reads a snapshot, treating all of it as untrusted input.
-pub(crate) struct SnapshotReader<R = BufReader<File>> {
+pub(crate) struct SnapshotReader<R> {
     file: R,
     header: proto::SnapshotHeader,
     region: Vec<u8>,
-}
-
-impl SnapshotReader {
-    /// Opens a file and reads its header.
-    ///
-    /// # Errors
-    /// The file is not a snapshot, or has a newer format.
-    pub(crate) fn open(path: &Path) -> Result<Self, StoreError> {
-        let file = File::open(path).map_err(StoreError::file("open", path))?;
-        Self::read(BufReader::with_capacity(BUFFER_BYTES, file))
-    }
-
-    /// Consumes the reader, and returns the header and the open file.
-    pub(super) fn into_parts(self) -> (proto::SnapshotHeader, File) {
-        (self.header, self.file.into_inner())
-    }
 }
 
 impl<R: Read> SnapshotReader<R> {
@@ -274,42 +234,23 @@ impl<R: Read> SnapshotReader<R> {
         mut visit: impl FnMut(Family, Space, &[u8], &[u8]) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
         let mut hasher = blake3::Hasher::new();
-        let mut sums = StateHash::default();
-        let mut rows: u64 = 0;
-        let mut last: Option<(Family, Vec<u8>)> = None;
+        let mut check = RowCheck::default();
         while let Some((family, block)) = self.next_block(&mut hasher)? {
             let mut rest = &block[..];
             while !rest.is_empty() {
                 let (key, value) =
                     take_row(&mut rest).ok_or_else(|| corrupt("a row is truncated"))?;
-                let space = key
-                    .first()
-                    .and_then(|byte| Space::from_byte(*byte))
-                    .filter(|space| space.family() == family)
-                    .ok_or_else(|| corrupt("a row's key space does not belong to its family"))?;
-                if last.as_ref().is_some_and(|(f, k)| (*f, k.as_slice()) >= (family, key)) {
-                    return Err(corrupt("its rows are out of order"));
+                let space = check.add(key, value)?;
+                if space.family() != family {
+                    return Err(corrupt("a row's key space does not belong to its family"));
                 }
                 visit(family, space, key, value)?;
-                sums.add(space, &key[1..], value);
-                rows += 1;
-                match &mut last {
-                    Some((last_family, last_key)) => {
-                        *last_family = family;
-                        last_key.clear();
-                        last_key.extend_from_slice(key);
-                    }
-                    None => last = Some((family, key.to_vec())),
-                }
             }
         }
-        self.check_trailer(hasher, rows)?;
+        self.check_trailer(hasher, check.rows)?;
         let wanted: StateHash = peat_gateway_state::codec::decode_exact(&self.header.state_hash)
             .map_err(|reason| corrupt(&format!("state hash: {reason}")))?;
-        if wanted.digest() != sums.digest() {
-            return Err(corrupt("its rows don't match its state hash"));
-        }
-        Ok(())
+        check.finish(&wanted)
     }
 
     /// Reads and checks the next block; `None` at the trailer.
@@ -366,6 +307,15 @@ impl<R: Read> SnapshotReader<R> {
     }
 }
 
+/// Appends a row to a block.
+pub(super) fn put_row(block: &mut Vec<u8>, key: &[u8], value: &[u8]) {
+    // Rows are at most a few MiB, so both lengths fit.
+    block.extend_from_slice(&(key.len() as u32).to_be_bytes());
+    block.extend_from_slice(&(value.len() as u32).to_be_bytes());
+    block.extend_from_slice(key);
+    block.extend_from_slice(value);
+}
+
 /// Splits the next key and value off a block.
 pub(super) fn take_row<'b>(rest: &mut &'b [u8]) -> Option<(&'b [u8], &'b [u8])> {
     let key_bytes = read_u32(rest, 0)? as usize;
@@ -380,7 +330,7 @@ fn read_u32(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_be_bytes(bytes.get(at..at.checked_add(4)?)?.try_into().ok()?))
 }
 
-fn corrupt(reason: &str) -> StoreError {
+pub(super) fn corrupt(reason: &str) -> StoreError {
     StoreError::Snapshot(format!("it is corrupt: {reason}"))
 }
 

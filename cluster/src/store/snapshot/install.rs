@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use peat_gateway_state::codec;
+use peat_gateway_state::{Family, codec};
 use prost::Message;
 use rocksdb::WriteBatch;
 
 use super::data::SnapshotData;
+use super::incoming::{IncomingSnapshot, off_thread};
 use super::loaded::{LoadedSnapshot, drop_generation};
+use super::outgoing::OutgoingSnapshot;
 use crate::raft::SnapshotMeta;
 use crate::store::applier::Applier;
 use crate::store::changes::Changes;
@@ -33,21 +35,15 @@ pub(in crate::store) async fn install(
     meta: &SnapshotMeta,
     data: SnapshotData,
 ) -> Result<(), StoreError> {
-    let loaded = match data {
-        SnapshotData::Loaded(loaded) => loaded,
-        other => LoadedSnapshot::load(core, snapshots, other.into_file().await?).await?,
-    };
-    let file = loaded.file();
-    if file.meta()? != *meta {
+    if data.meta() != *meta {
         return Err(StoreError::Snapshot("it does not match the announced metadata".to_owned()));
     }
-    let old_generation = core.view().position().generation;
-    let position = Position {
-        applied: file.applied(),
-        membership: file.membership()?,
-        hash: file.hash()?,
-        generation: loaded.generation(),
+    let loaded = match data {
+        SnapshotData::Loaded(loaded) => loaded,
+        SnapshotData::Held(held) => copy(core, snapshots, held).await?,
     };
+    let old_generation = core.view().position().generation;
+    let position = loaded.position().clone();
     // A truncation of the log must be durable before the state advances to the snapshot.
     core.flusher.flush(MarkChange::None).await?;
     let replacing = persistence.generation.lock().await;
@@ -57,13 +53,30 @@ pub(in crate::store) async fn install(
     core.publish(position)?;
     step!(InstallPublished);
     // Anything may have changed.
-    let applied = file.applied().map_or(0, |id| id.index);
+    let applied = meta.last_log_id.map_or(0, |id| id.index);
     core.changes.send_replace(Changes::all_at(applied));
     core.applied.send_replace(applied);
-    drop_generation(&core.database, old_generation)?;
+    let database = core.database.clone();
+    off_thread(move || drop_generation(&database, old_generation)).await?;
     drop(replacing);
     // The log is purged up to here next, and consensus waits for that.
     persisted_up_to(core, persistence, applied, FlushMode::Immediate).await
+}
+
+/// Loads a snapshot that another store of this process holds, which openraft's interface allows.
+async fn copy(
+    core: &Arc<Core>,
+    snapshots: &Arc<SnapshotWork>,
+    held: OutgoingSnapshot,
+) -> Result<LoadedSnapshot, StoreError> {
+    let mut incoming = IncomingSnapshot::begin(core, snapshots, &held.header()?, 0).await?;
+    off_thread(move || {
+        for family in Family::ALL {
+            held.view.each_row(family, |key, value| incoming.add(key, value))?;
+        }
+        incoming.into_loaded()
+    })
+    .await
 }
 
 /// Switches the state to the new generation in a single write. Durable on return.

@@ -1,14 +1,13 @@
 //! The rows of a snapshot, loaded alongside the current state.
 //!
 //! ```text
-//!  file ──► SST files ──► column families of the next generation ──► installed: they become the state
+//!  rows ──► SST files ──► column families of the next generation ──► installed: they become the state
 //!                                                                └─► dropped: they are deleted
 //! ```
 //!
 //! Loading a large state takes minutes, and consensus can't even vote during an installation. So
 //! the rows are loaded before the snapshot is handed to consensus.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,15 +16,12 @@ use peat_gateway_state::Family;
 use rocksdb::{IngestExternalFileOptions, Options, SstFileWriter};
 use tokio::sync::OwnedMutexGuard;
 
-use super::file::SnapshotFile;
-use super::format::SnapshotReader;
-use crate::blocking::blocking;
 use crate::causes::chain;
 use crate::store::core::Core;
 use crate::store::error::StoreError;
 use crate::store::layout::{ColumnOptions, Database, state_column};
-use crate::store::snapshot_work::SnapshotWork;
 use crate::store::steps::step;
+use crate::store::view::Position;
 
 /// An SST file is finished once it reaches this size.
 const TABLE_BYTES: u64 = 64 << 20;
@@ -34,49 +30,26 @@ const TABLE_BYTES: u64 = 64 << 20;
 /// dropping the last clone removes the rows unless they were installed.
 #[derive(Clone)]
 pub(crate) struct LoadedSnapshot {
-    file: SnapshotFile,
     rows: Arc<LoadedRows>,
 }
 
 struct LoadedRows {
     core: Arc<Core>,
-    generation: u64,
+    position: Position,
     installed: AtomicBool,
     /// Prevents other snapshots from loading, because they would all use the same next generation.
     _exclusive: OwnedMutexGuard<()>,
 }
 
 impl LoadedSnapshot {
-    /// Durably loads a verified file. Waits if another snapshot is about to be installed.
-    ///
-    /// # Errors
-    /// The disk failed.
-    pub(super) async fn load(
-        core: &Arc<Core>,
-        snapshots: &Arc<SnapshotWork>,
-        file: SnapshotFile,
-    ) -> Result<Self, StoreError> {
-        let alone = snapshots.loading.clone().lock_owned().await;
-        let rows = LoadedRows {
-            core: core.clone(),
-            generation: core.view().position().generation + 1,
-            installed: AtomicBool::new(false),
-            _exclusive: alone,
-        };
-        let snapshots = snapshots.clone();
-        let loading = blocking(move || {
-            load(&rows.core, &snapshots, file.path(), rows.generation)?;
-            Ok(Self { file, rows: Arc::new(rows) })
-        });
-        loading.await.map_err(|_| StoreError::Panicked("the snapshot loader"))?
+    /// Takes ownership of the column families of the position's generation.
+    pub(super) fn new(core: Arc<Core>, position: Position, exclusive: OwnedMutexGuard<()>) -> Self {
+        let installed = AtomicBool::new(false);
+        Self { rows: Arc::new(LoadedRows { core, position, installed, _exclusive: exclusive }) }
     }
 
-    pub(super) fn file(&self) -> &SnapshotFile {
-        &self.file
-    }
-
-    pub(super) fn generation(&self) -> u64 {
-        self.rows.generation
+    pub(super) fn position(&self) -> &Position {
+        &self.rows.position
     }
 
     /// Keeps the rows when this value is dropped. Call this before the switch to the new
@@ -91,7 +64,7 @@ impl Drop for LoadedRows {
         if *self.installed.get_mut() {
             return;
         }
-        if let Err(error) = drop_generation(&self.core.database, self.generation) {
+        if let Err(error) = drop_generation(&self.core.database, self.position.generation) {
             let error = chain(&error);
             tracing::warn!(
                 error,
@@ -99,24 +72,6 @@ impl Drop for LoadedRows {
             );
         }
     }
-}
-
-/// Loads all rows into the column families of a new generation, durably.
-fn load(core: &Core, work: &SnapshotWork, path: &Path, generation: u64) -> Result<(), StoreError> {
-    // A dropped snapshot may have left column families of this generation.
-    drop_generation(&core.database, generation)?;
-    let directory = work.temporary_path(&core.directory);
-    fs::create_dir(&directory).map_err(StoreError::file("create", &directory))?;
-    step!(InstallFolderMade);
-    let reader = SnapshotReader::open(path);
-    let loaded = reader.and_then(|reader| {
-        load_rows(&core.database, &core.columns, generation, &directory, |add| {
-            reader.each_row(|family, _, key, value| add(family, key, value))
-        })
-    });
-    fs::remove_dir_all(&directory).map_err(StoreError::file("remove", &directory))?;
-    step!(InstallFolderRemoved);
-    loaded
 }
 
 /// Accepts one row. Rows must be sorted by family and key.
@@ -132,12 +87,32 @@ pub(in crate::store) fn load_rows(
     directory: &Path,
     fill: impl FnOnce(&mut AddRow<'_>) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
-    let options = Family::ALL.map(|family| columns.of(&state_column(family, generation)));
-    for (family, options) in Family::ALL.into_iter().zip(&options) {
-        let created = database.db.create_cf(state_column(family, generation), options);
+    create_columns(database, columns, generation)?;
+    ingest_rows(database, columns, generation, directory, fill)
+}
+
+pub(super) fn create_columns(
+    database: &Database,
+    columns: &ColumnOptions,
+    generation: u64,
+) -> Result<(), StoreError> {
+    for name in Family::ALL.map(|family| state_column(family, generation)) {
+        let created = database.db.create_cf(&name, &columns.of(&name));
         created.map_err(StoreError::database("create column families for a snapshot"))?;
         step!(InstallColumnCreated);
     }
+    Ok(())
+}
+
+/// Like [`load_rows`], into column families that exist. The rows are durable on return.
+pub(super) fn ingest_rows(
+    database: &Database,
+    columns: &ColumnOptions,
+    generation: u64,
+    directory: &Path,
+    fill: impl FnOnce(&mut AddRow<'_>) -> Result<(), StoreError>,
+) -> Result<(), StoreError> {
+    let options = Family::ALL.map(|family| columns.of(&state_column(family, generation)));
     let mut tables = Tables { directory, open: None, finished: Vec::new() };
     fill(&mut |family, key, value| {
         let at = Family::ALL.iter().position(|other| *other == family).unwrap_or_default();

@@ -12,8 +12,8 @@ use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::{Family, ReadError, codec};
 
-use super::file::header_of;
 use super::format::{BlockWriter, header_region};
+use super::header::header_of;
 use super::loaded::AddRow;
 use crate::causes::chain;
 use crate::store::core::Core;

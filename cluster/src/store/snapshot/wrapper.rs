@@ -17,8 +17,8 @@ use peat_gateway_proto::stored as proto;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::{Space, codec};
 
-use super::file::header_of;
 use super::format::{BlockWriter, SnapshotReader, header_region, take_row};
+use super::header::header_of;
 use super::stream::stream;
 use crate::store::core::Core;
 use crate::store::error::StoreError;

@@ -13,7 +13,7 @@ use super::{
     CLUSTER, apply, blank, copy, create_organization, membership, open, organization_id, populate,
 };
 use crate::store::layout::state_column;
-use crate::store::{SnapshotData, SnapshotFile, Store, StoreError};
+use crate::store::{SnapshotData, Store, StoreError};
 use crate::wire::stored::log_id;
 
 pub(super) async fn build(store: &Store) -> SnapshotData {
@@ -22,28 +22,18 @@ pub(super) async fn build(store: &Store) -> SnapshotData {
 }
 
 pub(super) async fn bytes_of(data: &SnapshotData) -> Vec<u8> {
-    bytes_of_file(&data.clone().into_file().await.unwrap()).await
-}
-
-async fn bytes_of_file(file: &SnapshotFile) -> Vec<u8> {
+    let SnapshotData::Held(held) = data else { panic!("the snapshot was received") };
     let mut bytes = Vec::new();
-    while (bytes.len() as u64) < file.bytes() {
-        bytes.extend_from_slice(&file.read_chunk(bytes.len() as u64, 50_000).await.unwrap());
-    }
-    assert!(file.read_chunk(file.bytes(), 10).await.unwrap().is_empty());
+    held.write(&mut bytes).unwrap();
     bytes
 }
 
 pub(super) async fn receive(store: &Store, bytes: &[u8]) -> Result<SnapshotData, StoreError> {
-    let mut incoming = store.receive_snapshot()?;
-    for chunk in bytes.chunks(10_000) {
-        incoming.write(chunk)?;
-    }
-    incoming.finish().await
+    store.receive_snapshot_file(std::io::Cursor::new(bytes.to_vec()), 0).await
 }
 
 pub(super) async fn install(store: &Store, data: SnapshotData) {
-    let meta = data.meta().unwrap();
+    let meta = data.meta();
     store.machine().install_snapshot(&meta, data).await.unwrap();
 }
 
@@ -108,14 +98,36 @@ async fn the_state_hash_is_equal_after_a_transfer_and_a_restart() {
 async fn a_snapshot_is_unchanged_while_the_state_advances() {
     let (directory, store, bytes) = leader(10).await;
     let old = store.machine().get_current_snapshot().await.unwrap().unwrap().snapshot;
-    let file = old.clone().into_file().await.unwrap();
     apply(&mut store.machine(), [create_organization(11)]).await;
     assert_eq!(build(&store).await.applied(), Some(log_id(1, 11)));
     assert_eq!(bytes_of(&old).await, bytes);
-    assert_eq!(bytes_of_file(&file).await, bytes);
-    assert_eq!(files(directory.path()).len(), 1, "the file exists while it is being sent");
-    drop(file);
     assert!(files(directory.path()).is_empty());
+}
+
+#[tokio::test]
+async fn parts_of_any_size_add_up_to_the_state_and_a_missing_part_is_detected() {
+    let (_leader_dir, leader, _) = leader(60).await;
+    let SnapshotData::Held(held) = build(&leader).await else { unreachable!() };
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    for part_bytes in [1, 700, 1 << 20] {
+        let mut incoming = store.receive_snapshot(&held.header().unwrap(), 0).await.unwrap();
+        loop {
+            let rows = held.rows_after(incoming.last_key(), part_bytes).unwrap();
+            incoming.add_rows(&rows.encoded).unwrap();
+            if rows.is_last {
+                break;
+            }
+        }
+        assert_eq!(incoming.bytes(), held.measure().unwrap());
+        install(&store, incoming.finish().unwrap()).await;
+        assert_eq!(store.state_hash(), leader.state_hash());
+    }
+    let mut incoming = store.receive_snapshot(&held.header().unwrap(), 0).await.unwrap();
+    let first = held.rows_after(&[], 700).unwrap().encoded;
+    incoming.add_rows(&first).unwrap();
+    assert!(incoming.add_rows(&first).is_err(), "a part can't be added twice");
+    assert!(incoming.finish().is_err());
 }
 
 #[tokio::test]

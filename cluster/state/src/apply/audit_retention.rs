@@ -33,7 +33,7 @@ pub(super) fn set(work: &mut ApplyContext<'_>, command: &SetAuditRetention) -> D
 
 pub(super) fn trim(work: &mut ApplyContext<'_>, actor: &Actor, command: &TrimAudit) -> Decided {
     let chain = command.org_id.as_ref();
-    let Some(last) = query::removable_audit(&work.rows, chain, work.entry.now)? else {
+    let Some(last) = query::removable_audit(&work.rows, chain, work.retention_time()?)? else {
         return Ok(Outcome::Done);
     };
     let before = query::audit_floor(&work.rows, chain)?;

@@ -1,5 +1,5 @@
-//! Cascading deletion of a record and all rows that depend on it. The ranges may be large, and a deletion
-//! is a single command that holds all their keys in memory.
+//! Cascading deletion of a record and the rows that depend on it. Quotas bound these rows. `deletion_steps` removes the
+//! documents and the journal, which can take gigabytes.
 
 use super::overlay::Overlay;
 use crate::keys::KeyRange;
@@ -21,13 +21,6 @@ const OF_FORMATION: &[Space] = &[
     Space::EnrollmentCounters,
     Space::EnrollmentSource,
     Space::RevokedNode,
-    Space::Document,
-    Space::DocumentChange,
-    Space::DocumentBase,
-    Space::DocumentCheckpoint,
-    Space::ChangeIndex,
-    Space::EventIndex,
-    Space::ChangePart,
 ];
 
 /// Key spaces whose keys start with `org`, deleted only with the organization.
@@ -49,7 +42,6 @@ const OF_ORGANIZATION: &[Space] = &[
     Space::Cursor,
     Space::SinkHistory,
     Space::Letter,
-    Space::LetterEvent,
     Space::Provider,
     Space::ProviderSecret,
     Space::Session,
@@ -59,7 +51,6 @@ const OF_ORGANIZATION: &[Space] = &[
     Space::DirectoryEntry,
     Space::DirectoryIndex,
     Space::TwoPersonRule,
-    Space::Journal,
 ];
 
 /// Deletes a formation's rows in `range`, except its mesh ID and slot.

@@ -1,14 +1,15 @@
 //! Remembers the documents of a deleted formation, so that sinks can be sent their deletions: on request, or at the
 //! latest when another formation takes the same ID.
 
-use super::version;
 use super::work::{ApplyContext, Decided};
+use super::{deletion_steps, version};
 use crate::codec::{self, take_text};
 use crate::command::COVERAGE_FROM;
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, OrgId};
+use crate::keys::KeyRange;
 use crate::record::{
-    DeletionReason, EventKind, EventRun, Images, JournalRow, Provenance, RunEvent,
+    DeletionReason, Document, EventKind, EventRun, Images, JournalRow, Provenance, RunEvent,
 };
 use crate::space::Space;
 use crate::{keys, query};
@@ -16,16 +17,25 @@ use crate::{keys, query};
 /// Maximum number of deletions per journal row.
 const ROW_EVENTS_MAX: usize = 256;
 
-/// Records the live documents of a formation that is about to be deleted.
-pub(super) fn record(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
+/// Records the live ones among the first documents in a range, which are about to be removed.
+pub(super) fn record(
+    work: &mut ApplyContext<'_>,
+    (org, app): (&OrgId, &AppId),
+    range: &KeyRange,
+    rows_max: u64,
+) -> Decided<()> {
     if version::current(&work.rows)? < COVERAGE_FROM {
         return Ok(());
     }
-    let (mut live, mut has_documents) = (Vec::new(), false);
-    query::scan_documents(&work.rows, (org, app), "", None, &mut |key, head| {
-        has_documents = true;
-        live.extend((!head.deleted).then_some((key, head.document_sequence)));
-        true
+    let (mut live, mut rows) = (Vec::new(), 0);
+    query::scan_records(&work.rows, Space::Document, range, false, &mut |key, head: Document| {
+        rows += 1;
+        live.extend(
+            keys::document_key(key)
+                .filter(|_| !head.deleted)
+                .map(|key| (key, head.document_sequence)),
+        );
+        rows < rows_max
     })?;
     for (key, document_sequence) in live {
         work.rows.put_record(
@@ -34,7 +44,7 @@ pub(super) fn record(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> D
             &document_sequence,
         )?;
     }
-    if has_documents {
+    if rows > 0 {
         work.rows.put_record(
             Space::EventIndex,
             keys::deleted_formation(org, app),
@@ -51,21 +61,28 @@ pub(super) fn replace(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> 
         return Ok(());
     }
     work.rows.delete(Space::EventIndex, key)?;
-    send_deletions(work, org, app)
+    deletion_steps::send_deletions(work, org, app)
 }
 
-/// Journals the deletions. They may exceed the journal's quota, because they are small and must not be lost.
-pub(super) fn send_deletions(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
-    let (range, mut leftovers) = (keys::leftover_range(org, app), Vec::new());
+/// Journals the first deletions in a range, and returns the last one's key if more may follow. They may exceed the
+/// journal's quota, because they are small and must not be lost.
+pub(super) fn send_deletions(
+    work: &mut ApplyContext<'_>,
+    (org, app): (&OrgId, &AppId),
+    range: KeyRange,
+    rows_max: u64,
+) -> Decided<Option<Vec<u8>>> {
+    let (prefix, mut leftovers) = (keys::leftover_range(org, app).0, Vec::new());
     query::scan_records(&work.rows, Space::EventIndex, &range, false, &mut |row, last: u64| {
-        let key = row.strip_prefix(range.0.as_slice()).and_then(take_text);
+        let key = row.strip_prefix(prefix.as_slice()).and_then(take_text);
         leftovers.extend(key.map(|(key, _)| (DocumentKey::from_trusted(key), last)));
-        true
+        (leftovers.len() as u64) < rows_max
     })?;
     if leftovers.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
-    work.rows.delete_range(Space::EventIndex, &range, &|_| true)?;
+    let deleted =
+        work.rows.delete_range(Space::EventIndex, &range, &|so_far| so_far.rows < rows_max)?;
     let mut counters = query::counters(&work.rows, org)?;
     let actor = DeletionReason::FormationDeleted.actor();
     let event = RunEvent {
@@ -94,5 +111,5 @@ pub(super) fn send_deletions(work: &mut ApplyContext<'_>, org: &OrgId, app: &App
     }
     work.rows.put_record(Space::OrganizationCounters, keys::organization(org), &counters)?;
     work.effects.journal = true;
-    Ok(())
+    Ok(deleted.last_key.filter(|_| deleted.rows == rows_max))
 }

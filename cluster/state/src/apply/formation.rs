@@ -3,7 +3,7 @@
 use super::overlay::Overlay;
 use super::slots;
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use super::{cascade, deleted_formations, sink_row};
+use super::{cascade, deleted_formations, deletion_steps, sink_row};
 use crate::command::{CreateFormation, DeleteFormation, UpdateFormation};
 use crate::ids::{AppId, OrgId, check_name};
 use crate::keys;
@@ -43,6 +43,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateFormation) -> D
     if query::formation(&work.rows, &org_id, &app_id)?.is_some() {
         return reject(Message::FormationExists { org: org_id, app: app_id });
     }
+    deletion_steps::check_is_free(work, &org_id, Some(&app_id))?;
     if query::mesh_id_owner(&work.rows, &mesh_id)?.is_some() {
         // The rejection doesn't reveal the owner, which may be another organization.
         return reject(Message::MeshIdTaken { mesh_id });
@@ -129,7 +130,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> 
     if query::previous_genesis(&work.rows, org_id, app_id)?.is_some() {
         work.rows.delete(Space::Genesis, keys::previous_genesis(org_id, app_id))?;
     }
-    deleted_formations::record(work, org_id, app_id)?;
+    deletion_steps::begin(work, org_id, Some(app_id))?;
     cascade::delete_formation_rows(&mut work.rows, &keys::formation_range(org_id, app_id))?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.formations = counters.formations.saturating_sub(1);

@@ -299,6 +299,7 @@ fn count_document(
 
 fn active_formation(work: &ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<Formation> {
     let formation = work.parent_formation(org, app)?;
+    super::deletion_steps::check_predecessor_ended(work, org, app)?;
     match formation.status {
         FormationStatus::Active => Ok(formation),
         FormationStatus::Suspended => {

@@ -15,6 +15,7 @@ mod audit_retention;
 mod cascade;
 mod chain;
 mod clock;
+mod clock_reset;
 mod compaction;
 mod contacts;
 mod content;
@@ -23,6 +24,7 @@ mod coverage_change;
 mod cursors;
 mod dead_letters;
 mod deleted_formations;
+mod deletion_steps;
 mod delivery;
 mod details;
 mod documents;
@@ -202,7 +204,7 @@ pub fn apply(
         return Err(ApplyError::TooOld { index, version });
     }
     let now = clock::advance(overlay, position.time_ms)?;
-    let entry = Entry { index: position.index, term: position.term, now };
+    let entry = Entry { index: position.index, term: position.term, now, stamp: position.time_ms };
     let Envelope { actor, idempotency, command, reason, origin, .. } = envelope;
     let Unrendered { verdict, index, effects } = match command.fence() {
         Some(fence) => leader_work(overlay, entry, &actor, fence, command)?,
@@ -288,6 +290,7 @@ fn request(
             rejected => rejected,
         },
     };
+    let may_set_clock = matches!(command, Command::Extension(Extension::ChangeClock(_)));
     let (verdict, effects) = match rejected {
         Some(message) => (Err(message.into()), Effects::default()),
         None => attempt(overlay, entry, &actor.principal, origin, |work| {
@@ -298,6 +301,8 @@ fn request(
             Ok(outcome)
         })?,
     };
+    let entry =
+        if may_set_clock { Entry { now: query::clock(overlay)?.now, ..entry } } else { entry };
     audit::record_request(overlay, &entry, actor, subject, &verdict)?;
     if let Some(queued) = queued {
         ingress::record_verdict(overlay, &entry, queued, &verdict)?;
@@ -389,7 +394,7 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
             Extension::ReportCoverage(command) => coverage::report(work, command),
             Extension::SendDeletions(command) => {
                 work.parent_organization(&command.org_id)?;
-                deleted_formations::send_deletions(work, &command.org_id, &command.app_id)?;
+                deletion_steps::send_deletions(work, &command.org_id, &command.app_id)?;
                 Ok(Outcome::Done)
             }
             Extension::ChangeDirectory(command) => access::change_directory(work, command),
@@ -403,6 +408,10 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
             Extension::ReportNotifier(command) => notification::report(work, command),
             Extension::TrimPastVersions(command) => documents::past::trim(work, &command),
             Extension::MoveOrganization(command) => relocation::step(work, command),
+            Extension::ChangeClock(command) => clock::change(work, command),
+            Extension::ContinueDeletion(command) => {
+                deletion_steps::continue_deletion(work, &command.org_id)
+            }
             Extension::ConfirmStop(command) => relocation::confirm_stop(work, &command),
             Extension::TrimAudit(command) => audit_retention::trim(work, actor, &command),
         },

@@ -1,9 +1,9 @@
 //! Applies the commands that create, change and delete organizations.
 
-use super::cascade;
 use super::slots;
 use super::version;
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
+use super::{cascade, deletion_steps};
 use crate::command::{
     CreateOrganization, DeleteOrganization, QuotaChanges, SetHistoryRetention, UpdateOrganization,
 };
@@ -31,6 +31,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateOrganization) -
     if query::has_organization(&work.rows, &org_id)? {
         return reject(Message::OrganizationExists { org: org_id });
     }
+    deletion_steps::check_is_free(work, &org_id, None)?;
     if version::current(&work.rows)? >= NAMES_FROM {
         if let Some(other) = find_case_variant(work, &org_id)? {
             return reject(Message::OrganizationDiffersInCase { other });
@@ -104,6 +105,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteOrganization) 
     }
     super::access::delete_grants(work, org, None)?;
     cascade::delete_organization_rows(&mut work.rows, &keys::organization_range(org))?;
+    deletion_steps::begin(work, org, None)?;
     for row in [
         keys::OwnedRow::Erasures,
         keys::OwnedRow::AuditRetention,

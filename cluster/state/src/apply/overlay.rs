@@ -28,6 +28,8 @@ pub struct Overlay<'v> {
     base: &'v dyn Reader,
     rows: Rows,
     bytes: usize,
+    /// Size of the rows that were deleted with their organization or formation.
+    pub(crate) released_bytes: u64,
 }
 
 /// Changed rows by space and key.
@@ -71,7 +73,7 @@ impl Before {
 }
 
 /// What an overlay changed, detached from its view.
-pub(super) struct Changed(Rows);
+pub(super) struct Changed(Rows, u64);
 
 /// Rows that were deleted.
 #[derive(Debug, Default)]
@@ -87,7 +89,7 @@ pub(super) struct Deleted {
 impl<'v> Overlay<'v> {
     /// Creates an empty overlay on top of a view.
     pub fn new(base: &'v dyn Reader) -> Self {
-        Self { base, rows: BTreeMap::new(), bytes: 0 }
+        Self { base, rows: BTreeMap::new(), bytes: 0, released_bytes: 0 }
     }
 
     /// Writes a row.
@@ -223,11 +225,12 @@ impl<'v> Overlay<'v> {
 
     /// Returns the changes without their view.
     pub(super) fn into_changed(self) -> Changed {
-        Changed(self.rows)
+        Changed(self.rows, self.released_bytes)
     }
 
     /// Merges the changes of an overlay that was layered on this one.
     pub(super) fn absorb(&mut self, changed: Changed) {
+        self.released_bytes += changed.1;
         for (space, rows) in changed.0 {
             self.bytes +=
                 rows.values().filter_map(|slot| slot.now.as_ref()).map(Vec::len).sum::<usize>();

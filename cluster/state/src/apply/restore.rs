@@ -215,7 +215,7 @@ impl Restoration {
             is_held: Some(facts.backup.is_some_and(|backup| !backup.is_released)),
         };
         overlay.put_record(Space::Cluster, keys::cluster(ClusterKey::Origin), &origin)?;
-        let entry = Entry { index: self.index(), term: facts.term, now };
+        let entry = Entry { index: self.index(), term: facts.term, now, stamp: facts.time_ms };
         let target = facts.describe();
         let new = NewEntry {
             actor: &facts.actor,

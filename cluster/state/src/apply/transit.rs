@@ -130,6 +130,13 @@ fn ranges(space: Space, org: &OrgId) -> Vec<KeyRange> {
 fn is_carried(space: Space, org: &OrgId, key: &[u8], value: &[u8]) -> Result<bool, ReadError> {
     let corrupt = |error| query::corrupt(space, error);
     Ok(match space {
+        Space::Cluster
+            if [OwnedRow::ClockJump, OwnedRow::PurgedCredentials]
+                .iter()
+                .any(|row| row.key(None) == key) =>
+        {
+            true
+        }
         Space::Cluster => match take_text(key) {
             Some((_, owned @ [_, ..])) => keys::organization_id(owned).as_ref() == Some(org),
             _ => true,
@@ -180,8 +187,12 @@ pub fn arrive(
     }
     let arrived = Relocation { phase: RelocationPhase::Arrived, ..carried };
     overlay.put_record(Space::Cluster, OwnedRow::Relocation.key(Some(&org)), &arrived)?;
-    let entry =
-        Entry { index, term: facts.term, now: query::clock(overlay)?.now.max(facts.time_ms) };
+    let entry = Entry {
+        index,
+        term: facts.term,
+        now: query::clock(overlay)?.now.max(facts.time_ms),
+        stamp: facts.time_ms,
+    };
     let target = &format!("organization/{org} of {}", facts.describe());
     let new = NewEntry {
         actor: &facts.actor,

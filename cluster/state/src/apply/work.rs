@@ -18,8 +18,10 @@ pub(super) struct Entry {
     pub(super) index: u64,
     /// The term of the leader that appended the entry, used to fence leader-only commands.
     pub(super) term: u64,
-    /// The cluster's clock, in Unix ms; never less than an earlier entry's.
+    /// The cluster's clock, in Unix ms; never less than an earlier entry's, unless an operator has reset it.
     pub(super) now: u64,
+    /// The leader's own clock, in Unix ms.
+    pub(super) stamp: u64,
 }
 
 /// A command being applied.
@@ -89,6 +91,11 @@ impl ApplyContext<'_> {
     /// Whether the cluster has reached a version.
     pub(super) fn has_version(&self, version: u16) -> Result<bool, ReadError> {
         Ok(version::current(&self.rows)? >= version)
+    }
+
+    /// Returns the time by which old rows are removed, which stands still while a jump of the clock is unresolved.
+    pub(super) fn retention_time(&self) -> Result<u64, ReadError> {
+        super::clock::retention_time(&self.rows, self.entry.now)
     }
 
     /// Returns the last-change metadata for records that this command writes; `None` while the cluster may

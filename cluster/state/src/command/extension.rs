@@ -3,6 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::formation_settings::ChangeFormationSettings;
+use super::maintenance::{ChangeClock, ContinueDeletion};
 use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM, PRESENCE_FROM, RECOVERY_FROM};
 use super::{
     ChangeCoverage, ChangeDirectory, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust,
@@ -10,7 +11,9 @@ use super::{
     ReportCoverage, ReportLinks, ReportNotifier, ReportPresence, SendDeletions, SetApplicationKey,
     SetAuditRetention, SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
 };
-use crate::internal::{FORMATION_SETTINGS_FROM, PROBLEM_ENDINGS_FROM};
+use crate::internal::{
+    CLOCK_JUMPS_FROM, DELETION_STEPS_FROM, FORMATION_SETTINGS_FROM, PROBLEM_ENDINGS_FROM,
+};
 
 /// The content of [`Command::Extension`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -48,6 +51,8 @@ pub enum Extension {
     MoveOrganization(#[n(0)] MoveOrganization),
     #[n(22)]
     ChangeFormationSettings(#[n(0)] ChangeFormationSettings),
+    #[n(23)]
+    ChangeClock(#[n(0)] ChangeClock),
     // Leader-only commands.
     #[n(1)]
     ReportLinks(#[n(0)] ReportLinks),
@@ -65,11 +70,15 @@ pub enum Extension {
     TrimPastVersions(#[n(0)] TrimPastVersions),
     #[n(21)]
     ConfirmStop(#[n(0)] ConfirmStop),
+    #[n(24)]
+    ContinueDeletion(#[n(0)] ContinueDeletion),
 }
 
 impl Extension {
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
+            Self::ChangeClock(_) => CLOCK_JUMPS_FROM,
+            Self::ContinueDeletion(_) => DELETION_STEPS_FROM,
             Self::ChangeFormationSettings(_) => FORMATION_SETTINGS_FROM,
             Self::ReportNotifier(ReportNotifier {
                 update: NotifierUpdate::Queue(problems),

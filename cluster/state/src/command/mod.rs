@@ -25,6 +25,7 @@ mod journal;
 mod leader;
 mod lifecycle;
 mod link;
+pub(crate) mod maintenance;
 mod membership;
 mod notification;
 mod organization;

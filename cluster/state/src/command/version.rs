@@ -23,7 +23,7 @@
 //!               collection policies, reasons of deletions, erasure, application keys, audit retention,
 //!               rotation of formations, renewal grace, relearning after a restore, trust in SCIM directories
 //!   version 10  the sink option `deletion_reasons`, revocations during a move, true names in audit entries,
-//!               formation settings, links and endings of notified problems
+//!               formation settings, links and endings of notified problems, deletions in steps, jumps of the clock
 //! ```
 //!
 //! # Adding a command or a new form of one

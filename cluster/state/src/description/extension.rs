@@ -4,7 +4,7 @@
 
 use super::Approval::{Never, Reviewed};
 use super::Audit::{Named, Skipped};
-use super::Effect::{Coordinates, DestroysData, EndsAccess, ExposesData, Grows};
+use super::Effect::{Coordinates, DestroysData, EndsAccess, ExposesData, FreesSpace, Grows};
 use super::Permission::{Credential, Role};
 use super::{
     AuditName as Name, Change, Description, Operation, Target, change, client, leader, of_owner,
@@ -14,6 +14,7 @@ use crate::command::{
     ChangeTrust, CoverageChange, DirectoryChange, Extension, LinkChange, MoveStep, Relearned,
     RotationStart, TrustChange,
 };
+use crate::internal::ChangeClock as Clock;
 use crate::record::{AuditAction as Action, DocumentAction};
 use crate::rejection::truncated;
 
@@ -157,6 +158,27 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
             let audit = (Named(Action::UpdateOrganization, name), Target::organization(&c.org_id));
             client(Coordinates, audit, Role(Operation::ReleaseCluster), approval)
         }
+        ChangeClock(c) => {
+            let audit = |name| (Named(Action::UpdateSettings, name), Target::new(None, "clock"));
+            match c {
+                Clock::RecordJump(_) => {
+                    client(Coordinates, audit(Name::RecordClockJump), Credential, Never)
+                }
+                Clock::Confirm => client(
+                    Coordinates,
+                    audit(Name::ConfirmClock),
+                    Role(Operation::UpdateSettings),
+                    Never,
+                ),
+                Clock::Reset => client(
+                    Coordinates,
+                    audit(Name::ResetClock),
+                    Role(Operation::UpdateSettings),
+                    Never,
+                ),
+            }
+        }
+        ContinueDeletion(c) => leader(FreesSpace, c.fence),
         ReportLinks(c) => leader(Coordinates, c.fence),
         ContinueErasure(c) => leader(DestroysData, c.fence),
         TrimAudit(c) => leader(DestroysData, c.fence),

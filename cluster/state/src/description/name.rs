@@ -28,6 +28,9 @@ macro_rules! names {
 names! {
     SetHistoryRetention = "set_history_retention",
     SetAuditRetention = "set_audit_retention",
+    RecordClockJump = "record_clock_jump",
+    ConfirmClock = "confirm_clock",
+    ResetClock = "reset_clock",
     SetNotifier = "set_notifier",
     DeleteNotifier = "delete_notifier",
     TestNotifier = "test_notifier",

@@ -56,6 +56,12 @@ pub enum OwnedRow {
     Relocation,
     /// A list of [`crate::record::Successor`].
     Successors,
+    /// The unfinished deletions of the organization or its formations. Outlives the organization.
+    Deletions,
+    /// The cluster's unresolved jump of the clock.
+    ClockJump,
+    /// The cluster's latest expiry time of a used credential that was purged.
+    PurgedCredentials,
 }
 
 impl OwnedRow {
@@ -83,6 +89,9 @@ impl OwnedRow {
             Self::Notifiers => "notifiers",
             Self::Relocation => "relocation",
             Self::Successors => "successors",
+            Self::Deletions => "deletions",
+            Self::ClockJump => "clock_jump",
+            Self::PurgedCredentials => "purged_credentials",
         })
     }
 }

@@ -22,6 +22,7 @@ mod import;
 mod ingress;
 mod job;
 mod journal;
+pub(crate) mod maintenance;
 mod membership;
 mod notification;
 mod organization;

@@ -32,6 +32,7 @@ mod notification;
 mod organization;
 mod past_version;
 mod payload;
+pub(crate) mod pending_deletion;
 mod policy;
 pub(crate) mod presence;
 mod provider;

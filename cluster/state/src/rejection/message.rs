@@ -259,6 +259,11 @@ messages! {
     271 WrongReceipt => Invalid, INVALID_MOVE_CODE;
     272 WrongReleaseCode => Invalid, INVALID_MOVE_CODE;
     273 MoveSnapshotOutdated { 0 org: OrgId } => Conflict, MOVE_CONFLICT;
+
+    // Deletions in steps, and the clock.
+    274 DeletionInProgress { 0 name: String } => Unavailable, DELETION_IN_PROGRESS;
+    275 ClockNotAhead => Conflict, CLOCK_CONFLICT;
+    276 ClockWasCorrected => Conflict, CLOCK_CONFLICT;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

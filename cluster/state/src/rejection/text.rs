@@ -357,6 +357,11 @@ pub(super) fn render(message: &Message) -> String {
             "the release code is mistyped, or is for another move or cluster; `org move hand-over` on the source shows it";
         AuditAgeTooShort { age_ms } =>
             "audit entries must be kept for at least {} ms, not {age_ms}", crate::command::AUDIT_AGE_MS_MIN;
+        DeletionInProgress { name } => "the previous '{name}' is still being deleted; try again in a moment";
+        ClockNotAhead => "the cluster's clock isn't ahead of the leader's; correct the time on the nodes first";
+        ClockWasCorrected =>
+            "the cluster's clock is ahead of the leader's, so one of them is wrong; if the leader's is right, run \
+             `peat-gateway cluster clock reset`";
         StagedRowMalformed { id } => "could not decode staged payload {id} as a journal row";
     }
 }

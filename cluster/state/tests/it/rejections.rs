@@ -270,6 +270,10 @@ const COVERED_ELSEWHERE: &[&str] = &[
     // enrollment/mod.rs
     code::ENROLLMENT_QUOTA_EXCEEDED,
     code::TOO_MANY_REQUESTS,
+    // clock_jumps.rs
+    "clock_conflict",
+    // deletion_steps.rs
+    peat_gateway_state::internal::DELETION_IN_PROGRESS,
     // idempotency.rs
     code::IDEMPOTENCY_KEY_REUSED,
     code::INVALID_IDEMPOTENCY_KEY,

@@ -138,8 +138,7 @@ pub struct NodeView {
 /// An alarm that reports a problem with a node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct AlarmView {
-    /// The alarm's stable code: `disk_stalled`, `no_space`, `quorum_no_space`, `state_differs`,
-    /// `damaged` or `clock_wrong`.
+    /// The alarm's stable code, such as `disk_stalled`, `no_space` or `damaged`. `docs/operations/alarms.md` lists all.
     pub code: String,
     /// What is wrong and what to do.
     pub detail: String,

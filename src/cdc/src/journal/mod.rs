@@ -144,6 +144,14 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// Returns the retention period for delivered rows, in ms.
     fn retention_ms(&self) -> Result<u64, ReadError>;
 
+    /// Returns the budget that undelivered events are charged to, if there is one.
+    fn memory(&self) -> Option<&dyn peat_gateway_host::internal::DeliveryMemory> {
+        None
+    }
+
+    /// Whether the clock has jumped, so that the age of a failure can't be trusted.
+    fn has_clock_jumped(&self) -> bool;
+
     /// Whether failed events can be dead-lettered. This is `false` until an upgrade from a release without
     /// dead letters is finished.
     fn supports_dead_letters(&self) -> Result<bool, ReadError>;

@@ -1,6 +1,8 @@
 //! Implements [`Journal`] with this node's state and the leader's proposals.
 
+use peat_gateway_cluster::internal::clock_lead_ms;
 use peat_gateway_cluster::{Changes, ProposeError};
+use peat_gateway_host::internal::DeliveryMemory;
 use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
@@ -17,6 +19,7 @@ use peat_gateway_state::record::{
 };
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, RejectionKind, codec};
 use sha2::{Digest, Sha256};
+use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -29,12 +32,17 @@ use super::{
 /// The journal implementation backed by the replicated state.
 pub(crate) struct ReplicatedJournal {
     work: LeaderWork,
+    memory: Option<Arc<dyn DeliveryMemory>>,
 }
 
 impl ReplicatedJournal {
     /// Creates a journal for this leader. Every command carries the leader's fence.
     pub(crate) fn new(work: LeaderWork) -> Self {
-        Self { work }
+        Self { work, memory: None }
+    }
+
+    pub(crate) fn within(self, memory: Option<Arc<dyn DeliveryMemory>>) -> Self {
+        Self { memory, ..self }
     }
 
     /// Stages an event in the replicated state in parts, because a document can exceed the command size limit.
@@ -145,7 +153,18 @@ impl Journal for ReplicatedJournal {
     fn retention_ms(&self) -> Result<u64, ReadError> {
         // Before the cluster is initialized there is nothing to trim, so keep everything.
         let settings = query::settings(&self.work.handle.local_view())?;
-        Ok(settings.map_or(u64::MAX, |settings| settings.journal_retention_ms))
+        Ok(match settings.map_or(u64::MAX, |settings| settings.journal_retention_ms) {
+            0 => 0,
+            retention_ms => retention_ms.saturating_add(clock_lead_ms(&self.work.handle)),
+        })
+    }
+
+    fn memory(&self) -> Option<&dyn DeliveryMemory> {
+        self.memory.as_deref()
+    }
+
+    fn has_clock_jumped(&self) -> bool {
+        clock_lead_ms(&self.work.handle) > 0
     }
 
     fn supports_dead_letters(&self) -> Result<bool, ReadError> {

@@ -28,6 +28,7 @@ mod kind;
 mod nats;
 mod outbound;
 mod postgres;
+pub(crate) mod reachability;
 mod redis;
 mod server_url;
 mod session;

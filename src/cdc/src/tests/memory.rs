@@ -324,6 +324,10 @@ impl Journal for MemoryJournal {
         Ok(self.state.lock().unwrap().retention_ms)
     }
 
+    fn has_clock_jumped(&self) -> bool {
+        false
+    }
+
     fn supports_dead_letters(&self) -> Result<bool, ReadError> {
         Ok(self.state.lock().unwrap().supports_dead_letters)
     }

@@ -29,6 +29,7 @@ use peat_gateway_cluster::Changes;
 #[cfg(feature = "mutants")]
 use peat_gateway_cluster::bugs::{Bug, is_injected};
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::Charged;
 use peat_gateway_state::record::{Cursor, DeadLetter, Sink};
 use peat_gateway_trace::{self as trace, TraceContext};
 use tokio::sync::{mpsc, watch};
@@ -46,7 +47,7 @@ use super::circuit_breaker::CircuitBreaker;
 use super::committer::Pending;
 use super::content::Contents;
 use super::dead_letter_sync::{DeadLetterSync, Task};
-use super::feed::{self, Batch, Source};
+use super::feed::{self, ChargedBatch, Source};
 use super::journal::Journal;
 use super::lanes::Lanes;
 use super::metrics::SinkMetrics;
@@ -147,6 +148,9 @@ struct Worker<J> {
     progress: Progress,
     dead_letters: DeadLetterSync<J>,
     evidence: Evidence,
+    /// Count `pending` and the lanes against the memory budget.
+    pending_charge: Option<Box<dyn Charged>>,
+    lanes_charge: Option<Box<dyn Charged>>,
     probes: Probes,
     checks: Checks,
     /// The number of failed attempts since the last success.
@@ -177,6 +181,8 @@ impl<J: Journal> Worker<J> {
             ),
             source,
             evidence: Evidence::resume(&context.cursor),
+            pending_charge: None,
+            lanes_charge: context.journal.memory().map(|memory| memory.charge(0)),
             probes: Probes::default(),
             checks: Checks::default(),
             failed_attempts: 0,
@@ -208,7 +214,7 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    async fn work(&mut self, batches: &mut mpsc::Receiver<Batch>, stop: &CancellationToken) {
+    async fn work(&mut self, batches: &mut mpsc::Receiver<ChargedBatch>, stop: &CancellationToken) {
         let mut lag = tokio::time::interval(LAG_INTERVAL);
         lag.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut changes = self.journal.changes();
@@ -219,6 +225,8 @@ impl<J: Journal> Worker<J> {
         self.start_check();
         while self.checks.loss.is_none() {
             self.take();
+            self.pending_charge.take_if(|_| self.pending.is_empty());
+            self.lanes_charge.iter_mut().for_each(|charge| charge.set(self.lanes.bytes()));
             let paced_until = self.start();
             let half_opens_at = self.breaker.half_opens_at(Instant::now());
             self.dead_letters.start_operations(half_opens_at.is_none() && self.lanes.has_room(0));
@@ -269,7 +277,8 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    fn accept(&mut self, batch: Batch) {
+    fn accept(&mut self, (batch, charge): ChargedBatch) {
+        self.pending_charge = charge;
         if let Some(done) = batch.backfilled {
             self.backfill = InFlight::new(&batch.deliveries, done);
         }

@@ -153,7 +153,14 @@ async fn receive(mut stream: Stream, to: File) -> Result<Inspection, Failure> {
                 }
             }
             Ok(None) => break Ok(()),
-            Err(error) => break Err(Failure::from(error)),
+            Err(error) => {
+                // The response has begun, so the node can report a failure only by closing the connection.
+                let message = format!(
+                    "could not save the snapshot: {error}; check `peat-gateway cluster status` for an alarm on that node, and \
+                     retry with another one"
+                );
+                break Err(Failure::new(Exit::Failed, message));
+            }
         }
     };
     drop(chunks);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::{Activation, Periodic};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{Extension, TrimPastVersions};
@@ -31,7 +30,8 @@ async fn pass(work: &LeaderWork) -> Activation {
         let (mut after, mut previous) = (None, Vec::new());
         loop {
             let (id, start) = (formation.clone(), after.clone());
-            let overdue = work.read(move |view| overdue(view, (&id.0, &id.1), start)).await?;
+            let now = peat_gateway_cluster::internal::retention_time(&work.handle);
+            let overdue = work.read(move |view| overdue(view, (&id.0, &id.1), start, now)).await?;
             // Without progress, this node's clock is ahead of the cluster's.
             if overdue.is_empty() || overdue == previous {
                 break;
@@ -76,6 +76,7 @@ fn overdue(
     view: &dyn Reader,
     formation: (&OrgId, &AppId),
     mut after: Option<DocumentKey>,
+    now: u64,
 ) -> Result<Vec<Overdue>, ReadError> {
     let (policies, mut found) =
         (query::collection_policies(view, formation.0, formation.1)?, Vec::new());
@@ -85,9 +86,9 @@ fn overdue(
     {
         let kept_ms = policies.of(&document).and_then(|policy| policy.keep_versions_ms);
         let preceding = after.replace(document.clone());
-        if kept_ms.is_none_or(|ms| {
-            until.saturating_add(ms).saturating_add(ms / SLACK_DIVISOR) < unix_ms()
-        }) {
+        if kept_ms
+            .is_none_or(|ms| until.saturating_add(ms).saturating_add(ms / SLACK_DIVISOR) < now)
+        {
             found.push((document, until, preceding));
         }
     }

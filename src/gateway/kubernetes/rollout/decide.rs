@@ -1,6 +1,6 @@
 //! Decides which pods a rollout may restart. Makes no requests.
 
-use peat_gateway_cluster::{AlarmCode, NodeStatus, Role};
+use peat_gateway_cluster::{NodeStatus, Role};
 use peat_gateway_control::status::ClusterStatus;
 use peat_gateway_control::stopping::StopVerdict;
 
@@ -127,8 +127,7 @@ impl Snapshot {
                 (member.role, member.reachable) = (Role::Down, false);
             }
             // With any other alarm a node still votes, and the rollout may be what clears the alarm.
-            let disabling = [AlarmCode::Damaged.name(), AlarmCode::DiskStalled.name()];
-            member.alarms.retain(|alarm| disabling.contains(&alarm.code.as_str()));
+            member.alarms.retain(|alarm| peat_gateway_cluster::internal::is_disabling(&alarm.code));
         }
         cluster
     }

@@ -76,7 +76,7 @@ catalog! { DATA:
         MESH_MEMORY_BUDGET = GAUGE "peat_mesh_memory_budget_bytes" [] ALL,
             "Memory that all formations on this node share.";
         MESH_MEMORY_USED = GAUGE "peat_mesh_memory_used_bytes" [kind] OBSERVER,
-            "Estimated use of the memory budget, by kind: replicas, sync_state or buffers.";
+            "Estimated use of the memory budget, by kind: replicas, sync_state, buffers, frames, events or deliveries.";
         MESH_REPLICA_LOADS = COUNTER "peat_mesh_replica_loads_total" [] OBSERVER,
             "Stored documents that were loaded because they were not cached.";
         MESH_REPLICA_EVICTIONS = COUNTER "peat_mesh_replica_evictions_total" [] OBSERVER,

@@ -125,7 +125,7 @@ pub(crate) async fn run<J: Journal>(
     {
         access.expect_first_contact();
     }
-    let mut server = LinkServer::new(arrivals);
+    let mut server = LinkServer::new(arrivals, context.observer.metrics.memory.clone());
     // Documents count too, because a leader may have crashed before it persisted its peers.
     if !stored_peers.is_empty() || formation.documents > 0 {
         server.record_failover();

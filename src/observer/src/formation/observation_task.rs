@@ -6,10 +6,12 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use futures_util::future::OptionFuture;
 use peat_gateway_state::ids::{AppId, PublicKey};
 use peat_gateway_state::query;
 use peat_gateway_state::space::ReadError;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::context::FormationContext;
 use super::frames::{drop_superseded_snapshots, observe};
@@ -27,6 +29,8 @@ use crate::observation::Observation;
 
 /// Maximum number of frames per batch on a blocking thread.
 const BATCH_FRAMES_MAX: usize = 64;
+/// A batch that produces this many bytes of events is expensive, even if its frames were small.
+const LARGE_OUTPUT_BYTES_MIN: usize = 1 << 20;
 /// How often the links are measured.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -58,6 +62,12 @@ pub(super) struct ObservationTask<J> {
     arrivals: mpsc::Receiver<Arrival>,
     /// Arrivals that were delayed by backpressure. They are handled before new ones.
     backlog: VecDeque<Arrival>,
+    /// The wait for permission to decode the first arrival of the backlog.
+    admission: Option<AbortOnDropHandle<Option<OwnedSemaphorePermit>>>,
+    /// That permission, until the next batch is done.
+    decoder: Option<OwnedSemaphorePermit>,
+    /// Whether the latest batch was expensive, as each change of a large document is if a sink needs images.
+    has_large_output: bool,
     growth: Growth,
     /// Attached to each job, so that the pipeline can send notices about it.
     notify: mpsc::Sender<Notice>,
@@ -92,6 +102,9 @@ impl<J: Journal> ObservationTask<J> {
             has_reviewed: false,
             arrivals,
             backlog: VecDeque::new(),
+            admission: None,
+            decoder: None,
+            has_large_output: false,
             growth: Growth::default(),
             notify,
             notices,
@@ -121,6 +134,10 @@ impl<J: Journal> ObservationTask<J> {
         loop {
             self.links.dispatch(&mut self.observation);
             let has_room = self.observation.output.has_room();
+            if !has_room {
+                // Other formations can use the permission in the meantime.
+                (self.admission, self.decoder) = (None, None);
+            }
             let deferred_until = self.observation.deferred_until().filter(|_| has_room);
             let review_due = self.observation.review_due().filter(|_| has_room);
             // Notices have priority: they free the capacity that arrivals wait for, and the pipeline blocks
@@ -154,7 +171,8 @@ impl<J: Journal> ObservationTask<J> {
                     return Some(Work::Review);
                 }
                 () = sleep_until(deferred_until) => return Some(Work::Frames(VecDeque::new())),
-                Some(arrival) = next(&mut self.backlog, &mut self.arrivals), if has_room => {
+                Some(decoder) = OptionFuture::from(self.admission.as_mut()) => (self.admission, self.decoder) = (None, decoder.ok().flatten()),
+                Some(arrival) = next(&mut self.backlog, &mut self.arrivals), if has_room && self.admission.is_none() => {
                     let frames = self.gather(arrival);
                     // An idle formation runs no rounds, so a new link may be the first to need a change of settings.
                     if !frames.is_empty() || self.has_new_settings() {
@@ -172,7 +190,14 @@ impl<J: Journal> ObservationTask<J> {
             Work::Review => self.observation.review(Instant::now()),
             Work::Frames(mut frames) => {
                 drop_superseded_snapshots(&mut frames);
+                let (before, has_frames) =
+                    (self.observation.output.uncommitted_bytes(), !frames.is_empty());
                 observe(&mut self.observation, &mut frames, &self.context.observer.metrics)?;
+                if has_frames {
+                    self.has_large_output = self.observation.output.uncommitted_bytes()
+                        >= before + LARGE_OUTPUT_BYTES_MIN;
+                    self.decoder = None;
+                }
                 frames.into_iter().rev().for_each(|left| self.backlog.push_front(left));
                 Ok(())
             }
@@ -235,6 +260,18 @@ impl<J: Journal> ObservationTask<J> {
         }
     }
 
+    /// Starts to wait for permission to decode.
+    fn admit(&self, frame_bytes: usize) -> AbortOnDropHandle<Option<OwnedSemaphorePermit>> {
+        let (budget, jobs) =
+            (self.context.observer.metrics.memory.clone(), self.context.jobs.clone());
+        let bytes = frame_bytes.max(usize::from(self.has_large_output) * LARGE_OUTPUT_BYTES_MIN);
+        let wait = async move {
+            budget.admit_decoding(bytes, || jobs.capacity() < jobs.max_capacity()).await
+        };
+        // On its own task, so that its place in the queue doesn't hold others up while this formation does other work.
+        AbortOnDropHandle::new(tokio::spawn(wait))
+    }
+
     /// Processes an arrival and those queued after it. Opens and closes links, and returns the frames.
     fn gather(&mut self, first: Arrival) -> VecDeque<Arrival> {
         let mut next = Some(first);
@@ -257,6 +294,15 @@ impl<J: Journal> ObservationTask<J> {
                     self.links.remove(link, &mut self.observation);
                     self.has_closed_link = true;
                     self.progress.record_link_change();
+                }
+                Arrival::Frame { ref receipt, .. } | Arrival::Partial { ref receipt, .. }
+                    if self.decoder.is_none() && (receipt.is_large() || self.has_large_output) =>
+                {
+                    if frames.is_empty() {
+                        self.admission = Some(self.admit(receipt.bytes()));
+                    }
+                    self.backlog.push_front(arrival);
+                    break;
                 }
                 frame => frames.push_back(frame),
             }

@@ -40,6 +40,10 @@ impl Journal for LeaderJournal {
         self.work.handle.cluster_version()
     }
 
+    fn retention_time(&self) -> u64 {
+        peat_gateway_cluster::internal::retention_time(&self.work.handle)
+    }
+
     fn join_group_commit(&self) -> Instant {
         self.work.handle.join_group_commit()
     }

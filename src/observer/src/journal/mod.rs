@@ -39,6 +39,9 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
     /// Returns the cluster version.
     fn version(&self) -> u16;
 
+    /// Returns the Unix time in ms by which documents and their history expire. It stands still after a jump of the clock.
+    fn retention_time(&self) -> u64;
+
     /// Returns when to propose events, so that they share a Raft round with other organizations' events.
     fn join_group_commit(&self) -> Instant;
 

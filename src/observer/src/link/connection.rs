@@ -13,6 +13,9 @@ use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::CLOSE_CERTIFICATE_REQUIRED;
 use peat_gateway_mesh::frame::Frame;
 use peat_gateway_mesh::identity::EndpointId;
+use peat_gateway_mesh::internal::{
+    RESERVED_BYTES_MIN, Reservation, Reserve, receive_reserved, reserve_payloads,
+};
 use peat_gateway_mesh::link::{Link, LinkEvent, LinkSender, SendError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
@@ -23,6 +26,7 @@ use super::outbox::Outbox;
 use super::peers::ConnectedPeer;
 use crate::device::{LinkTraits, Sample};
 use crate::document_message::DocumentMessage;
+use crate::memory::MemoryBudget;
 use crate::reply::LinkId;
 
 /// Maximum payload bytes of a formation's received but unprocessed frames. At the limit, its links block.
@@ -51,15 +55,26 @@ pub(crate) enum Arrival {
 
 /// Reserves a received frame's memory, and counts the frame as unprocessed until it is dropped.
 pub(crate) struct Receipt {
-    _permit: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
+    reservation: Option<Reservation>,
     inbound: Arc<Inbound>,
 }
 
 impl Receipt {
+    /// Whether the frame is large enough to have needed a reservation.
+    pub(crate) fn is_large(&self) -> bool {
+        self.reservation.is_some()
+    }
+
+    /// Returns the frame's approximate size.
+    pub(crate) fn bytes(&self) -> usize {
+        self.permit.num_permits() * PERMIT_BYTES
+    }
+
     /// Returns a receipt that belongs to no link.
     #[cfg(test)]
     pub(crate) fn new(permit: OwnedSemaphorePermit) -> Self {
-        Self { _permit: permit, inbound: Arc::default() }
+        Self { permit, reservation: None, inbound: Arc::default() }
     }
 }
 
@@ -163,16 +178,30 @@ impl Closer {
 pub(crate) struct LinkServer {
     arrivals: mpsc::Sender<Arrival>,
     in_flight: Arc<Semaphore>,
+    reserve: Reserve,
     next_link: Arc<AtomicU64>,
     /// When this node took the formation over from a leader that had devices connected.
     failover: Option<std::time::Instant>,
 }
 
 impl LinkServer {
-    pub(crate) fn new(arrivals: mpsc::Sender<Arrival>) -> Self {
+    pub(crate) fn new(arrivals: mpsc::Sender<Arrival>, budget: MemoryBudget) -> Self {
+        let in_flight = Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX / PERMIT_BYTES));
+        let permits = Arc::clone(&in_flight);
+        let reserve: Reserve = Arc::new(move |bytes| {
+            let (budget, permits) = (budget.clone(), Arc::clone(&permits));
+            let has_backlog = move || {
+                permits.available_permits()
+                    < (IN_FLIGHT_BYTES_MAX - RESERVED_BYTES_MIN) / PERMIT_BYTES
+            };
+            Box::pin(async move {
+                Box::new(budget.reserve_frame(bytes, has_backlog).await) as Reservation
+            })
+        });
         Self {
             arrivals,
-            in_flight: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX / PERMIT_BYTES)),
+            in_flight,
+            reserve,
             next_link: Arc::new(AtomicU64::new(1)),
             failover: None,
         }
@@ -191,6 +220,7 @@ impl LinkServer {
         direction: Direction,
         shutdown: &CancellationToken,
     ) -> Option<CloseReason> {
+        reserve_payloads(&link, Arc::clone(&self.reserve));
         let number = self.next_link.fetch_add(1, Ordering::Relaxed);
         let peer = ConnectedPeer {
             peer_id: link.peer_id().to_string(),
@@ -242,9 +272,9 @@ impl LinkServer {
         handle: &LinkHandle,
     ) {
         let mut received = received.into_iter();
-        while let Some(event) = match received.next() {
-            None => link.recv().await,
-            earlier => earlier,
+        while let Some((event, reservation)) = match received.next() {
+            None => receive_reserved(&mut link).await,
+            Some(earlier) => Some((earlier, None)),
         } {
             let elapsed_ms = u64::try_from(handle.started.elapsed().as_millis()).unwrap_or(0);
             handle.inbound.last_received.store(elapsed_ms + 1, Ordering::Relaxed);
@@ -258,7 +288,8 @@ impl LinkServer {
                         as u32;
                     let permit = Arc::clone(&self.in_flight).acquire_many_owned(permits).await;
                     let Ok(permit) = permit else { return };
-                    let receipt = Receipt { _permit: permit, inbound: Arc::clone(&handle.inbound) };
+                    let receipt =
+                        Receipt { permit, reservation, inbound: Arc::clone(&handle.inbound) };
                     Arrival::Frame { link: number, frame, is_listed, receipt }
                 }
                 LinkEvent::Malformed(error) => {

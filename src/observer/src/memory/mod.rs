@@ -2,12 +2,14 @@
 //!
 //! ```text
 //!  sync state ── over its quarter ──► links drop their settled exchanges
-//!  buffers    ─┬ over the rest ─────► the least recently used replicas are evicted
-//!  replicas   ─┘                        └─ still over ──► formations read input only as they commit it
+//!  frames, events, deliveries ── each over its eighth ──► large ones wait (`backpressure`)
+//!  these, buffers and replicas ── over the rest ──► the least recently used replicas are evicted
+//!                                                    └─ still over ──► formations read input only as they commit it
 //! ```
 //!
 //! Sizes are estimates. Whatever uses memory holds a [`Charge`], so nothing stays counted after it is dropped.
 
+mod backpressure;
 mod replica_cache;
 
 use std::fmt;
@@ -16,6 +18,7 @@ use std::sync::Arc;
 use peat_gateway_metrics::catalog;
 use prometheus::{IntCounter, IntGauge, Registry};
 
+use backpressure::Backpressure;
 use replica_cache::ReplicaCache;
 pub(crate) use replica_cache::{CachedReplica, FormationCache};
 
@@ -29,9 +32,13 @@ struct Shared {
     replicas: IntGauge,
     sync_state: IntGauge,
     buffers: IntGauge,
+    frames: IntGauge,
+    events: IntGauge,
+    deliveries: IntGauge,
     loads: IntCounter,
     evictions: IntCounter,
     cache: ReplicaCache,
+    backpressure: Backpressure,
 }
 
 /// What memory is used for.
@@ -41,8 +48,14 @@ pub(crate) enum Usage {
     Replicas,
     /// What the gateway knows about each device's copy of each document.
     SyncState,
-    /// Changes and snapshots that wait for their ancestors, their turn or the pipeline.
+    /// Changes and snapshots that wait for their ancestors or their turn.
     Buffers,
+    /// Payloads that are being received or wait to be decoded.
+    Frames,
+    /// Events, with their images, that aren't committed yet.
+    Events,
+    /// Encoded events that sinks haven't delivered yet.
+    Deliveries,
 }
 
 impl MemoryBudget {
@@ -59,14 +72,19 @@ impl MemoryBudget {
         registry.register(Box::new(used.clone()))?;
         registry.register(Box::new(loads.clone()))?;
         registry.register(Box::new(evictions.clone()))?;
-        let [replicas, sync_state, buffers] =
-            ["replicas", "sync_state", "buffers"].map(|kind| used.with_label_values(&[kind]));
+        let [replicas, sync_state, buffers, frames, events, deliveries] =
+            ["replicas", "sync_state", "buffers", "frames", "events", "deliveries"]
+                .map(|kind| used.with_label_values(&[kind]));
         let cache = ReplicaCache::default();
         let budget = Self(Arc::new(Shared {
             limit,
             replicas,
             sync_state,
             buffers,
+            frames,
+            events,
+            deliveries,
+            backpressure: Backpressure::default(),
             loads,
             evictions,
             cache,
@@ -118,13 +136,17 @@ impl MemoryBudget {
         self.limit() / 4
     }
 
-    /// Whether replicas and buffers exceed their share. Some sync state can't be dropped, so they always get a
+    /// Whether replicas and input exceed their share. Some sync state can't be dropped, so they always get a
     /// quarter of the budget.
     fn is_full(&self) -> bool {
         let limit = self.limit();
         let sync_state = self.used(Usage::SyncState).max(self.sync_state_share());
         let share = limit.saturating_sub(sync_state).max(limit / 4);
-        self.used(Usage::Replicas) + self.used(Usage::Buffers) > share
+        let observed = [Usage::Replicas, Usage::Buffers, Usage::Frames, Usage::Events]
+            .map(|usage| self.used(usage));
+        // Sinks whose destinations are down must not slow the observer.
+        observed.iter().sum::<usize>() + self.used(Usage::Deliveries).min(self.input_share())
+            > share
     }
 
     /// Whether the budget is exceeded although nothing is left to evict.
@@ -137,6 +159,9 @@ impl MemoryBudget {
             Usage::Replicas => &self.0.replicas,
             Usage::SyncState => &self.0.sync_state,
             Usage::Buffers => &self.0.buffers,
+            Usage::Frames => &self.0.frames,
+            Usage::Events => &self.0.events,
+            Usage::Deliveries => &self.0.deliveries,
         }
     }
 

@@ -233,6 +233,10 @@ impl Journal for FakeJournal {
         VERSION
     }
 
+    fn retention_time(&self) -> u64 {
+        unix_ms()
+    }
+
     fn join_group_commit(&self) -> tokio::time::Instant {
         tokio::time::Instant::now()
     }

@@ -94,7 +94,7 @@ async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
         });
     }
     let metrics = harness.proposer.metrics.clone();
-    // Nothing is committed here, so an exhausted memory budget would block the frames permanently.
+    // The formation's own limit must apply, and not the node's budget.
     metrics.memory.set_limit(u64::MAX);
     let mut seen = Vec::new();
     let mut rounds = 0;
@@ -103,6 +103,7 @@ async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
         assert_eq!(permits.available_permits(), 100 - frames.len());
         while let Some(item) = harness.observation.output.next_item() {
             seen.push(item.document.to_string());
+            harness.observation.committed(item.ticket);
         }
         rounds += 1;
         assert!(rounds <= 20, "{} frames are stuck", frames.len());

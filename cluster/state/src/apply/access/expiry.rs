@@ -3,6 +3,8 @@
 use crate::apply::work::{ApplyContext, Decided, reject};
 use crate::codec::Key;
 use crate::ids::Hash32;
+use crate::internal::CLOCK_JUMPS_FROM;
+use crate::keys::OwnedRow;
 use crate::rejection::Message;
 use crate::space::{Reader, Space};
 
@@ -19,7 +21,11 @@ pub(in crate::apply) fn consume_credential(
 ) -> Decided<()> {
     let key = hash.to_string().into_bytes();
     // An expired credential may already be purged, and a node with a slow clock would still accept it.
-    if until <= work.entry.now || work.rows.has(Space::UsedProof, &key)? {
+    // The clock may also have been set back since.
+    let purged_until = work.rows.record(Space::Cluster, &OwnedRow::PurgedCredentials.key(None))?;
+    if until <= work.retention_time()?.max(purged_until.unwrap_or(0))
+        || work.rows.has(Space::UsedProof, &key)?
+    {
         return reject(Message::CredentialUsed);
     }
     schedule_purge(work, Space::UsedProof, &key, until)?;
@@ -34,7 +40,7 @@ pub(super) fn schedule_purge(
     time: u64,
 ) -> Decided<()> {
     let reached: u64 = work.rows.record(Space::Expiry, WATERMARK_KEY)?.unwrap_or_default();
-    let [start, end] = [reached, work.entry.now].map(u64::to_be_bytes);
+    let [start, end] = [reached, work.retention_time()?].map(u64::to_be_bytes);
     let mut due = Vec::new();
     work.rows.scan(Space::Expiry, &start, &end, false, &mut |key, _| {
         due.push(key.to_vec());
@@ -45,6 +51,13 @@ pub(super) fn schedule_purge(
             && let Some(space) = Space::from_byte(*space)
         {
             work.rows.delete(space, key.to_vec())?;
+            if space == Space::UsedProof && work.has_version(CLOCK_JUMPS_FROM)? {
+                work.rows.put_record(
+                    Space::Cluster,
+                    OwnedRow::PurgedCredentials.key(None),
+                    &u64::from_be_bytes(*time),
+                )?;
+            }
             work.rows.put_record(
                 Space::Expiry,
                 WATERMARK_KEY.to_vec(),
@@ -55,4 +68,16 @@ pub(super) fn schedule_purge(
     }
     let expiry = Key::new().number(time).fixed(&[space.byte()]).fixed(key);
     Ok(work.rows.put(Space::Expiry, expiry.into_bytes(), Vec::new())?)
+}
+
+/// Lets purging resume from the entry's time, after the clock was set back.
+pub(in crate::apply) fn rewind_purging(work: &mut ApplyContext<'_>) -> Decided<()> {
+    if work
+        .rows
+        .record::<u64>(Space::Expiry, WATERMARK_KEY)?
+        .is_some_and(|reached| reached > work.entry.now)
+    {
+        work.rows.put_record(Space::Expiry, WATERMARK_KEY.to_vec(), &work.entry.now)?;
+    }
+    Ok(())
 }

@@ -16,7 +16,7 @@ mod sessions;
 
 pub(super) use approvals::consume_approval;
 pub(super) use directory_trust::{change_directory, trust_all_directories};
-pub(super) use expiry::consume_credential;
+pub(super) use expiry::{consume_credential, rewind_purging};
 pub(super) use parties::accountable;
 pub(super) use providers::refresh_providers;
 pub(super) use roles::delete_grants;

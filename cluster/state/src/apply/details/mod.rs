@@ -225,6 +225,9 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
                 .map(|(name, value)| AuditDetail::new(name, or_default(value)))
                 .collect()
         }
+        Extension::ChangeClock(crate::internal::ChangeClock::RecordJump(jump)) => {
+            vec![AuditDetail::new("from", jump.from), AuditDetail::new("to", jump.to)]
+        }
         Extension::SendDeletions(_) => vec![detail("deletions", "sent".to_owned())],
         Extension::ChangeDirectory(c) => recovery::of_directory(&c.change),
         Extension::ChangeTrust(c) => recovery::of_trust(&c.change),
@@ -244,6 +247,8 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
             MoveStep::Accept(_) => vec![detail("move", "accepted".to_owned())],
         },
         Extension::ChangeLinks(_)
+        | Extension::ChangeClock(_)
+        | Extension::ContinueDeletion(_)
         | Extension::ConfirmStop(_)
         | Extension::ReportPresence(_)
         | Extension::ReportNotifier(_)

@@ -53,7 +53,7 @@ pub(in crate::apply) fn trim(work: &mut ApplyContext<'_>, command: &TrimPastVers
     let mut total = Deleted::default();
     for document in &command.documents {
         let cutoff = match policies.of(document).and_then(|policy| policy.keep_versions_ms) {
-            Some(kept_ms) => work.entry.now.saturating_sub(kept_ms),
+            Some(kept_ms) => work.retention_time()?.saturating_sub(kept_ms),
             None => u64::MAX,
         };
         if !delete_before(work, (formation, document), cutoff, &mut total)? {

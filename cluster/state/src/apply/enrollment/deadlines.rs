@@ -44,7 +44,8 @@ pub(super) fn settle(
         counters.certificates = counters.certificates.saturating_sub(1);
     }
     counters.expired_until = now;
-    let ripe = |done_until: u64| done_until.saturating_add(PURGE_INTERVAL_MS) <= now;
+    let is_on_hold = work.retention_time()? < now;
+    let ripe = |done_until: u64| !is_on_hold && done_until.saturating_add(PURGE_INTERVAL_MS) <= now;
     if ripe(counters.certificates_forgotten_until) {
         purge_certificates(work, scope, &mut counters)?;
     }
@@ -53,6 +54,56 @@ pub(super) fn settle(
     }
     scope.write_counters(work, &counters)?;
     Ok(counters)
+}
+
+/// Schedules certificates again that were settled at a later time than the entry's, after the clock was set back.
+pub(in crate::apply) fn rewind_deadlines(work: &mut ApplyContext<'_>) -> Result<(), ReadError> {
+    let (now, mut ahead) = (work.entry.now, Vec::new());
+    query::scan_records(
+        &work.rows,
+        Space::EnrollmentCounters,
+        &keys::full_range(),
+        false,
+        &mut |key, counters: EnrollmentCounters| {
+            ahead.extend(
+                keys::formation_of(key)
+                    .filter(|_| counters.expired_until > now)
+                    .map(|ids| (ids, counters)),
+            );
+            true
+        },
+    )?;
+    for ((org, app), mut counters) in ahead {
+        let scope = FormationScope { org: &org, app: &app };
+        let mut certificates = Vec::new();
+        query::scan_records(
+            &work.rows,
+            Space::Certificate,
+            &keys::formation_range(&org, &app),
+            false,
+            &mut |_, one: Certificate| {
+                let has_expired_early =
+                    one.is_valid_at(now) && one.is_expired_at(counters.expired_until);
+                certificates.extend(has_expired_early.then_some(one));
+                true
+            },
+        )?;
+        for certificate in certificates {
+            if let Some((time, due)) = next(&certificate, counters.expired_until) {
+                work.rows.delete(
+                    Space::EnrollmentDue,
+                    keys::enrollment_due(&org, &app, due, time, certificate.node_id.as_str()),
+                )?;
+            }
+            schedule(work, scope, &certificate);
+            counters.certificates += 1;
+        }
+        counters.expired_until = now;
+        counters.certificates_forgotten_until = counters.certificates_forgotten_until.min(now);
+        counters.requests_forgotten_until = counters.requests_forgotten_until.min(now);
+        scope.write_counters(work, &counters)?;
+    }
+    Ok(())
 }
 
 fn purge_certificates(

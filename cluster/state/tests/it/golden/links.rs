@@ -3,7 +3,9 @@
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{ChangeLinks, Extension, Fence, LinkChange, ReportLinks};
 use peat_gateway_state::ids::PublicKey;
-use peat_gateway_state::internal::ChangeFormationSettings;
+use peat_gateway_state::internal::{
+    ChangeClock, ChangeFormationSettings, ClockJump, ContinueDeletion, PendingDeletion,
+};
 use peat_gateway_state::record::{DeviceLinkSettings, LinkReport, LinkSettings};
 
 use super::Samples;
@@ -36,4 +38,25 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     let settings = ChangeFormationSettings { org_id: org("acme"), app_id: app("alpha"), changes };
     samples.add("full", &settings);
     samples.add_variants(&[Extension::ChangeFormationSettings(settings)]);
+    let (jump, deletion) =
+        (ClockJump { from: 1, to: 2 }, ContinueDeletion { fence, org_id: org("acme") });
+    samples.add("full", &jump);
+    samples.add("full", &deletion);
+    samples.add_variants(&[
+        ChangeClock::RecordJump(jump),
+        ChangeClock::Confirm,
+        ChangeClock::Reset,
+    ]);
+    samples.add_variants(&[
+        Extension::ChangeClock(ChangeClock::Reset),
+        Extension::ContinueDeletion(deletion),
+    ]);
+    samples.add(
+        "full",
+        &PendingDeletion {
+            app_id: Some(app("alpha")),
+            rows: Some((0x60, vec![1])),
+            sends_after: Some(vec![2]),
+        },
+    );
 }

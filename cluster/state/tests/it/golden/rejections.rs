@@ -256,5 +256,8 @@ fn messages() -> Vec<Message> {
         WrongReceipt,
         WrongReleaseCode,
         MoveSnapshotOutdated { org: org("acme") },
+        DeletionInProgress { name: "acme".into() },
+        ClockNotAhead,
+        ClockWasCorrected,
     ]
 }

@@ -3,9 +3,10 @@
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_cluster::Handle;
+use peat_gateway_cluster::internal::retention_time;
 use peat_gateway_state::query;
 use peat_gateway_state::record::Sink;
 
@@ -28,7 +29,7 @@ pub async fn expire_files(handle: Handle, root: PathBuf) {
                 tracing::warn!(%error, "failed to read the retention of file sinks");
                 Vec::new()
             });
-            let shortest = sinks.iter().filter_map(|sink| expire_sink(sink, &root)).min();
+            let shortest = sinks.iter().filter_map(|sink| expire_sink(sink, &root, &handle)).min();
             delay(started.elapsed(), shortest)
         });
         tokio::time::sleep(pass.await.unwrap_or(INTERVAL)).await;
@@ -42,7 +43,7 @@ fn delay(took: Duration, shortest_retention: Option<Duration>) -> Duration {
 }
 
 /// Deletes a sink's expired files, and returns its retention if it has one.
-fn expire_sink(sink: &Sink, root: &Path) -> Option<Duration> {
+fn expire_sink(sink: &Sink, root: &Path, handle: &Handle) -> Option<Duration> {
     let Ok(Settings { sink_type: SinkType::File(settings), options }) =
         Settings::read(&sink.sink_type)
     else {
@@ -50,7 +51,10 @@ fn expire_sink(sink: &Sink, root: &Path) -> Option<Duration> {
     };
     let retention = Duration::from_millis(options.file?.retention_ms?);
     if let Ok(folder) = super::folder(&settings, &sink.org_id)
-        && let Err(error) = expire(&root.join(folder), retention)
+        && let Err(error) = expire(
+            &root.join(folder),
+            UNIX_EPOCH + Duration::from_millis(retention_time(handle)).saturating_sub(retention),
+        )
         && error.kind() != io::ErrorKind::NotFound
     {
         tracing::warn!(org = %sink.org_id, sink = %sink.sink_id, %error, "failed to delete expired files");
@@ -59,10 +63,8 @@ fn expire_sink(sink: &Sink, root: &Path) -> Option<Duration> {
 }
 
 /// Deletes the sink's own files in a directory and its partitions. Anything else there belongs to someone else.
-pub(super) fn expire(directory: &Path, retention: Duration) -> io::Result<()> {
-    let is_expired = |metadata: std::fs::Metadata| {
-        metadata.modified().is_ok_and(|at| at.elapsed().is_ok_and(|age| age >= retention))
-    };
+pub(super) fn expire(directory: &Path, cutoff: SystemTime) -> io::Result<()> {
+    let is_expired = |metadata: std::fs::Metadata| metadata.modified().is_ok_and(|at| at <= cutoff);
     for entry in std::fs::read_dir(directory)? {
         let entry = entry?;
         let (name, path, kind) = (entry.file_name(), entry.path(), entry.file_type()?);
@@ -71,7 +73,7 @@ pub(super) fn expire(directory: &Path, retention: Duration) -> io::Result<()> {
             || [partitions::SUFFIX, PARTIAL_SUFFIX].iter().any(|suffix| name.ends_with(suffix));
         if kind.is_dir() && ["collection=", "date="].iter().any(|key| name.starts_with(key)) {
             let is_old = is_expired(entry.metadata()?);
-            expire(&path, retention)?;
+            expire(&path, cutoff)?;
             if is_old {
                 // This fails unless the folder is empty.
                 std::fs::remove_dir(&path).ok();

@@ -87,8 +87,8 @@ pub(crate) async fn run<J: Journal>(
             let proposer =
                 Proposer { org: org.clone(), journal: journal.clone(), metrics: metrics.clone() };
             let worker = Worker::new(proposer, turn.clone());
+            let (now, outlook) = (journal.retention_time(), Outlook::default());
             passes.push(async move {
-                let (now, outlook) = (unix_ms(), Outlook::default());
                 let pass = Pass { worker, knowledge: &mut knowledge, retention, now, outlook };
                 let result = pass.run().await;
                 (org, knowledge, result)

@@ -332,5 +332,13 @@ fn read_page(view: &dyn Reader, org: &OrgId, range: KeyRange) -> Result<Page, Ma
         left = (page.len() == PAGE_DOCUMENTS_MAX).then(|| keys::after(range.clone(), key));
         left.is_none()
     })?;
+    // The documents of a deleted formation remain for a moment.
+    let mut apps: Vec<_> = page.iter().map(|(target, _)| target.app.clone()).collect();
+    apps.dedup();
+    for app in apps {
+        if peat_gateway_state::internal::is_being_deleted(view, org, Some(&app))? {
+            page.retain(|(target, _)| target.app != app);
+        }
+    }
     Ok((page, left))
 }

@@ -13,9 +13,11 @@ use pending_replies::PendingReplies;
 
 /// Maximum number of items waiting for the pipeline. At the limit, no frames are read from the links.
 const QUEUED_ITEMS_MAX: usize = 256;
-/// Maximum total size of the items waiting for the pipeline. The last message may exceed the limit by its
-/// own size.
-const QUEUED_BYTES_MAX: usize = 64 << 20;
+/// Maximum total size of the uncommitted items. The last message may exceed the limit by its own size.
+const UNCOMMITTED_BYTES_MAX: usize = 64 << 20;
+
+/// The same while the node's events exceed their share of the memory budget.
+const UNCOMMITTED_BYTES_MAX_IF_FULL: usize = 512 << 10;
 /// Maximum number of uncommitted items while the node's memory budget is exhausted. Each pins a replica.
 const UNCOMMITTED_ITEMS_MAX_IF_EXHAUSTED: u64 = 16;
 
@@ -28,7 +30,10 @@ pub(crate) struct Output {
     paused_until_ticket: u64,
     items: VecDeque<Item>,
     budget: MemoryBudget,
+    /// Counts the uncommitted items, including those that the pipeline has taken.
     charge: Charge,
+    /// The tickets and sizes of those items.
+    uncommitted: VecDeque<(u64, usize)>,
     waiting: PendingReplies,
     ready: Vec<SyncReply>,
 }
@@ -40,7 +45,8 @@ impl Output {
             committed: 0,
             paused_until_ticket: 0,
             items: VecDeque::new(),
-            charge: budget.charge(Usage::Buffers, 0),
+            charge: budget.charge(Usage::Events, 0),
+            uncommitted: VecDeque::new(),
             budget,
             waiting: PendingReplies::default(),
             ready: Vec::new(),
@@ -61,14 +67,18 @@ impl Output {
     pub(super) fn push(&mut self, item: Item) {
         self.newest_ticket = item.ticket;
         self.charge.add(item.bytes);
+        self.uncommitted.push_back((item.ticket, item.bytes));
         self.items.push_back(item);
     }
 
     /// Takes the next item for the pipeline, in order.
     pub(crate) fn next_item(&mut self) -> Option<Item> {
-        let item = self.items.pop_front()?;
-        self.charge.subtract(item.bytes);
-        Some(item)
+        self.items.pop_front()
+    }
+
+    /// Returns the size of the uncommitted items.
+    pub(crate) fn uncommitted_bytes(&self) -> usize {
+        self.charge.bytes()
     }
 
     /// Whether items are waiting for the pipeline.
@@ -80,7 +90,8 @@ impl Output {
     pub(crate) fn has_room(&self) -> bool {
         self.committed >= self.paused_until_ticket
             && self.items.len() < QUEUED_ITEMS_MAX
-            && self.charge.bytes() < QUEUED_BYTES_MAX
+            && self.charge.bytes() < UNCOMMITTED_BYTES_MAX
+ && (self.charge.bytes() < UNCOMMITTED_BYTES_MAX_IF_FULL || self.budget.has_room(Usage::Events, 0))
             // Only this formation's commits wake its task, so it never waits unless it has uncommitted items.
             && (self.newest_ticket < self.committed + UNCOMMITTED_ITEMS_MAX_IF_EXHAUSTED
                 || !self.budget.is_exhausted())
@@ -94,6 +105,10 @@ impl Output {
     /// Releases the replies that were waiting for `ticket`.
     pub(super) fn commit(&mut self, ticket: u64) {
         self.committed = self.committed.max(ticket);
+        while let Some((_, bytes)) = self.uncommitted.pop_front_if(|(queued, _)| *queued <= ticket)
+        {
+            self.charge.subtract(bytes);
+        }
         while let Some(reply) = self.waiting.take(self.committed) {
             self.ready.push(reply);
         }

@@ -74,10 +74,12 @@ impl<J: Journal> Observation<J> {
 
     /// Returns when [`Observation::review`] has work; `None` if it has none.
     pub(crate) fn review_due(&self) -> Option<Instant> {
-        let delay = self
-            .reviews
-            .due()
-            .map(|time| Duration::from_millis(time.saturating_sub(unix_ms())).min(SLEEP_MAX));
+        let delay = self.reviews.due().map(|time| match time.checked_sub(unix_ms()) {
+            Some(ms) => Duration::from_millis(ms).min(SLEEP_MAX),
+            // Only a jump of the clock has made it due.
+            None if time > self.store.journal.retention_time() => SLEEP_MAX,
+            None => Duration::ZERO,
+        });
         let delay = if self.devices.has_vanished() { Some(Duration::ZERO) } else { delay };
         delay.map(|delay| Instant::now() + delay).into_iter().chain(self.undecided.due()).min()
     }
@@ -87,7 +89,8 @@ impl<J: Journal> Observation<J> {
     /// # Errors
     /// As [`Observation::take`].
     pub(crate) fn review(&mut self, now: Instant) -> Result<(), ReadError> {
-        let now_ms = unix_ms() + now.saturating_duration_since(Instant::now()).as_millis() as u64;
+        let now_ms = self.store.journal.retention_time()
+            + now.saturating_duration_since(Instant::now()).as_millis() as u64;
         if !self.reviews.watched.is_empty() && now_ms >= self.reviews.next_survey {
             self.survey(now_ms);
         }

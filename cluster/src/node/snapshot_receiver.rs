@@ -1,0 +1,294 @@
+//! Receives the leader's snapshot, and reports its progress as an alarm. `transport::snapshot` is the other side.
+//!
+//! The rows so far outlive a connection, so that an interrupted transfer resumes. They don't outlive the process.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use openraft::Snapshot;
+use peat_gateway_proto::cluster as proto;
+use peat_gateway_proto::stored::SnapshotHeader;
+use tokio::time::{Instant, sleep};
+use tonic::{Status, Streaming};
+
+use super::core::{Core, Raft};
+use crate::blocking::blocking;
+use crate::causes::chain;
+use crate::config::StorageLimits;
+use crate::health::{AddedAlarm, Health};
+use crate::raft::Vote;
+use crate::store::space::{Space, SpaceLimits, measure};
+use crate::store::{IncomingSnapshot, SnapshotData, Store, StoreError};
+use crate::transport::snapshot::{decompress, internal};
+use crate::transport::snapshot_file;
+use crate::wire::rpc;
+use crate::wire::stored::vote_to_stored;
+
+/// Interval at which the progress is reported. A transfer that ends sooner raises no alarm.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the rows of an interrupted transfer are kept, and how long a snapshot that didn't fit isn't tried again
+/// unless space is freed.
+const KEPT_TIME: Duration = Duration::from_secs(600);
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct SnapshotReceiver(Arc<Shared>);
+
+struct Shared {
+    raft: Raft,
+    store: Store,
+    health: Arc<Health>,
+    limits: StorageLimits,
+    /// Locked while a part is processed.
+    transfer: tokio::sync::Mutex<Option<Transfer>>,
+    progress: Mutex<Option<Progress>>,
+}
+
+enum Transfer {
+    Running(SnapshotHeader, Box<IncomingSnapshot>),
+    /// Kept in case the last response is lost.
+    Installed(SnapshotHeader, Vote),
+}
+
+#[derive(Clone, Copy)]
+struct Progress {
+    index: u64,
+    bytes: u64,
+    total_bytes: u64,
+    began: Instant,
+    updated: Instant,
+    /// The free space when the transfer began.
+    free_bytes: u64,
+    /// Whether the transfer ended because the snapshot didn't fit.
+    is_too_large: bool,
+}
+
+impl SnapshotReceiver {
+    pub(super) fn new(core: &Core) -> Self {
+        Self(Arc::new(Shared {
+            raft: core.raft.clone(),
+            store: core.store.clone(),
+            health: core.health.clone(),
+            limits: core.timing.storage.clone(),
+            transfer: Default::default(),
+            progress: Mutex::default(),
+        }))
+    }
+
+    /// Stores a part, and installs the snapshot after the last one. Dropping the future doesn't stop that.
+    ///
+    /// # Errors
+    /// The snapshot is corrupt, is from another cluster, or doesn't fit. The state is unchanged.
+    pub(super) async fn receive_part(
+        &self,
+        part: proto::SnapshotPart,
+    ) -> Result<proto::SnapshotPartResponse, Status> {
+        let shared = self.0.clone();
+        tokio::spawn(async move { shared.receive_part(part).await }).await.map_err(internal)?
+    }
+
+    /// Receives and installs a whole snapshot from an older build.
+    ///
+    /// # Errors
+    /// Same as [`SnapshotReceiver::receive_part`].
+    pub(super) async fn receive_file(
+        &self,
+        chunks: Streaming<proto::SnapshotChunk>,
+    ) -> Result<Vote, Status> {
+        let (vote, file) = snapshot_file::receive(chunks).await?;
+        self.0.forget(&mut *self.0.transfer.lock().await).await;
+        let reserve_bytes = self.0.reserve_bytes(self.0.space().await?);
+        let data =
+            self.0.store.receive_snapshot_file(file, reserve_bytes).await.map_err(rejected)?;
+        self.0.install(vote, data).await
+    }
+
+    /// Reports the progress, and drops a transfer that is no longer needed. Never returns.
+    pub(super) async fn watch(&self) {
+        let shared = &*self.0;
+        loop {
+            sleep(REPORT_INTERVAL).await;
+            let Some(progress) = *shared.progress() else { continue };
+            let is_obsolete = shared.store.applied_index() >= progress.index
+                || progress.updated.elapsed() >= KEPT_TIME;
+            if is_obsolete && let Ok(mut transfer) = shared.transfer.try_lock() {
+                shared.forget(&mut transfer).await;
+            } else {
+                shared.report();
+            }
+        }
+    }
+}
+
+impl Shared {
+    async fn receive_part(
+        &self,
+        part: proto::SnapshotPart,
+    ) -> Result<proto::SnapshotPartResponse, Status> {
+        let ended = |vote: &Vote| proto::SnapshotPartResponse {
+            vote: Some(vote_to_stored(vote)),
+            ..Default::default()
+        };
+        let vote = rpc::required_vote(part.vote.as_ref())
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let header = part
+            .header
+            .clone()
+            .ok_or_else(|| Status::invalid_argument("a snapshot's part has no header"))?;
+        let mut transfer = self.transfer.lock().await;
+        // A deposed leader must not displace its successor's transfer.
+        if let Some(latest) = self.store.latest_vote().filter(|latest| *latest > vote) {
+            return Ok(ended(&latest));
+        }
+        let mut incoming = match transfer.take() {
+            Some(Transfer::Running(known, incoming)) if known == header => incoming,
+            Some(Transfer::Installed(known, own)) if known == header && part.is_last => {
+                return Ok(ended(&own));
+            }
+            other => self.begin(other, &header).await?,
+        };
+        let mut is_complete = false;
+        if !part.rows.is_empty() && part.after_key == incoming.last_key() {
+            let add = move || {
+                let rows = decompress(&part.rows)
+                    .map_err(|error| StoreError::Snapshot(error.to_string()))?;
+                incoming.add_rows(&rows).map(|()| incoming)
+            };
+            (incoming, is_complete) = (self.store_rows(add).await?, part.is_last);
+        }
+        if let Some(progress) = &mut *self.progress() {
+            (progress.bytes, progress.updated) = (incoming.bytes(), Instant::now());
+            progress.total_bytes = progress.total_bytes.max(part.total_bytes);
+        }
+        if !is_complete {
+            let last_key = incoming.last_key().to_vec().into();
+            *transfer = Some(Transfer::Running(header, incoming));
+            return Ok(proto::SnapshotPartResponse { last_key, vote: None });
+        }
+        let installed = self.install(vote, self.store_rows(move || incoming.finish()).await?).await;
+        self.forget(&mut transfer).await;
+        let own = installed?;
+        *transfer = Some(Transfer::Installed(header, own));
+        Ok(ended(&own))
+    }
+
+    /// Replaces the previous transfer, unless that didn't fit and nothing has changed.
+    async fn begin(
+        &self,
+        previous: Option<Transfer>,
+        header: &SnapshotHeader,
+    ) -> Result<Box<IncomingSnapshot>, Status> {
+        blocking(move || drop(previous)).await.map_err(internal)?;
+        let (space, now) = (self.space().await?, Instant::now());
+        let failed = self.progress().filter(|progress| progress.is_too_large);
+        if failed
+            .is_some_and(|failed| space.free_bytes <= failed.free_bytes + failed.free_bytes / 8)
+        {
+            return Err(rejected(StoreError::SnapshotTooLarge));
+        }
+        *self.progress() = Some(Progress {
+            index: header.last_applied.map_or(0, |id| id.index),
+            bytes: 0,
+            total_bytes: 0,
+            began: now,
+            updated: now,
+            free_bytes: space.free_bytes,
+            is_too_large: false,
+        });
+        let incoming = self.store.receive_snapshot(header, self.reserve_bytes(space)).await;
+        incoming.map(Box::new).map_err(|error| self.fail(error))
+    }
+
+    async fn store_rows<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, Status> {
+        blocking(work).await.map_err(internal)?.map_err(|error| self.fail(error))
+    }
+
+    fn fail(&self, error: StoreError) -> Status {
+        let mut progress = self.progress();
+        let is_too_large = matches!(error, StoreError::SnapshotTooLarge);
+        *progress =
+            progress.filter(|_| is_too_large).map(|progress| Progress { is_too_large, ..progress });
+        drop(progress);
+        self.report();
+        rejected(error)
+    }
+
+    async fn install(&self, vote: Vote, data: SnapshotData) -> Result<Vote, Status> {
+        tracing::info!("received a snapshot");
+        let installed = self
+            .raft
+            .install_full_snapshot(vote, Snapshot { meta: data.meta(), snapshot: data })
+            .await;
+        installed
+            .map(|response| response.vote)
+            .map_err(|error| Status::unavailable(error.to_string()))
+    }
+
+    async fn forget(&self, transfer: &mut Option<Transfer>) {
+        let transfer = transfer.take();
+        drop(blocking(move || drop(transfer)).await);
+        *self.progress() = None;
+        self.report();
+    }
+
+    fn report(&self) {
+        // The lock is held, so that an outdated report can't follow the one that clears the alarms.
+        let progress = self.progress();
+        let running = progress.filter(|progress| {
+            !progress.is_too_large && progress.began.elapsed() >= REPORT_INTERVAL
+        });
+        self.health.set(AddedAlarm::ReceivingSnapshot, running.map(Progress::describe));
+        self.health.set(
+            AddedAlarm::SnapshotNoSpace,
+            progress.filter(|progress| progress.is_too_large).map(Progress::describe),
+        );
+    }
+
+    async fn space(&self) -> Result<Space, Status> {
+        let root = self.store.directory().root().to_owned();
+        blocking(move || measure(&root)).await.map_err(internal)?.map_err(internal)
+    }
+
+    /// Returns the free space that the log needs while the rows are loaded.
+    fn reserve_bytes(&self, space: Space) -> u64 {
+        SpaceLimits::of(
+            space.total_bytes,
+            self.limits.free_bytes_min,
+            self.limits.free_percent_min,
+            0,
+        )
+        .critical_bytes
+    }
+
+    fn progress(&self) -> MutexGuard<'_, Option<Progress>> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Progress {
+    fn describe(self) -> String {
+        let percent = self.bytes * 100 / self.total_bytes.max(1);
+        let done = format!(
+            "{} of {} MiB ({percent}%)",
+            self.bytes >> 20,
+            self.total_bytes.div_ceil(1 << 20)
+        );
+        if self.is_too_large {
+            return format!(
+                "this node needs the leader's snapshot, but its {} MiB of free space were used up after {done}; enlarge the \
+                 disk, or empty the data directory and let the node join again",
+                self.free_bytes >> 20
+            );
+        }
+        format!(
+            "this node is catching up from the leader's snapshot, and has received {done}; wait for the transfer to finish"
+        )
+    }
+}
+
+fn rejected(error: StoreError) -> Status {
+    Status::failed_precondition(format!("could not receive the snapshot: {}", chain(&error)))
+}

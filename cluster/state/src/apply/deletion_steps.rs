@@ -1,0 +1,165 @@
+//! Removes the documents and the journal of a deleted organization or formation, a bounded number of rows per entry.
+//!
+//! ```text
+//!  Delete… ──► the record is gone, and the first step runs ──► ContinueDeletion … ──► the ID is free
+//!  SendDeletions, or a new formation with the ID ──► the documents' deletions are journaled, also in steps
+//! ```
+//!
+//! The progress is a row, so the next leader continues. Nothing can be created under an ID while its rows remain, and a
+//! new formation can't journal events before its predecessor's deletions, so a step never touches a new owner.
+
+use super::deleted_formations;
+use super::work::{ApplyContext, Decided, echo, reject};
+use crate::ids::{AppId, OrgId};
+use crate::internal::{DELETION_STEPS_FROM, PendingDeletion, is_being_deleted};
+use crate::keys::{self, KeyRange, OwnedRow};
+use crate::outcome::Outcome;
+use crate::query::{self, maintenance::pending_deletions};
+use crate::rejection::Message;
+use crate::space::Space;
+
+/// The key spaces of documents, in the order of their removal. A document whose head remains is therefore whole.
+const OF_FORMATION: [Space; 7] = [
+    Space::Document,
+    Space::DocumentChange,
+    Space::DocumentBase,
+    Space::DocumentCheckpoint,
+    Space::ChangeIndex,
+    Space::EventIndex,
+    Space::ChangePart,
+];
+/// The further key spaces of an organization.
+const OF_ORGANIZATION: [Space; 2] = [Space::LetterEvent, Space::Journal];
+
+/// Maximum number of rows that one entry removes, and of deletions that it journals.
+const STEP_ROWS_MAX: u64 = 2_048;
+/// Maximum size of the rows that one entry removes, apart from the last.
+const STEP_BYTES_MAX: u64 = 4 << 20;
+
+/// What is left of one entry's limits.
+struct Budget {
+    rows: u64,
+    bytes: u64,
+}
+
+/// Starts to remove the rows of an organization, or of its formation `app`, whose record has been deleted.
+pub(super) fn begin(work: &mut ApplyContext<'_>, org: &OrgId, app: Option<&AppId>) -> Decided<()> {
+    if app.is_none() {
+        work.rows.delete(Space::Cluster, OwnedRow::Deletions.key(Some(org)))?;
+    }
+    advance(work, org, app, |deletion| deletion.rows = Some((OF_FORMATION[0].byte(), Vec::new())))
+}
+
+/// Starts to journal the deletions of a deleted formation's documents.
+pub(super) fn send_deletions(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
+    advance(work, org, Some(app), |deletion| deletion.sends_after = Some(Vec::new()))
+}
+
+/// Does the next step of an organization's deletions.
+pub(super) fn continue_deletion(work: &mut ApplyContext<'_>, org: &OrgId) -> Decided {
+    let pending = pending_deletions(&work.rows, org)?;
+    if let Some(next) = pending.iter().find(|one| one.rows.is_some()).or_else(|| pending.first()) {
+        advance(work, org, next.app_id.as_ref(), |_| {})?;
+    }
+    Ok(Outcome::Done)
+}
+
+/// Rejects the creation of an organization, or of its formation `app`, while its predecessor has rows.
+pub(super) fn check_is_free(
+    work: &ApplyContext<'_>,
+    org: &OrgId,
+    app: Option<&AppId>,
+) -> Decided<()> {
+    match is_being_deleted(&work.rows, org, app)? {
+        true => reject(Message::DeletionInProgress {
+            name: echo(app.map_or(org.as_str(), AppId::as_str)),
+        }),
+        false => Ok(()),
+    }
+}
+
+/// Rejects a formation's events until the deletions of its predecessor's documents precede them in the journal.
+pub(super) fn check_predecessor_ended(
+    work: &ApplyContext<'_>,
+    org: &OrgId,
+    app: &AppId,
+) -> Decided<()> {
+    match pending_deletions(&work.rows, org)?.iter().any(|one| one.app_id.as_ref() == Some(app)) {
+        true => reject(Message::DeletionInProgress { name: echo(app.as_str()) }),
+        false => Ok(()),
+    }
+}
+
+/// Changes a deletion, does one step of it, and stores what is left.
+fn advance(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    app: Option<&AppId>,
+    change: impl FnOnce(&mut PendingDeletion),
+) -> Decided<()> {
+    let mut all = pending_deletions(&work.rows, org)?;
+    let position = all.iter().position(|one| one.app_id.as_ref() == app).unwrap_or(all.len());
+    if position == all.len() {
+        all.push(PendingDeletion { app_id: app.cloned(), ..PendingDeletion::default() });
+    }
+    let deletion = &mut all[position];
+    change(deletion);
+    let has_steps = work.has_version(DELETION_STEPS_FROM)?;
+    let mut budget = match has_steps {
+        true => Budget { rows: STEP_ROWS_MAX, bytes: STEP_BYTES_MAX },
+        false => Budget { rows: u64::MAX, bytes: u64::MAX },
+    };
+    if let Some(from) = deletion.rows.take() {
+        deletion.rows = remove_rows(work, (org, app), from, &mut budget)?;
+    }
+    if let (None, Some(app), Some(after)) = (&deletion.rows, app, &deletion.sends_after)
+        && (!has_steps || query::relocation(&work.rows, org)?.is_none())
+    {
+        let range = resume(keys::leftover_range(org, app), after);
+        deletion.sends_after =
+            deleted_formations::send_deletions(work, (org, app), range, budget.rows.max(1))?;
+    }
+    all.retain(|one| one.rows.is_some() || one.sends_after.is_some());
+    let key = OwnedRow::Deletions.key(Some(org));
+    Ok(if all.is_empty() {
+        work.rows.delete(Space::Cluster, key)
+    } else {
+        work.rows.put_record(Space::Cluster, key, &all)
+    }?)
+}
+
+/// Removes rows from a position on, and returns the next position if the budget is used up.
+fn remove_rows(
+    work: &mut ApplyContext<'_>,
+    (org, app): (&OrgId, Option<&AppId>),
+    (first, mut after): (u8, Vec<u8>),
+    budget: &mut Budget,
+) -> Decided<Option<(u8, Vec<u8>)>> {
+    let whole =
+        app.map_or_else(|| keys::organization_range(org), |app| keys::formation_range(org, app));
+    let spaces =
+        OF_FORMATION.into_iter().chain(OF_ORGANIZATION.into_iter().filter(|_| app.is_none()));
+    for space in spaces.skip_while(|space| space.byte() != first) {
+        let range = resume(whole.clone(), &std::mem::take(&mut after));
+        if let (Space::Document, Some(app)) = (space, app) {
+            deleted_formations::record(work, (org, app), &range, budget.rows)?;
+        }
+        // Exactly the heads that were just recorded are removed.
+        let bytes_max = if space == Space::Document { u64::MAX } else { budget.bytes };
+        let deleted = work.rows.delete_range(space, &range, &|so_far| {
+            so_far.rows < budget.rows && so_far.bytes < bytes_max
+        })?;
+        work.rows.released_bytes += deleted.bytes + deleted.rows * range.0.len() as u64;
+        (budget.rows, budget.bytes) =
+            (budget.rows.saturating_sub(deleted.rows), budget.bytes.saturating_sub(deleted.bytes));
+        if budget.rows == 0 || budget.bytes == 0 {
+            return Ok(Some((space.byte(), deleted.last_key.unwrap_or_default())));
+        }
+    }
+    Ok(None)
+}
+
+/// Skips the part of a range that is done. A scan would otherwise walk over all of its tombstones again.
+fn resume(range: KeyRange, after: &[u8]) -> KeyRange {
+    if after.is_empty() { range } else { keys::after(range, after) }
+}

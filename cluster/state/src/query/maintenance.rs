@@ -1,0 +1,50 @@
+//! Reads of unfinished deletions, and of a jump of the clock.
+
+use super::{record, relocation, scan_records};
+use crate::ids::{AppId, OrgId};
+use crate::internal::{ClockJump, PendingDeletion};
+use crate::keys::OwnedRow;
+use crate::space::{ReadError, Reader, Space};
+
+pub(crate) fn pending_deletions(
+    reader: &dyn Reader,
+    org: &OrgId,
+) -> Result<Vec<PendingDeletion>, ReadError> {
+    Ok(record(reader, Space::Cluster, &OwnedRow::Deletions.key(Some(org)))?.unwrap_or_default())
+}
+
+/// Whether rows remain of a deleted organization with this ID, or of its deleted formation `app`.
+pub fn is_being_deleted(
+    reader: &dyn Reader,
+    org: &OrgId,
+    app: Option<&AppId>,
+) -> Result<bool, ReadError> {
+    Ok(pending_deletions(reader, org)?
+        .iter()
+        .any(|one| one.rows.is_some() && one.app_id.as_ref() == app))
+}
+
+/// Returns the organizations with a deletion that can continue. The journal of one that is moving can't grow.
+pub fn deleting_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadError> {
+    let (mut pending, mut found) = (Vec::new(), Vec::new());
+    scan_records(reader, Space::Cluster, &OwnedRow::Deletions.range(), false, &mut |key,
+                                                                                    all: Vec<
+        PendingDeletion,
+    >| {
+        pending.extend(
+            OwnedRow::owner(key).map(|org| (org, all.iter().any(|one| one.rows.is_some()))),
+        );
+        true
+    })?;
+    for (org, has_rows) in pending {
+        if has_rows || relocation(reader, &org)?.is_none() {
+            found.push(org);
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the jump of the clock that no operator has confirmed or undone yet.
+pub fn clock_jump(reader: &dyn Reader) -> Result<Option<ClockJump>, ReadError> {
+    record(reader, Space::Cluster, &OwnedRow::ClockJump.key(None))
+}
