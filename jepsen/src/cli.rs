@@ -1,11 +1,13 @@
 //! Commands and their options.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 
 use crate::check::Verdict;
+use crate::lasting::{self, LastingFault};
 use crate::terminal::Options;
 use crate::{doctor, modes, mutants};
 
@@ -28,6 +30,17 @@ enum Command {
     Smoke(Options),
     /// Run every fault class against five nodes (five minutes)
     Ci(Options),
+    /// Inject faults that don't end, demand progress from the connected majority, and print the longest outages
+    Liveness {
+        #[command(flatten)]
+        options: Options,
+        /// Inject only these faults
+        #[arg(long, value_delimiter = ',')]
+        only: Vec<LastingFault>,
+        /// Also measure this etcd binary under the same faults
+        #[arg(long)]
+        etcd: Option<PathBuf>,
+    },
     /// Run repeatedly for an hour, each time with a different seed and set of faults
     Nightly(Options),
     /// Run repeatedly until interrupted or until --hours have elapsed
@@ -71,6 +84,9 @@ enum Command {
         /// Directory that contains the run's settings
         directory: PathBuf,
     },
+    /// Measure etcd under one lasting fault inside the namespaces
+    #[command(hide = true)]
+    InsideEtcd { binary: PathBuf, fault: LastingFault, seconds: u64, directory: PathBuf },
     /// Run the probes of `doctor` inside the namespaces
     #[command(hide = true)]
     Probe,
@@ -85,6 +101,9 @@ pub fn run() -> Result<u8> {
         Command::Doctor => return doctor::run(),
         Command::Smoke(options) => modes::smoke(&options)?,
         Command::Ci(options) => modes::ci(&options)?,
+        Command::Liveness { options, only, etcd } => {
+            lasting::run(&options, &only, etcd.as_deref())?
+        }
         Command::Nightly(options) => modes::long(&options, "nightly", 1.0)?,
         Command::Soak { options, hours } => modes::long(&options, "soak", hours)?,
         Command::Run { stored, options } => modes::again(&stored, &options)?,
@@ -92,6 +111,10 @@ pub fn run() -> Result<u8> {
         Command::Shrink { stored, options } => modes::shrink(&stored, &options)?,
         Command::Mutants { options, only } => mutants::run(&options, &only)?,
         Command::Inside { directory } => modes::inside(&directory)?,
+        Command::InsideEtcd { binary, fault, seconds, directory } => {
+            lasting::etcd::inside(&binary, fault, Duration::from_secs(seconds), &directory)?;
+            Verdict::True
+        }
         Command::Probe => return doctor::probe(),
     };
     Ok(match verdict {

@@ -18,6 +18,7 @@ mod compat;
 pub mod doctor;
 pub mod harness;
 pub mod history;
+mod lasting;
 pub mod load;
 pub mod modes;
 pub mod mutants;

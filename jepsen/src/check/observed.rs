@@ -53,7 +53,7 @@ pub(super) fn state(events: &[Event]) -> Finding {
     finding.unknown_if_empty()
 }
 
-/// Checks that no process panicked, and that none exited except because of a fault.
+/// Checks that no process panicked, exited without a fault that explains it, or started with a corrupt log.
 pub(super) fn processes(events: &[Event]) -> Finding {
     let mut finding = Finding::new("processes", "process exits");
     for event in events {

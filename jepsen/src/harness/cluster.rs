@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::api::{Client, Request, Response};
 use super::disk::Disk;
+use super::names;
 use super::network::{self, HostIndex, Network};
 use super::node::{ALLOW_PLAIN_HTTP, Node};
 use super::recorder::Recorder;
@@ -26,7 +27,7 @@ pub const CLUSTER_TOKEN: &str = "canary-cluster-token-93ab";
 /// The key encryption key of all nodes.
 pub const KEK: &str = "8d1f0c7be2a94356a7c1d0e4f98b2736451e0fd3c2b1a09f8e7d6c5b4a392817";
 const HTTP_PORT: u16 = 8080;
-const PEER_PORT: u16 = 7400;
+pub(crate) const PEER_PORT: u16 = 7400;
 const MESH_PORT: u16 = 11204;
 /// Timeout for the harness's own requests.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
@@ -96,7 +97,8 @@ impl Cluster {
         let hosts: Vec<_> =
             (0..plan.places).map(|index| network::address(index).to_string()).collect();
         let secrets = Path::new(isolation::MOUNT_ROOT).join("tls");
-        files::certificates(&secrets, &hosts)?;
+        let names = (0..plan.places).map(|host| names::of(&network, host));
+        files::certificates(&secrets, &hosts.iter().cloned().chain(names).collect::<Vec<_>>())?;
         let key = if plan.seals { ("PEAT_KEK", KEK) } else { ("PEAT_KEY_PROVIDER", "plaintext") };
         let (mut members, mut disks) = (Vec::new(), Vec::new());
         for (index, host) in hosts.iter().enumerate() {
@@ -139,6 +141,17 @@ impl Cluster {
         let excuses = Mutex::new(vec![None; nodes.len()]);
         let running = Arc::new(AtomicBool::new(true));
         Ok(Self { network, nodes, excuses, recorder, sinks, running })
+    }
+
+    /// Makes the nodes address each other by host name. Must be called before they start.
+    pub(crate) fn use_names(&self) {
+        let address = |host| format!("{}:{PEER_PORT}", names::of(&self.network, host));
+        let peers = (0..self.nodes.len()).map(address).collect::<Vec<_>>().join(",");
+        for host in 0..self.nodes.len() {
+            let variables =
+                [("PEAT_PEER_ADDRESS", address(host)), ("PEAT_INITIAL_PEERS", peers.clone())];
+            self.node(host).environment.extend(variables.map(|(name, value)| (name.into(), value)));
+        }
     }
 
     /// Starts the initial members, and the supervisor that restarts nodes when they exit.

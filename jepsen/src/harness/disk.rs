@@ -3,6 +3,7 @@
 //! As with real power loss, all unsynced writes are lost. Processes are frozen first, so that none can see
 //! an I/O error and react to it. A drive that acknowledges a flush without performing it is not modeled.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::FileExt;
@@ -197,18 +198,19 @@ impl Disk {
             return Err(anyhow!("there is no {extension} file with data"));
         }
         let path = random.one(&files);
-        let file = File::options().read(true).write(true).open(path)?;
-        let length = file.metadata()?.len();
+        let length = path.metadata()?.len();
         for _ in 0..4 {
-            let at = random.below(length);
-            let mut byte = [0];
-            file.read_exact_at(&mut byte, at)?;
-            byte[0] ^= 1 << random.below(8);
-            file.write_all_at(&byte, at)?;
+            flip_bit(path, random.below(length), random.below(8))?;
         }
-        file.sync_all()?;
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         Ok(format!("4 bits of {name} ({length} bytes)"))
+    }
+
+    /// Reads all files with this extension.
+    pub(crate) fn read_all(&self, extension: &str) -> Result<BTreeMap<PathBuf, Vec<u8>>> {
+        let mut files = Vec::new();
+        collect(&self.mount, extension, &mut files);
+        files.into_iter().map(|path| Ok((path.clone(), std::fs::read(path)?))).collect()
     }
 
     /// Removes all files, as if the disk had been replaced.
@@ -226,6 +228,15 @@ impl Disk {
         }
         Ok(())
     }
+}
+
+/// Flips one bit of a file, durably.
+pub(crate) fn flip_bit(path: &Path, offset: u64, bit: u64) -> Result<()> {
+    let file = File::options().read(true).write(true).open(path)?;
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, offset)?;
+    file.write_all_at(&[byte[0] ^ (1 << bit)], offset)?;
+    Ok(file.sync_all()?)
 }
 
 /// Packs the images of all nodes into one file, so that a failure can be examined later.

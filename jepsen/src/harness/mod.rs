@@ -20,6 +20,7 @@ pub mod disk;
 pub mod files;
 pub mod isolation;
 pub mod mesh;
+pub(crate) mod names;
 pub mod nats;
 pub mod network;
 pub mod node;

@@ -130,6 +130,20 @@ pub enum Extension {
     Versions(VersionsWritten),
     /// A document that has traveled through relays.
     Relayed(RelayedSeen),
+    /// How available the cluster was during a lasting fault.
+    #[non_exhaustive]
+    Availability {
+        /// The fault's name.
+        fault: String,
+        /// The longest time for which a node of the connected majority acknowledged no write.
+        write_gap_ms: u64,
+        /// The longest time for which any node was ready but acknowledged no write.
+        ready_gap_ms: u64,
+        /// The longest time for which no change reached the webhook.
+        delivery_gap_ms: u64,
+        /// Whether the leader kept its quorum, and lost only the devices or the sinks.
+        needs_transfer: bool,
+    },
 }
 
 /// A change to a register.

@@ -210,7 +210,7 @@ pub struct CanaryScan {
 pub struct ProcessSeen {
     /// The name of the node whose process misbehaved.
     pub node: String,
-    /// `ended` or `panicked`.
+    /// `ended`, `panicked`, or `started` if the process should have refused to.
     pub event: String,
     /// Exit code or message.
     pub detail: String,

@@ -1,24 +1,30 @@
 //! Disk faults.
 
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 
 use super::{Attempt, NotInstalled, World, installed, processes};
 use crate::harness::cluster::Cluster;
 use crate::harness::network::HostIndex;
 use crate::harness::retry::until;
-use crate::harness::{cgroup, command};
+use crate::harness::{cgroup, command, disk};
+use crate::history::{Payload, ProcessSeen};
 use crate::random::Random;
 
 /// Timeout for a node to rejoin as a new member.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Timeout for a node to detect that its disk was rolled back.
+/// Timeout for a node to detect that its disk was rolled back or has lost records.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a fault waits for its node to sync.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(4);
+/// Number of entries after which a node has certainly synced its log again.
+const PROGRESS_ENTRIES: u64 = 30;
+/// The size of a log segment's header.
+const SEGMENT_HEADER_BYTES: usize = 4096;
 
 pub(super) fn power_cut(world: &World, duration: Duration, random: &mut Random) -> Attempt {
     let (mut hosts, detail) = world.some(random)?;
@@ -177,16 +183,72 @@ pub(super) fn read_only(world: &World, duration: Duration, random: &mut Random) 
 
 pub(super) fn bit_flip(world: &World, duration: Duration, random: &mut Random) -> Attempt {
     let host = world.one(random)?;
-    let kind = *random.one(&["sst", "segment"]);
-    world.cluster.expect_exits(host, duration + REPLACE_TIMEOUT);
+    world.cluster.expect_exits(host, duration + DETECTION_TIMEOUT + REPLACE_TIMEOUT);
+    let skipped = |error| NotInstalled::Skipped(format!("{error:#}"));
+    let flipped = if random.percent(50) {
+        let mut node = world.cluster.node(host);
+        node.kill();
+        let flipped = node.disk.flip_bits("sst", random);
+        node.start()?;
+        flipped.map_err(skipped)?
+    } else {
+        let (segment, offset) = synced_log_byte(world, host).map_err(skipped)?;
+        corrupt_log(world, host, &segment, offset)?;
+        format!("a synced record at byte {offset} of the log")
+    };
+    let detail = format!("{}: {flipped}", world.names(&[host]));
+    installed(detail, move |world| replace(world, host))
+}
+
+/// Finds a byte of a log record that the node has synced. Most of a segment is preallocated or stale, so the byte
+/// is one that changed while the node applied entries. Further entries follow it in the same file.
+fn synced_log_byte(world: &World, host: HostIndex) -> Result<(PathBuf, u64)> {
+    let applied = || {
+        let members = world.cluster.members_at(host)?;
+        let own = members.into_iter().find(|member| member.place == Some(host));
+        own.map(|member| member.applied).context("the node isn't a member")
+    };
+    let read_after_progress = || {
+        let wanted = applied()? + PROGRESS_ENTRIES;
+        until(SYNC_TIMEOUT, Duration::from_millis(20), || {
+            ensure!(applied()? >= wanted, "the node applies no entries");
+            Ok(())
+        })?;
+        world.cluster.node(host).disk.read_all("segment")
+    };
+    let (first, second, third) =
+        (read_after_progress()?, read_after_progress()?, read_after_progress()?);
+    let change = |before: &Vec<u8>, after: &Vec<u8>| {
+        let common = before.iter().zip(after).take_while(|(old, new)| old == new).count();
+        // A change in the header means that the file was reused.
+        (SEGMENT_HEADER_BYTES..after.len()).contains(&common).then_some(common as u64)
+    };
+    let found = second.iter().find_map(|(path, bytes)| {
+        let (offset, later) = (change(first.get(path)?, bytes)?, change(bytes, third.get(path)?)?);
+        (offset < later).then(|| (path.clone(), offset))
+    });
+    found.context("no log segment kept growing")
+}
+
+/// Flips a bit in a synced log record. The node must then refuse to start, since it may have acknowledged the record.
+fn corrupt_log(world: &World, host: HostIndex, segment: &Path, offset: u64) -> Result<()> {
     let mut node = world.cluster.node(host);
     node.kill();
-    let flipped = node.disk.flip_bits(kind, random);
+    disk::flip_bit(segment, offset, 0)?;
     node.start()?;
-    let flipped = flipped.map_err(|error| NotInstalled::Skipped(format!("{error:#}")))?;
-    let detail = format!("{}: {flipped}", node.name);
-    drop(node);
-    installed(detail, move |world| replace(world, host))
+    let exit = until(DETECTION_TIMEOUT, Duration::from_millis(50), || {
+        node.take_exit_status().context("still running")
+    });
+    if !exit.is_ok_and(|status| !status.success()) {
+        let seen = ProcessSeen {
+            node: node.name.clone(),
+            event: "started".to_owned(),
+            detail: "although its log has lost synced records".to_owned(),
+            excused: false,
+        };
+        world.recorder.record_observation("supervisor", Payload::Process(seen));
+    }
+    Ok(())
 }
 
 pub(super) fn wipe(world: &World, duration: Duration, random: &mut Random) -> Attempt {

@@ -30,6 +30,7 @@ use crate::harness::network::HostIndex;
 use crate::harness::recorder::Recorder;
 use crate::harness::webhook::Receiver;
 use crate::history::{FaultSeen, Kind, Payload};
+use crate::lasting::{Gateway, LastingFault};
 use crate::random::Random;
 
 pub(crate) use schedule::RADIO;
@@ -74,7 +75,7 @@ pub enum Class {
     SlowDisk,
     /// The file system suddenly becomes read-only.
     ReadOnly,
-    /// Bits flip in files of a stopped node.
+    /// Bits flip in files of a stopped node. If they are in a synced log record, the node must refuse to start.
     BitFlip,
     /// A disk is lost, and its node rejoins as a new member.
     Wipe,
@@ -206,6 +207,16 @@ fn one(world: &World, planned: &PlannedFault) {
     note(Kind::Invoke, "begin", planned.describe());
     let mut random = Random::seeded(planned.seed);
     let duration = Duration::from_millis(planned.lasts_ms);
+    if let Some(fault) = LastingFault::of(planned) {
+        let installed = || note(Kind::Ok, "begin", fault.name());
+        let measured = Gateway::prepare(&world.cluster)
+            .and_then(|gateway| gateway.measure(fault, duration, &world.recorder, installed));
+        world.heal();
+        return match measured {
+            Ok(()) => note(Kind::Ok, "end", fault.name()),
+            Err(error) => note(Kind::Info, "end", format!("{error:#}")),
+        };
+    }
     let world = &World { variant: planned.variant.clone(), ..world.clone() };
     let Installed { detail, mut during, undo } =
         match install(world, planned, duration, &mut random) {

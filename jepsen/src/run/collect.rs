@@ -25,9 +25,7 @@ pub(super) fn all(parts: &Testbed, random: &mut Random) -> Result<()> {
     }
     let events = parts.cluster.sinks.join(ORG);
     files::collect(&events, "file", recorder)?;
-    if let Some(nats) = &parts.nats {
-        nats.collect("nats", recorder)?;
-    }
+    parts.nats.collect("nats", recorder)?;
     chains(parts, random);
     // Data that is still in memory is about to reach the disks, and is scanned there.
     parts.cluster.stop();

@@ -1,6 +1,7 @@
 //! Sets up a run's network, cluster, sinks and mesh nodes.
 
 use std::collections::BTreeMap;
+use std::net::UdpSocket;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -13,12 +14,14 @@ use serde_json::json;
 use crate::harness::cluster::{ADMIN_TOKEN, CLUSTER_TOKEN, Cluster, KEK, Plan};
 use crate::harness::destinations::Destination;
 use crate::harness::mesh::{self, MeshNodes, MeshWorkload};
+use crate::harness::names;
 use crate::harness::nats::Nats;
 use crate::harness::network::Network;
 use crate::harness::recorder::Recorder;
 use crate::harness::secrets::{CONTROL, Search};
 use crate::harness::switch::SharedSearch;
 use crate::harness::webhook::Receiver;
+use crate::lasting::LastingFault;
 use crate::random::Random;
 use crate::settings::Settings;
 
@@ -38,7 +41,9 @@ pub(super) struct Testbed {
     pub(super) recorder: Recorder,
     pub(super) cluster: Arc<Cluster>,
     pub(super) receiver: Receiver,
-    pub(super) nats: Option<Nats>,
+    pub(super) nats: Nats,
+    /// The DNS server of a run with a lasting fault.
+    _dns: Option<UdpSocket>,
     pub(super) destinations: Arc<Vec<Destination>>,
     pub(super) field: MeshNodes,
     pub(super) search: Arc<Search>,
@@ -78,13 +83,13 @@ impl Testbed {
         };
         let cluster = Arc::new(Cluster::prepare(&plan, network.clone(), recorder.clone())?);
         let receiver = Receiver::start(&network, &recorder)?;
-        let nats = match Nats::start(&network, &directory.join("nats.log")) {
-            Ok(nats) => Some(nats),
-            Err(error) => {
-                eprintln!("continuing without NATS: {error:#}");
-                None
-            }
-        };
+        let nats = Nats::start(&network, &directory.join("nats.log")).context("start NATS")?;
+        let needs_names =
+            settings.schedule.nodes.iter().any(|planned| LastingFault::of(planned).is_some());
+        let dns = needs_names.then(|| names::install(&network)).transpose()?;
+        if needs_names {
+            cluster.use_names();
+        }
         let destinations = Destination::start_all(&settings.destinations, &network, directory);
         let destinations =
             Arc::new(destinations.context("start the servers that --destinations selects")?);
@@ -128,12 +133,14 @@ impl Testbed {
                     },
                 }),
             ),
+            (
+                "nats",
+                json!({
+                    "sink_type": { "Nats": { "subject_prefix": "cdc", "url": nats.url() } },
+                    "credentials": { "user": "gateway", "password": NATS_PASSWORD },
+                }),
+            ),
         ];
-        kinds.extend(nats.as_ref().map(|nats| {
-            let credentials = json!({ "user": "gateway", "password": NATS_PASSWORD });
-            let kind = json!({ "Nats": { "subject_prefix": "cdc", "url": nats.url() } });
-            ("nats", json!({ "sink_type": kind, "credentials": credentials }))
-        }));
         kinds.extend(destinations.iter().map(|server| {
             (server.product.name(), json!({ "sink_type": server.sink_type(), "payload": "state" }))
         }));
@@ -166,7 +173,17 @@ impl Testbed {
             directory,
         };
         let field = MeshNodes::start(&network, settings.mesh_nodes, &work)?;
-        Ok(Self { recorder, cluster, receiver, nats, destinations, field, search, sinks })
+        Ok(Self {
+            recorder,
+            cluster,
+            receiver,
+            nats,
+            _dns: dns,
+            destinations,
+            field,
+            search,
+            sinks,
+        })
     }
 }
 
