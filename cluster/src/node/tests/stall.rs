@@ -78,3 +78,41 @@ async fn follower_with_a_stalled_disk_does_not_affect_other_nodes() {
     cluster.wait_agreement().await;
     assert_eq!(cluster.handle(leader).local_status().term, term, "no election was held");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn leader_whose_database_stops_writes_steps_down_and_serves_again_after_recovery() {
+    let cluster = Cluster::of_three_with(quick_watchdog).await;
+    let stuck = cluster.leader().await;
+    let handle = cluster.handle(stuck);
+    write(&handle, "before").await.unwrap();
+    let store = handle.parts.core.store.clone();
+    store.stop_writes(true);
+    alarms_are(&handle, &["storage_stalled"]).await;
+    assert!(handle.check_readiness().is_err());
+    let new = other_leads(&cluster, stuck).await;
+    write(&cluster.handle(new), "after").await.unwrap();
+
+    store.stop_writes(false);
+    alarms_are(&handle, &[]).await;
+    cluster.wait_ready().await;
+    cluster.wait_agreement().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn failed_compaction_raises_an_alarm() {
+    let cluster = Cluster::of_three().await;
+    let handle = cluster.handle(cluster.follower().await);
+    let store = handle.parts.core.store.clone();
+    // Files that overlap must be rewritten, and not just moved to another level.
+    for name in ["first", "second"] {
+        write(&handle, name).await.unwrap();
+        cluster.wait_agreement().await;
+        store.flush_now();
+    }
+    store.fail_compaction();
+    wait("the alarm", || {
+        let codes = super::codes(&handle);
+        if codes.iter().any(|code| code == "storage_error") { Ok(()) } else { Err(codes) }
+    })
+    .await;
+}

@@ -1,5 +1,6 @@
 //! Tests of the store's guarantees, on real files.
 
+mod background_faults;
 mod bit_flips;
 mod checkpoints;
 mod crash;
