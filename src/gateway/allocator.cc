@@ -26,7 +26,7 @@ __attribute__((constructor)) static void disable_transparent_huge_pages() {
 // Once glibc has freed a large block, it serves blocks of that size from its per-thread arenas, each of which then keeps up
 // to 64 MiB. With a fixed threshold, large blocks get their own mapping and are returned when they are freed.
 __attribute__((constructor)) static void return_large_blocks() {
-  mallopt(M_MMAP_THRESHOLD, 2 << 20);
+  mallopt(M_MMAP_THRESHOLD, 512 << 10);
   mallopt(M_TRIM_THRESHOLD, 4 << 20);
 }
 #endif

@@ -85,7 +85,7 @@ fn survives(formations: usize, documents: usize, document_bytes: usize) {
                 let formation =
                     api.get_json(&format!("/orgs/{org}/formations/{FORMATION}")).await?;
                 let status = api.get_json(&format!("/orgs/{org}/sinks/{sink}/status")).await?;
-                let is_done = formation["documents"] == documents && status["lag"] == 0;
+                let is_done = formation["documents"] == documents && status["behind_events"] == 0;
                 if is_done { Ok(()) } else { Err(format!("{formation} {status}")) }
             })
             .await;

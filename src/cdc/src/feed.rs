@@ -49,17 +49,28 @@ pub(crate) type ChargedBatch = (Batch, Option<Box<dyn Charged>>);
 /// Charges a feed's batches, and makes it wait for memory while its events are large.
 struct Meter<'m> {
     memory: Option<&'m dyn DeliveryMemory>,
-    has_large_events: bool,
+    /// Whether the latest batch had a large event; `None` before the first.
+    has_large_events: Option<bool>,
 }
 
 impl Meter<'_> {
     async fn admit(&self) -> Turn {
-        self.memory.filter(|_| self.has_large_events)?.admit().await
+        self.memory.filter(|_| self.has_large_events == Some(true))?.admit().await
+    }
+
+    /// Like [`Meter::admit`] for a read of the journal. A feed with nothing to read doesn't queue ahead of the others.
+    async fn admit_read<J: Journal>(&self, journal: &Arc<J>, sink: &Sink, after: u64) -> Turn {
+        let memory = self.memory.filter(|_| self.has_large_events != Some(false))?;
+        let org = sink.org_id.clone();
+        let mean = read_blocking(journal, move |journal| journal.mean_event_bytes(&org, after));
+        // If this read fails, so does that of the events, which is logged.
+        let is_large = mean.await.ok()?? >= LARGE_EVENT_BYTES_MIN as u64;
+        self.has_large_events.unwrap_or(is_large).then_some(memory)?.admit().await
     }
 
     fn charge(&mut self, batch: Batch) -> ChargedBatch {
         let sizes = || batch.deliveries.iter().map(|delivery| delivery.body.len());
-        self.has_large_events = sizes().any(|bytes| bytes >= LARGE_EVENT_BYTES_MIN);
+        self.has_large_events = Some(sizes().any(|bytes| bytes >= LARGE_EVENT_BYTES_MIN));
         let charge = self.memory.map(|memory| memory.charge(sizes().sum()));
         (batch, charge)
     }
@@ -93,7 +104,7 @@ pub(crate) async fn run<J: Journal>(
 ) {
     let (mut changes, mut replay) = (journal.changes(), None);
     let mut backfills = Backfills::default();
-    let mut meter = Meter { memory: journal.memory(), has_large_events: false };
+    let mut meter = Meter { memory: journal.memory(), has_large_events: None };
     loop {
         if let Some(contents) = contents.take() {
             let Some(through) = catch_up(&source, contents, after, (&batches, &mut meter)).await
@@ -108,7 +119,7 @@ pub(crate) async fn run<J: Journal>(
         }
         // Reserve a slot first, so that a batch can be sent as soon as it is read.
         let Ok(slot) = batches.reserve().await else { return };
-        let turn = meter.admit().await;
+        let turn = meter.admit_read(&journal, &source.sink, after).await;
         // Sample the counter before reading, so that a row written during the read wakes the wait below.
         let seen = changes.borrow_and_update().journal;
         backfills.advance(&journal, &source).await;

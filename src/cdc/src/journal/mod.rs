@@ -149,6 +149,11 @@ pub(crate) trait Journal: Send + Sync + 'static {
         None
     }
 
+    /// Returns the mean size of the journal's events, for the memory budget; `None` if none follows sequence `after`.
+    fn mean_event_bytes(&self, _org: &OrgId, _after: u64) -> Result<Option<u64>, ReadError> {
+        Ok(None)
+    }
+
     /// Whether the clock has jumped, so that the age of a failure can't be trusted.
     fn has_clock_jumped(&self) -> bool;
 

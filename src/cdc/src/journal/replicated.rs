@@ -137,7 +137,17 @@ impl Journal for ReplicatedJournal {
 
     fn events(&self, org: &OrgId, after: u64) -> Result<Vec<JournaledEvent>, ReadError> {
         let view = self.work.handle.local_view();
-        query::journal_events(&view, org, after, READ_EVENTS_MAX, READ_BYTES_MAX)
+        // A scan that passes the last event loads the next organization's first block, which can take many MiB. Every
+        // sink would do that whenever any journal grows.
+        let left = query::journal_bounds(&view, org)?.last.saturating_sub(after);
+        let events_max = usize::try_from(left).unwrap_or(usize::MAX).min(READ_EVENTS_MAX);
+        query::journal_events(&view, org, after, events_max, READ_BYTES_MAX)
+    }
+
+    fn mean_event_bytes(&self, org: &OrgId, after: u64) -> Result<Option<u64>, ReadError> {
+        let bounds = query::journal_bounds(&self.work.handle.local_view(), org)?;
+        let events = bounds.last.saturating_sub(bounds.trimmed);
+        Ok(bounds.bytes.checked_div(events).filter(|_| after < bounds.last))
     }
 
     fn extent(&self, org: &OrgId) -> Result<JournalExtent, ReadError> {
