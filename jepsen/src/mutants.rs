@@ -104,7 +104,8 @@ pub const MUTANTS: [Mutant; 18] = [
     Mutant {
         name: "ReplicatedWhenSent",
         does: "a write is acknowledged once it is sent to the followers, before they have stored it",
-        caught_by: &["versions", "linear", "audit", "state"],
+        // Usually a follower reports that it lacks an entry that counts as replicated, and the leader exits.
+        caught_by: &["processes", "versions", "linear", "audit", "state"],
         faults: &[Class::Partition, Class::Kill],
     },
     Mutant {
