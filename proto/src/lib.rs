@@ -29,5 +29,19 @@ pub mod peat {
     }
 }
 
+/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
+pub mod internal {
+    // Generated code looks for the other packages here.
+    use crate::peat::gateway::stored;
+
+    /// The transfer of snapshots between nodes.
+    pub mod snapshot {
+        /// The package `peat.gateway.snapshot.v1`.
+        pub mod v1 {
+            include!("gen/peat.gateway.snapshot.v1.rs");
+        }
+    }
+}
+
 pub use peat::gateway::cluster::v1 as cluster;
 pub use peat::gateway::stored::v1 as stored;

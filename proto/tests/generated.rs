@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-const FILES: [&str; 2] =
-    ["peat/gateway/stored/v1/stored.proto", "peat/gateway/cluster/v1/cluster.proto"];
+const FILES: [&str; 3] = [
+    "peat/gateway/stored/v1/stored.proto",
+    "peat/gateway/cluster/v1/cluster.proto",
+    "peat/gateway/snapshot/v1/snapshot.proto",
+];
 
 fn root() -> PathBuf {
     std::env::var("CARGO_MANIFEST_DIR").expect("cargo sets the manifest directory").into()

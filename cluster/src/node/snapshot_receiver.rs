@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use openraft::Snapshot;
 use peat_gateway_proto::cluster as proto;
+use peat_gateway_proto::internal::snapshot::v1::{SnapshotPart, SnapshotPartResponse};
 use peat_gateway_proto::stored::SnapshotHeader;
 use tokio::time::{Instant, sleep};
 use tonic::{Status, Streaming};
@@ -81,8 +82,8 @@ impl SnapshotReceiver {
     /// The snapshot is corrupt, is from another cluster, or doesn't fit. The state is unchanged.
     pub(super) async fn receive_part(
         &self,
-        part: proto::SnapshotPart,
-    ) -> Result<proto::SnapshotPartResponse, Status> {
+        part: SnapshotPart,
+    ) -> Result<SnapshotPartResponse, Status> {
         let shared = self.0.clone();
         tokio::spawn(async move { shared.receive_part(part).await }).await.map_err(internal)?
     }
@@ -121,11 +122,8 @@ impl SnapshotReceiver {
 }
 
 impl Shared {
-    async fn receive_part(
-        &self,
-        part: proto::SnapshotPart,
-    ) -> Result<proto::SnapshotPartResponse, Status> {
-        let ended = |vote: &Vote| proto::SnapshotPartResponse {
+    async fn receive_part(&self, part: SnapshotPart) -> Result<SnapshotPartResponse, Status> {
+        let ended = |vote: &Vote| SnapshotPartResponse {
             vote: Some(vote_to_stored(vote)),
             ..Default::default()
         };
@@ -163,7 +161,7 @@ impl Shared {
         if !is_complete {
             let last_key = incoming.last_key().to_vec().into();
             *transfer = Some(Transfer::Running(header, incoming));
-            return Ok(proto::SnapshotPartResponse { last_key, vote: None });
+            return Ok(SnapshotPartResponse { last_key, vote: None });
         }
         let installed = self.install(vote, self.store_rows(move || incoming.finish()).await?).await;
         self.forget(&mut transfer).await;

@@ -10,6 +10,7 @@ use hyper_util::rt::TokioIo;
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::cluster::cluster_client::ClusterClient;
 use peat_gateway_proto::cluster::raft_client::RaftClient;
+use peat_gateway_proto::internal::snapshot::v1::snapshots_client::SnapshotsClient;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Request, Status};
 
@@ -184,6 +185,15 @@ impl Peer {
     pub(crate) fn raft(&self, lane: Lane) -> Result<RaftClient<Channel>, Status> {
         Ok(RaftClient::new(self.channel(lane)?)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX))
+    }
+
+    /// Returns a client for the node's Snapshots service.
+    ///
+    /// # Errors
+    /// The member's address is not a valid `host:port`.
+    pub(crate) fn snapshots(&self) -> Result<SnapshotsClient<Channel>, Status> {
+        Ok(SnapshotsClient::new(self.channel(Lane::Snapshot)?)
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 

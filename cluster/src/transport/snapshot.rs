@@ -17,7 +17,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use openraft::raft::SnapshotResponse;
 use openraft::type_config::alias::SnapshotOf;
-use peat_gateway_proto::cluster as proto;
+use peat_gateway_proto::internal::snapshot::v1 as proto;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
@@ -156,7 +156,7 @@ impl Transfer<'_> {
     }
 
     async fn call(&self, part: proto::SnapshotPart) -> Result<proto::SnapshotPartResponse, Status> {
-        let (mut client, call) = (self.peer.raft(Lane::Snapshot)?, self.peer.request(part)?);
+        let (mut client, call) = (self.peer.snapshots()?, self.peer.request(part)?);
         let Ok(response) = timeout(self.part_timeout, client.send_snapshot_part(call)).await else {
             self.peer.reconnect(Lane::Snapshot);
             return Err(Status::deadline_exceeded("a snapshot transfer has stalled"));

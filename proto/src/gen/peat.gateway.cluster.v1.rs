@@ -69,36 +69,6 @@ pub struct VoteResponse {
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SnapshotPart {
-    #[prost(message, optional, tag = "1")]
-    pub vote: ::core::option::Option<super::super::stored::v1::Vote>,
-    /// Identifies the snapshot. Its number of rows isn't set.
-    #[prost(message, optional, tag = "2")]
-    pub header: ::core::option::Option<super::super::stored::v1::SnapshotHeader>,
-    /// The size of all keys and values; 0 until it is known.
-    #[prost(uint64, tag = "3")]
-    pub total_bytes: u64,
-    /// The full key of the row before these; empty at the start. A part that doesn't follow the receiver's last row is ignored.
-    #[prost(bytes = "bytes", tag = "4")]
-    pub after_key: ::prost::bytes::Bytes,
-    /// Rows as in a block of a snapshot file, compressed with gzip. Empty to only ask where to continue.
-    #[prost(bytes = "bytes", tag = "5")]
-    pub rows: ::prost::bytes::Bytes,
-    #[prost(bool, tag = "6")]
-    pub is_last: bool,
-}
-#[allow(clippy::all)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SnapshotPartResponse {
-    /// The full key of the last row that the receiver has.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub last_key: ::prost::bytes::Bytes,
-    /// Ends the transfer: the receiver has installed the snapshot, or has a higher vote.
-    #[prost(message, optional, tag = "2")]
-    pub vote: ::core::option::Option<super::super::stored::v1::Vote>,
-}
-#[allow(clippy::all)]
-#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotChunk {
     #[prost(oneof = "snapshot_chunk::Part", tags = "1, 2")]
     pub part: ::core::option::Option<snapshot_chunk::Part>,
@@ -819,34 +789,6 @@ pub mod raft_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Raft", "PreVote"));
             self.inner.unary(req, path, codec).await
         }
-        /// Sends the next rows of a snapshot. The response says where to continue, so a transfer survives an interruption.
-        pub async fn send_snapshot_part(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SnapshotPart>,
-        ) -> std::result::Result<
-            tonic::Response<super::SnapshotPartResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/peat.gateway.cluster.v1.Raft/SendSnapshotPart",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("peat.gateway.cluster.v1.Raft", "SendSnapshotPart"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Sends a whole snapshot to a build that doesn't have `SendSnapshotPart`.
         pub async fn install_snapshot(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::SnapshotChunk>,
@@ -939,15 +881,6 @@ pub mod raft_server {
             &self,
             request: tonic::Request<super::VoteRequest>,
         ) -> std::result::Result<tonic::Response<super::VoteResponse>, tonic::Status>;
-        /// Sends the next rows of a snapshot. The response says where to continue, so a transfer survives an interruption.
-        async fn send_snapshot_part(
-            &self,
-            request: tonic::Request<super::SnapshotPart>,
-        ) -> std::result::Result<
-            tonic::Response<super::SnapshotPartResponse>,
-            tonic::Status,
-        >;
-        /// Sends a whole snapshot to a build that doesn't have `SendSnapshotPart`.
         async fn install_snapshot(
             &self,
             request: tonic::Request<tonic::Streaming<super::SnapshotChunk>>,
@@ -1200,49 +1133,6 @@ pub mod raft_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PreVoteSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/peat.gateway.cluster.v1.Raft/SendSnapshotPart" => {
-                    #[allow(non_camel_case_types)]
-                    struct SendSnapshotPartSvc<T: Raft>(pub Arc<T>);
-                    impl<T: Raft> tonic::server::UnaryService<super::SnapshotPart>
-                    for SendSnapshotPartSvc<T> {
-                        type Response = super::SnapshotPartResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SnapshotPart>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Raft>::send_snapshot_part(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SendSnapshotPartSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use peat_gateway_proto::cluster::cluster_server::ClusterServer;
 use peat_gateway_proto::cluster::raft_server::RaftServer;
+use peat_gateway_proto::internal::snapshot::v1::snapshots_server::SnapshotsServer;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::interceptor::InterceptedService;
@@ -40,7 +41,7 @@ pub(super) fn serve(
         parts.membership.retired.clone(),
         parts.core.health.clone(),
     );
-    let raft = RaftServer::new(RaftService {
+    let raft = Arc::new(RaftService {
         raft: parts.core.raft.clone(),
         store: parts.core.store.clone(),
         contact: parts.core.contact.clone(),
@@ -49,7 +50,9 @@ pub(super) fn serve(
         peer_acks: parts.peer_acks.clone(),
         disk: parts.core.disk.clone(),
     });
-    let raft = raft
+    let snapshots =
+        SnapshotsServer::from_arc(raft.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let raft = RaftServer::from_arc(raft)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let cluster = ClusterServer::new(ClusterService {
@@ -66,7 +69,10 @@ pub(super) fn serve(
         .initial_connection_window_size(WINDOW_BYTES)
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE));
-    let router = server.add_service(InterceptedService::new(raft, admission)).add_service(cluster);
+    let router = server
+        .add_service(InterceptedService::new(raft, admission.clone()))
+        .add_service(InterceptedService::new(snapshots, admission))
+        .add_service(cluster);
     let connections =
         listener::connections(listener, parts.credentials.certificates.clone(), shutdown.clone());
     let stopped = shutdown.clone().cancelled_owned();

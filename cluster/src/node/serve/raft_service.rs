@@ -8,6 +8,8 @@ use futures_util::{Stream, StreamExt, TryStreamExt};
 use openraft::raft::{AppendEntriesRequest, AppendError};
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::cluster::raft_server::Raft;
+use peat_gateway_proto::internal::snapshot::v1::snapshots_server::Snapshots;
+use peat_gateway_proto::internal::snapshot::v1::{SnapshotPart, SnapshotPartResponse};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::node::core::contact::LeaderContact;
@@ -31,6 +33,17 @@ pub(crate) struct RaftService {
     pub(crate) snapshots: SnapshotReceiver,
     /// Calls wait until the other nodes have confirmed this node's disk.
     pub(crate) disk: ConfirmedDisk,
+}
+
+#[tonic::async_trait]
+impl Snapshots for RaftService {
+    async fn send_snapshot_part(
+        &self,
+        request: Request<SnapshotPart>,
+    ) -> Result<Response<SnapshotPartResponse>, Status> {
+        self.disk.confirmed().await?;
+        self.snapshots.receive_part(request.into_inner()).await.map(Response::new)
+    }
 }
 
 #[tonic::async_trait]
@@ -115,14 +128,6 @@ impl Raft for RaftService {
         self.disk.confirmed().await?;
         let vote = self.snapshots.receive_file(request.into_inner()).await?;
         Ok(Response::new(proto::SnapshotResponse { vote: Some(vote_to_stored(&vote)) }))
-    }
-
-    async fn send_snapshot_part(
-        &self,
-        request: Request<proto::SnapshotPart>,
-    ) -> Result<Response<proto::SnapshotPartResponse>, Status> {
-        self.disk.confirmed().await?;
-        self.snapshots.receive_part(request.into_inner()).await.map(Response::new)
     }
 
     async fn transfer_leader(
