@@ -24,6 +24,8 @@ const PART_BYTES: usize = 4096;
 /// How long to wait for a stalled reader, in nanoseconds. After that, lines are dropped until it resumes.
 const STALL_NS: i64 = 100_000_000;
 
+/// Added to a filter that doesn't name iroh, which warns every minute about each connection without NAT traversal.
+const QUIET_TARGETS: &str = ",iroh::socket::remote_map=off";
 /// Modules that once logged as `peat_gateway::MODULE`, with their current targets. Existing filters still name them.
 const MOVED_TARGETS: [(&str, &str); 8] = [
     ("api", "peat_gateway_api"),
@@ -46,8 +48,9 @@ pub struct TelemetryError(String);
 /// # Errors
 /// The filter is malformed, or logging has already been started.
 pub fn start(log: &Log) -> Result<(), TelemetryError> {
+    let quiet = if log.filter.contains("iroh") { "" } else { QUIET_TARGETS };
     let filter = EnvFilter::builder()
-        .parse(with_moved_targets(&log.filter))
+        .parse(with_moved_targets(&log.filter) + quiet)
         .map_err(|error| TelemetryError(error.to_string()))?;
     let warn = LevelFilter::WARN.into_level().expect("only `OFF` has no level");
     let is_json = log.format == "json";

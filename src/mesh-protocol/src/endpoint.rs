@@ -8,7 +8,7 @@
 //!   enroll ──► QUIC ──► request ─────────────────────────────────► response
 //! ```
 //!
-//! Only the given socket addresses are used. There is no relay, DNS, address publishing or port mapping,
+//! Only the given socket addresses are used. There is no relay, DNS, address publishing, hole punching or port mapping,
 //! because a mesh may be isolated from all other networks.
 
 use std::error::Error;
@@ -16,9 +16,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use iroh::endpoint::{
-    Connection, ConnectionError, QuicTransportConfig, QuicTransportConfigBuilder, presets,
-};
+use iroh::endpoint::{Connection, ConnectionError, QuicTransportConfig, presets};
 use iroh::{Endpoint, EndpointAddr, EndpointId, RelayMode, SecretKey, TransportAddr};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -36,6 +34,7 @@ pub use crate::link_error::{
 };
 use crate::shared_endpoint::Route;
 use crate::silence::unless_silent;
+use crate::transport::{self, CONNECTION_WINDOW_BYTES};
 
 #[doc(hidden)]
 pub use crate::compat::endpoint::*;
@@ -56,14 +55,6 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of streams that a peer may have open. Further streams wait.
 pub const PEER_STREAMS_MAX: u32 = 128;
-/// Maximum number of unidirectional streams that a peer may have open. They carry heartbeats, which are
-/// ignored.
-const PEER_UNI_STREAMS_MAX: u32 = 8;
-/// Receive windows per stream and per connection, in bytes. The stream window is small because the QUIC library
-/// closes a connection with "too many gaps in stream buffer" if more than 2,048 packets of one stream are
-/// unread, and a packet may hold 1,200 bytes.
-const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// The receive window of an unauthenticated connection. Small, so that outsiders can't exhaust memory.
 pub const UNAUTHENTICATED_WINDOW_BYTES: u32 = 128 << 10;
 
@@ -102,18 +93,6 @@ pub struct MeshEndpoint {
     route: Option<Arc<Route>>,
 }
 
-/// Returns the transport limits of a member.
-pub(crate) fn transport() -> QuicTransportConfigBuilder {
-    QuicTransportConfig::builder()
-        .keep_alive_interval(KEEP_ALIVE_INTERVAL)
-        .default_path_keep_alive_interval(KEEP_ALIVE_INTERVAL)
-        .max_concurrent_bidi_streams(PEER_STREAMS_MAX.into())
-        .max_concurrent_uni_streams(PEER_UNI_STREAMS_MAX.into())
-        .stream_receive_window(STREAM_WINDOW_BYTES.into())
-        .receive_window(UNAUTHENTICATED_WINDOW_BYTES.into())
-        .send_window(u64::from(CONNECTION_WINDOW_BYTES))
-}
-
 impl MeshEndpoint {
     /// Binds an endpoint to a UDP address. Port 0 selects a free port. An unspecified address, `0.0.0.0` or
     /// `[::]`, binds all local IPv4 and IPv6 addresses.
@@ -121,8 +100,7 @@ impl MeshEndpoint {
     /// # Errors
     /// The address is in use or not local.
     pub async fn bind(secret: SecretKey, bind: SocketAddr) -> Result<Self, BindError> {
-        // The gateway sends only small frames, and MTU probes would take 5 s of a 9.6 kbit/s link per connection.
-        Self::bind_with(secret, bind, transport().mtu_discovery_config(None).build()).await
+        Self::bind_with(secret, bind, transport::of_gateway()).await
     }
 
     /// Like [`MeshEndpoint::bind`], with custom transport limits.

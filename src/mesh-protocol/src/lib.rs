@@ -55,4 +55,5 @@ mod reader;
 pub mod shared_endpoint;
 mod silence;
 pub mod tombstone;
+mod transport;
 pub mod value_wrapper;

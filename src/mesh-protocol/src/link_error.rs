@@ -85,7 +85,7 @@ impl LinkError {
     /// Whether an immediate retry may succeed.
     pub(crate) fn is_worth_retrying(&self) -> bool {
         match self {
-            Self::Connection(_) => true,
+            Self::Connection(_) => !self.is_identity_mismatch(),
             Self::Handshake(HandshakeError::Lost { .. }) => true,
             Self::Refused { code, .. } => {
                 *code != u64::from(CLOSE_AUTH_FAILED)

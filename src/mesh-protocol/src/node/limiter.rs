@@ -30,23 +30,24 @@ impl Limiter {
         Self { pacing, tokens: TOKENS_MAX, refilled_at, last_sync: HashMap::new() }
     }
 
-    /// Returns whether a document may be synced now, and consumes a token if so.
+    /// Returns whether a document may be synced now. Even an attempt during its cooldown consumes a token.
     pub(super) fn admit(&mut self, document_key: &str) -> bool {
         if self.pacing == Pacing::Unlimited {
             return true;
         }
         let now = Instant::now();
         self.refill(now);
-        let is_cooling = self
-            .last_sync
-            .get(document_key)
-            .is_some_and(|last| now.duration_since(*last) < DOCUMENT_COOLDOWN);
-        if is_cooling || self.tokens == 0 {
-            return false;
+        let Some(tokens) = self.tokens.checked_sub(1) else { return false };
+        self.tokens = tokens;
+        let last = self.last_sync.get(document_key);
+        last.is_none_or(|last| now.duration_since(*last) >= DOCUMENT_COOLDOWN)
+    }
+
+    /// Starts a document's cooldown, because it has been sent: on its own, or in a list.
+    pub(super) fn record_sent(&mut self, document_key: &str) {
+        if self.pacing != Pacing::Unlimited {
+            self.last_sync.insert(document_key.to_owned(), Instant::now());
         }
-        self.tokens -= 1;
-        self.last_sync.insert(document_key.to_owned(), now);
-        true
     }
 
     fn refill(&mut self, now: Instant) {
@@ -88,7 +89,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn one_document_passes_once_in_a_hundred_milliseconds() {
         let mut limiter = Limiter::new(Pacing::Stock);
-        assert!(limiter.admit("docs:1"));
+        limiter.record_sent("docs:1");
         assert!(!limiter.admit("docs:1"));
         assert!(limiter.admit("docs:2"));
         advance(DOCUMENT_COOLDOWN).await;

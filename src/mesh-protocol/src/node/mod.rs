@@ -269,7 +269,7 @@ impl MeshNode {
                 .config
                 .habits
                 .transport()
-                .unwrap_or_else(|| crate::endpoint::transport().build());
+                .unwrap_or_else(|| crate::transport::of_member().build());
             match MeshEndpoint::bind_with(self.secret.clone(), self.address, limits).await {
                 Err(_) if self.has_been_online && attempt < REBIND_ATTEMPTS_MAX => {
                     attempt += 1;

@@ -60,6 +60,9 @@ impl Session {
     pub(super) fn initiate(&mut self, key: &str) -> bool {
         let admitted = self.limiter.admit(key);
         if admitted {
+            self.limiter.record_sent(key);
+        }
+        if admitted {
             self.queue(Outgoing::Initiate(key.to_owned()));
         }
         admitted

@@ -256,9 +256,7 @@ impl ReleasedPeer {
         let batch = self.node.lock().batch_for(peer, keys);
         if let Some(batch) = batch {
             let is_sent = self.send_alone(peer, batch).await;
-            let mut node = self.node.lock();
-            let breaker = &mut node.peers.peer(peer).breaker;
-            if is_sent { breaker.succeeded() } else { breaker.failed() }
+            self.node.lock().batched(peer, keys, is_sent);
         }
     }
 

@@ -57,6 +57,7 @@ impl Replica {
         match sent {
             Some(state) => {
                 peer.breaker.succeeded();
+                peer.limiter.record_sent(key);
                 peer.states.insert(key.to_owned(), state);
             }
             None => peer.breaker.failed(),
@@ -170,6 +171,16 @@ impl Replica {
         }
         keys.iter().for_each(|key| self.peers.forget_document(key));
         Some(batch(&self.fresh_frames(keys)))
+    }
+
+    /// Records whether the batch from [`Replica::batch_for`] was sent. If so, a write in the next 100 ms isn't pushed.
+    pub(super) fn batched(&mut self, to: &EndpointId, keys: &[String], is_sent: bool) {
+        let peer = self.peers.peer(to);
+        if !is_sent {
+            return peer.breaker.failed();
+        }
+        peer.breaker.succeeded();
+        keys.iter().for_each(|key| peer.limiter.record_sent(key));
     }
 
     /// Returns a document's heads, which are empty if the device doesn't have it.
