@@ -8,8 +8,10 @@ pub use crate::description::{
     resource_name,
 };
 pub use crate::keys::kinds::row_kind;
+pub use crate::query::device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use crate::query::formation_settings::formation_settings;
 pub use crate::query::maintenance::{clock_jump, deleting_organizations, is_being_deleted};
+pub use crate::record::device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
 pub use crate::record::pending_deletion::PendingDeletion;
 pub use crate::record::presence::PRESENCE_ACTOR;
 pub use crate::record::response::{with_response, without_response};
@@ -29,6 +31,9 @@ pub const DELETION_STEPS_FROM: u16 = 10;
 
 /// The cluster version since which a jump of the clock is recorded, and can be undone.
 pub const CLOCK_JUMPS_FROM: u16 = 10;
+
+/// The cluster version since which a device's keys are linked, and its link and its versions are recorded in more detail.
+pub const DEVICE_KEYS_FROM: u16 = 10;
 
 /// The code of a rejection because a deletion is still in progress.
 pub const DELETION_IN_PROGRESS: &str = crate::outcome::code::DELETION_IN_PROGRESS;

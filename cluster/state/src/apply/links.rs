@@ -4,8 +4,9 @@ use super::contacts;
 use super::work::{ApplyContext, Decided, found, reject};
 use crate::command::{ChangeLinks, LinkChange, PEERS_PER_COMMAND_MAX, ReportLinks};
 use crate::ids::{AppId, OrgId, PublicKey};
+use crate::internal::{DEVICE_KEYS_FROM, device_keys};
 use crate::outcome::Outcome;
-use crate::record::{LinkReport, Peer};
+use crate::record::{DeviceLinkSettings, LinkReport, Peer};
 use crate::rejection::Message;
 use crate::space::{Reader as _, Space};
 use crate::{keys, query};
@@ -23,7 +24,15 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: &ReportLinks) -> Deci
             let known = query::link_report(&work.rows, org_id, app_id, device)?;
             let secret_generation = report.secret_generation.max(known.secret_generation);
             contacts::record_traffic(work, (org_id, app_id, device), (&known, report))?;
-            let report = LinkReport { secret_generation, ..report.clone() };
+            let mut report = LinkReport { secret_generation, ..report.clone() };
+            report.moved_at = match secret_generation > known.secret_generation {
+                true => Some(work.entry.now),
+                false => known.moved_at,
+            };
+            // Nodes of the previous release don't store these fields.
+            if !work.has_version(DEVICE_KEYS_FROM)? {
+                (report.undelivered, report.excess_since, report.moved_at) = (None, None, None);
+            }
             work.rows.put_record(
                 Space::Peer,
                 keys::link_report(org_id, app_id, device),
@@ -39,21 +48,26 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: &ChangeLinks) -> Deci
     let ChangeLinks { org_id, app_id, device, change } = command;
     work.parent_formation(org_id, app_id)?;
     let mut all = query::link_settings(&work.rows, org_id, app_id)?;
-    let (settings, peers) = match device {
-        None => (&mut all.formation, query::peers(&work.rows, org_id, app_id)?),
-        Some(key) => {
-            let peer = query::peer(&work.rows, org_id, app_id, &key.to_string())?;
-            let peer = found(peer, || Message::PeerNotFound { key: *key })?;
-            (all.devices.entry(*key).or_default(), vec![peer])
-        }
-    };
-    match change {
+    let now = work.entry.now;
+    let update = |settings: &mut DeviceLinkSettings| match change {
         LinkChange::SetBudget(bytes) => settings.hourly_budget_bytes = *bytes,
-        LinkChange::Check => settings.check_requested_at = Some(work.entry.now),
-        LinkChange::Dismiss => {
-            settings.dismissed_at = Some(work.entry.now);
-            clear_outstanding(work, org_id, app_id, peers)?;
+        LinkChange::Check => settings.check_requested_at = Some(now),
+        LinkChange::Dismiss => settings.dismissed_at = Some(now),
+    };
+    let mut peers = Vec::new();
+    if let Some(device) = device {
+        // A device may connect with any of its keys, such as the previous one during a rotation.
+        for key in device_keys(&work.rows, (org_id, app_id), device)? {
+            peers.extend(query::peer(&work.rows, org_id, app_id, &key.to_string())?);
+            update(all.devices.entry(key).or_default());
         }
+        found(peers.first(), || Message::PeerNotFound { key: *device })?;
+    } else {
+        peers = query::peers(&work.rows, org_id, app_id)?;
+        update(&mut all.formation);
+    }
+    if *change == LinkChange::Dismiss {
+        clear_outstanding(work, org_id, app_id, peers)?;
     }
     work.rows.put_record(Space::Peer, keys::link_settings(org_id, app_id), &all)?;
     work.effects.formations = true;

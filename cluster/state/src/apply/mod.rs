@@ -27,6 +27,7 @@ mod deleted_formations;
 mod deletion_steps;
 mod delivery;
 mod details;
+mod device_keys;
 mod documents;
 mod enrollment;
 mod epoch;

@@ -1,7 +1,7 @@
 //! Records where mesh nodes were last seen, so that the next leader can dial them immediately.
 
 use super::work::{ApplyContext, Decided, reject};
-use super::{contacts, links, version};
+use super::{contacts, device_keys, links, version};
 use crate::command::{PEERS_PER_COMMAND_MAX, PRESENCE_FROM, RecordPeers};
 use crate::ids::{AppId, OrgId, PublicKey};
 use crate::keys;
@@ -63,6 +63,7 @@ fn evict_oldest(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decide
         work.rows.delete(Space::Peer, keys::peer(org, app, peer_id))?;
         if let Some(device) = PublicKey::from_hex(peer_id) {
             links::forget(work, org, app, &device)?;
+            device_keys::forget(work, (org, app), &device)?;
         }
     }
     Ok(())

@@ -1,10 +1,11 @@
 //! Stores what is expected of devices and whether they are in contact, and journals their transitions. (ADR 0067)
 
-use super::journal;
 use super::work::{ApplyContext, Decided, reject};
+use super::{device_keys, journal};
 use crate::command::{ChangePresence, PEERS_PER_COMMAND_MAX, PresenceChange, ReportPresence};
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, PublicKey};
+use crate::internal::{KeyChange, current_key};
 use crate::outcome::Outcome;
 use crate::record::presence::PRESENCE_ACTOR;
 use crate::record::{
@@ -19,14 +20,23 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangePresence) -> De
     let ChangePresence { org_id: org, app_id: app, device, changes } = command;
     work.parent_formation(&org, &app)?;
     let mut settings = query::presence_settings(&work.rows, &org, &app)?;
-    let mut own = DevicePresence::default();
-    if let Some(key) = &device {
-        if query::peer(&work.rows, &org, &app, &key.to_string())?.is_none()
-            && query::node_of_key(&work.rows, &org, &app, key)?.is_none()
-        {
-            return reject(Message::PeerNotFound { key: *key });
+    let (formation, mut own) = ((&org, &app), DevicePresence::default());
+    let device = device.map(|key| current_key(&work.rows, formation, &key)).transpose()?;
+    if let Some(key) = device {
+        device_keys::check_known(work, formation, &key)?;
+        for change in &changes {
+            let (old, change) = match *change {
+                PresenceChange::Replace(old) => (old, KeyChange::Replaced),
+                PresenceChange::Rekey(old) => (old, KeyChange::Rekeyed),
+                PresenceChange::Unlink(former) => {
+                    device_keys::unlink(work, formation, (former, key))?;
+                    continue;
+                }
+                _ => continue,
+            };
+            device_keys::replace(work, formation, (old, key), change)?;
         }
-        own = query::device_presence(&work.rows, (&org, &app), key)?;
+        own = query::device_presence(&work.rows, formation, &key)?;
     }
     let is_collection =
         |name: &String| (1..=POLICY_TEXT_BYTES_MAX).contains(&name.len()) && !name.contains(':');
@@ -41,6 +51,8 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangePresence) -> De
                 expectation.muted_until = ms.map(|ms| work.entry.now.saturating_add(ms));
             }
             PresenceChange::Retire(is_retired) if device.is_some() => own.is_retired = is_retired,
+            PresenceChange::Replace(_) | PresenceChange::Rekey(_) | PresenceChange::Unlink(_)
+                if device.is_some() => {}
             PresenceChange::HeartbeatCollection(name)
                 if device.is_none() && name.as_ref().is_none_or(is_collection) =>
             {

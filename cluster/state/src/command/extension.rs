@@ -12,7 +12,8 @@ use super::{
     SetAuditRetention, SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
 };
 use crate::internal::{
-    CLOCK_JUMPS_FROM, DELETION_STEPS_FROM, FORMATION_SETTINGS_FROM, PROBLEM_ENDINGS_FROM,
+    CLOCK_JUMPS_FROM, DELETION_STEPS_FROM, DEVICE_KEYS_FROM, FORMATION_SETTINGS_FROM,
+    PROBLEM_ENDINGS_FROM,
 };
 
 /// The content of [`Command::Extension`].
@@ -78,6 +79,7 @@ impl Extension {
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
             Self::ChangeClock(_) => CLOCK_JUMPS_FROM,
+            Self::ChangePresence(change) if change.changes_keys() => DEVICE_KEYS_FROM,
             Self::ContinueDeletion(_) => DELETION_STEPS_FROM,
             Self::ChangeFormationSettings(_) => FORMATION_SETTINGS_FROM,
             Self::ReportNotifier(ReportNotifier {

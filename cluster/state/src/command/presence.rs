@@ -34,6 +34,12 @@ impl ChangePresence {
     ) -> Self {
         Self { org_id, app_id, device, changes }
     }
+
+    /// Whether the command changes which keys belong to the device.
+    pub(crate) fn changes_keys(&self) -> bool {
+        use PresenceChange::{Rekey, Replace, Unlink};
+        self.changes.iter().any(|change| matches!(change, Replace(_) | Rekey(_) | Unlink(_)))
+    }
 }
 
 /// One setting of a [`ChangePresence`].
@@ -52,6 +58,15 @@ pub enum PresenceChange {
     /// Sets or removes a formation's [`crate::record::PresenceSettings::heartbeat_collection`].
     #[n(3)]
     HeartbeatCollection(#[n(0)] Option<String>),
+    /// The device takes the place of the one with this key, without having its documents. Since version 10.
+    #[n(4)]
+    Replace(#[n(0)] PublicKey),
+    /// The device had this key before, and has kept its documents. Since version 10.
+    #[n(5)]
+    Rekey(#[n(0)] PublicKey),
+    /// Undoes either of those. Since version 10.
+    #[n(6)]
+    Unlink(#[n(0)] PublicKey),
 }
 
 /// Records that devices have changed their state. Rejected with: `formation_not_found`, `too_many_peers`.

@@ -34,7 +34,12 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
             client(Grows, audit, Role(Operation::UpdateFormation), Never)
         }
         ChangePresence(c) => {
-            let audit = formation(Name::ChangePresenceSettings, &c.org_id, &c.app_id);
+            let name = if c.changes_keys() {
+                Name::ChangeDeviceKeys
+            } else {
+                Name::ChangePresenceSettings
+            };
+            let audit = formation(name, &c.org_id, &c.app_id);
             client(Grows, audit, Role(Operation::UpdateFormation), Never)
         }
         ChangeFormationSettings(c) => {

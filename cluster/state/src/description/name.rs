@@ -45,6 +45,7 @@ names! {
     CheckDevices = "check_devices",
     DismissOutstandingDocuments = "dismiss_outstanding_documents",
     ChangePresenceSettings = "change_presence_settings",
+    ChangeDeviceKeys = "change_device_keys",
     SetPolicies = "set_policies",
     SetApplicationKey = "set_application_key",
     RemoveApplicationKey = "remove_application_key",

@@ -31,6 +31,8 @@ fn guest(space: Space, key: &[u8]) -> Option<&'static str> {
             (marker, true) if marker == "links" => "link_settings",
             (marker, _) => match &*marker {
                 "links" => "link_report",
+                "predecessors" => "former_keys",
+                "successor" => "current_key",
                 "policies" => "collection_policies",
                 "requests" => "document_requests",
                 "totals" => "document_totals",

@@ -8,6 +8,7 @@
 //! Keys never include their key space byte; the store prepends it.
 
 mod coverage;
+pub(crate) mod device_keys;
 mod directory;
 mod documents;
 pub(crate) mod kinds;

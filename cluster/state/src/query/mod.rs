@@ -11,6 +11,7 @@ mod cluster;
 mod content;
 mod coverage;
 mod dead_letter;
+pub(crate) mod device_keys;
 mod directory;
 mod document;
 mod enrollment;

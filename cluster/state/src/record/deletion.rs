@@ -121,6 +121,10 @@ pub struct DocumentNotes {
     /// The heads of the versions that operators have decided against, oldest first.
     #[n(1)]
     pub dismissed: Vec<Vec<Hash32>>,
+    /// The heads of a current version, and of the alternatives to it that ended only because their holders were
+    /// absent. Nothing has shown those to be older. Since version 10.
+    #[n(2)]
+    pub unrefuted: Option<(Vec<Hash32>, Vec<Vec<Hash32>>)>,
 }
 
 /// A formation's running totals, besides its live documents.

@@ -49,6 +49,15 @@ pub struct LinkReport {
     /// The first few of the outstanding documents whose keys the leader knows.
     #[n(12)]
     pub outstanding_sample: Option<Vec<DocumentKey>>,
+    /// The documents that were outstanding when the key was revoked. Since version 10.
+    #[n(13)]
+    pub undelivered: Option<u64>,
+    /// Unix time in ms since which the link's traffic is far out of proportion to the device's changes. Since version 10.
+    #[n(14)]
+    pub excess_since: Option<u64>,
+    /// Unix time in ms at which `secret_generation` last rose. Since version 10.
+    #[n(15)]
+    pub moved_at: Option<u64>,
 }
 
 impl LinkReport {

@@ -11,6 +11,7 @@ mod credential;
 mod dead_letter;
 mod deletion;
 mod delivery;
+pub(crate) mod device_keys;
 mod directory;
 mod divergence;
 mod document;

@@ -264,6 +264,10 @@ messages! {
     274 DeletionInProgress { 0 name: String } => Unavailable, DELETION_IN_PROGRESS;
     275 ClockNotAhead => Conflict, CLOCK_CONFLICT;
     276 ClockWasCorrected => Conflict, CLOCK_CONFLICT;
+
+    // The keys of a device.
+    277 DeviceReplacesItself => Invalid, INVALID_SETTINGS;
+    278 KeyNotLinkedByOperator { 0 key: PublicKey } => NotFound, NOT_FOUND;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

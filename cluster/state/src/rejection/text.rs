@@ -332,6 +332,10 @@ pub(super) fn render(message: &Message) -> String {
         OpenFormationSharesSecret =>
             "the formation gives its secret to any device that enrolls, so a new one would lock \
              nobody out; change its policy from open first";
+        DeviceReplacesItself =>
+            "a device can't replace itself or its own successor; name the old device and the new one";
+        KeyNotLinkedByOperator { key } =>
+            "no operator has linked the key {key} to this device; `device get` lists its keys";
         InvalidPresenceSettings =>
             "a contact interval must be at least {} ms; only a device can be retired; and only a formation has a \
              heartbeat collection, whose name has no `:`", crate::record::CONTACT_INTERVAL_MS_MIN;

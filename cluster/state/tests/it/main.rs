@@ -11,6 +11,7 @@ mod dead_letters;
 mod deletion_steps;
 mod delivery;
 mod descriptions;
+mod device_keys;
 mod documents;
 mod enrollment;
 mod envelopes;

@@ -12,6 +12,9 @@ pub(super) fn of_presence(command: &ChangePresence) -> Vec<AuditDetail> {
         PresenceChange::Interval(ms) => optional("contact_interval_ms", *ms),
         PresenceChange::Mute(ms) => optional("muted_for_ms", *ms),
         PresenceChange::Retire(is_retired) => AuditDetail::new("retired", is_retired),
+        PresenceChange::Replace(old) => AuditDetail::new("replaces", old),
+        PresenceChange::Rekey(old) => AuditDetail::new("former_key", old),
+        PresenceChange::Unlink(former) => AuditDetail::new("unlinked", former),
         PresenceChange::HeartbeatCollection(name) => {
             optional("heartbeat_collection", name.as_ref())
         }

@@ -9,9 +9,10 @@ use super::work::{ApplyContext, Decided, reject};
 use crate::codec;
 use crate::command::POLICIES_FROM;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
+use crate::internal::DEVICE_KEYS_FROM;
 use crate::keys;
 use crate::query;
-use crate::record::{Arrival, Deletion, Divergence, Document, StoredChange};
+use crate::record::{ALTERNATIVES_MAX, Arrival, Deletion, Divergence, Document, StoredChange};
 use crate::rejection::Message;
 use crate::space::{Reader, Space};
 
@@ -232,9 +233,33 @@ impl<'d> OpenDocument<'d> {
         for hash in hashes {
             self.index_change(work, hash)?;
         }
+        // Only the gateway's own events have no sender.
+        if self.arrival.is_empty() && self.version >= DEVICE_KEYS_FROM {
+            self.note_unrefuted(work, &divergence)?;
+        }
         self.record.holder = divergence.holders.first().copied();
         self.record.divergence = (!divergence.alternatives.is_empty()).then_some(divergence);
         Ok(Some(sequence))
+    }
+
+    /// Remembers the alternatives that `next` drops, so that they count again when a holder returns.
+    fn note_unrefuted(&self, work: &mut ApplyContext<'_>, next: &Divergence) -> Decided<()> {
+        let mut notes = query::document_notes(&work.rows, (self.org, self.app), self.key)?;
+        let earlier = notes.unrefuted.take().filter(|(current, _)| *current == self.record.heads);
+        let mut versions = earlier.map(|(_, versions)| versions).unwrap_or_default();
+        let before = self.record.divergence.iter().flat_map(|one| &one.alternatives);
+        for one in before.filter(|one| next.alternatives.iter().all(|kept| kept.heads != one.heads))
+        {
+            versions.retain(|heads| *heads != one.heads);
+            versions.push(one.heads.clone());
+        }
+        versions.retain(|heads| !notes.dismissed.contains(heads));
+        versions.drain(..versions.len().saturating_sub(ALTERNATIVES_MAX));
+        if !versions.is_empty() {
+            notes.unrefuted = Some((self.record.heads.clone(), versions));
+            work.rows.put_record(Space::EventIndex, self.row.clone(), &notes)?;
+        }
+        Ok(())
     }
 
     /// Assigns the next event its document sequence.

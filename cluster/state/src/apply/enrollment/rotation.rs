@@ -1,9 +1,10 @@
 //! Rotating a formation's secret and authority (ADR 0065). Each step is one command, so a failover can't interrupt it.
 
 use super::{FormationScope, deadlines, issue::stored, tokens};
-use crate::apply::formation;
 use crate::apply::work::{ApplyContext, Decided, reject, truncated};
+use crate::apply::{device_keys, formation};
 use crate::command::{ChangeTrust, Reissue, RotationStart, TrustChange};
+use crate::internal::DEVICE_KEYS_FROM;
 use crate::outcome::Outcome;
 use crate::record::{EnrollmentPolicy, EnrollmentToken, Formation, Rotation};
 use crate::rejection::Message;
@@ -125,6 +126,9 @@ fn reissue(
     // anyone with the old secret can derive it.
     let name = current.node_id.as_str().as_bytes().to_vec();
     work.rows.put(Space::CertificateSubject, keys::subject(org, app, &current.subject), name)?;
+    if work.has_version(DEVICE_KEYS_FROM)? {
+        device_keys::record_reissue(work, (org, app), (current.subject, signed.subject))?;
+    }
     let generation = current.generation.saturating_add(1);
     let successor = stored(work, scope, signed, generation, current.grounds, principal);
     Ok(scope.write(work, &successor)?)

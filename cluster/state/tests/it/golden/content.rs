@@ -35,6 +35,8 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     let mut notes = DocumentNotes::default();
     (notes.deletion, notes.dismissed) = (Some(deletion), vec![vec![hash("h")]]);
     samples.add("full", &notes);
+    notes.unrefuted = Some((vec![hash("c")], vec![vec![hash("a")]]));
+    samples.add("unrefuted", &notes);
     let mut totals = DocumentTotals::default();
     (totals.deleted, totals.diverged, totals.forgotten_sequence, totals.forgotten_at) =
         (1, 2, 3, 4);

@@ -2,6 +2,7 @@
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::internal::{FormerKey, FormerKeys, KeyChange};
 use peat_gateway_state::record::*;
 
 use super::Samples;
@@ -44,6 +45,17 @@ fn presence(samples: &mut Samples, fence: Fence) -> Vec<Extension> {
     let mut link = LinkReport::default();
     link.outstanding_sample = Some(vec![doc("a")]);
     samples.add("outstanding", &link);
+    (link.undelivered, link.excess_since, link.moved_at) = (Some(1), Some(2), Some(3));
+    samples.add("undelivered", &link);
+    samples.add_variants(&[KeyChange::Reissued, KeyChange::Rekeyed, KeyChange::Replaced]);
+    let (successor, change) = (PublicKey([2; 32]), KeyChange::Replaced);
+    let former = FormerKey { key: device, successor, change, changed_at: 1 };
+    samples.add("full", &former);
+    samples.add("full", &FormerKeys(vec![former]));
+    samples.add_variants(
+        &[PresenceChange::Replace, PresenceChange::Rekey, PresenceChange::Unlink]
+            .map(|change| change(device)),
+    );
     let changes = [
         PresenceChange::Interval(Some(1)),
         PresenceChange::Mute(Some(2)),

@@ -259,5 +259,7 @@ fn messages() -> Vec<Message> {
         DeletionInProgress { name: "acme".into() },
         ClockNotAhead,
         ClockWasCorrected,
+        DeviceReplacesItself,
+        KeyNotLinkedByOperator { key: PublicKey([1; 32]) },
     ]
 }

@@ -1,0 +1,102 @@
+//! Operators link the keys of a device, and undo that. (ADR 0072)
+
+use std::collections::BTreeSet;
+
+use peat_gateway_state::command::{
+    ChangeLinks, ChangePresence, Extension, LinkChange, PresenceChange,
+};
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::internal::{FORMER_KEYS_MAX, all_former_keys, current_key, device_keys};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::{Command, query};
+use proptest::prelude::*;
+
+use crate::support::Cluster;
+use crate::support::make::{self, app, org};
+
+const KEYS: u32 = 20;
+
+fn key(number: u32) -> PublicKey {
+    PublicKey::from_hex(&make::peer(number, 0).peer_id).expect("the ID is hexadecimal")
+}
+
+fn cluster_with_devices(version: u16) -> Cluster {
+    let mut cluster = Cluster::with_acme_at(version);
+    let peers = (0..KEYS).map(|number| make::peer(number, cluster.now)).collect();
+    cluster.done(make::remember(cluster.fence(), "acme", "alpha", peers));
+    cluster
+}
+
+fn change(device: u32, change: PresenceChange) -> Command {
+    let formation = (org("acme"), app("alpha"));
+    Extension::ChangePresence(ChangePresence::new(formation, Some(key(device)), vec![change]))
+        .into()
+}
+
+fn keys_of(cluster: &Cluster, device: u32) -> Vec<PublicKey> {
+    device_keys(&cluster.rows, (&org("acme"), &app("alpha")), &key(device)).expect("readable")
+}
+
+#[test]
+fn keys_are_linked_only_at_version_10_and_only_if_both_are_known() {
+    let replace = |old, new| change(new, PresenceChange::Replace(key(old)));
+    assert_eq!(cluster_with_devices(9).rejected(replace(0, 1)), code::VERSION_NOT_ENABLED);
+    let mut cluster = cluster_with_devices(10);
+    assert_eq!(cluster.rejected(replace(KEYS, 1)), code::NOT_FOUND);
+    assert_eq!(cluster.rejected(replace(0, KEYS)), code::NOT_FOUND);
+    assert_eq!(cluster.rejected(replace(1, 1)), code::INVALID_SETTINGS);
+    assert_eq!(cluster.rejected(change(1, PresenceChange::Unlink(key(0)))), code::NOT_FOUND);
+}
+
+#[test]
+fn successor_inherits_the_settings_that_it_lacks_and_is_found_by_any_key() {
+    let (mut cluster, org, app) = (cluster_with_devices(10), org("acme"), app("alpha"));
+    let budget = LinkChange::SetBudget(Some(7));
+    let budget = ChangeLinks::new((org.clone(), app.clone()), Some(key(0)), budget);
+    cluster.done(Extension::ChangeLinks(budget).into());
+    cluster.done(change(0, PresenceChange::Interval(Some(60_000))));
+    cluster.done(change(2, PresenceChange::Interval(Some(20_000))));
+    let settings = |cluster: &Cluster, number| {
+        let presence = query::device_presence(&cluster.rows, (&org, &app), &key(number)).unwrap();
+        let links = query::link_settings(&cluster.rows, &org, &app).unwrap();
+        (presence.expectation.interval_ms, links.of(&key(number)).hourly_budget_bytes)
+    };
+    cluster.done(change(1, PresenceChange::Replace(key(0))));
+    assert_eq!(settings(&cluster, 1), (Some(60_000), Some(7)));
+    cluster.done(change(2, PresenceChange::Rekey(key(0))));
+    assert_eq!(settings(&cluster, 2), (Some(20_000), Some(7)));
+    cluster.done(change(0, PresenceChange::Interval(Some(30_000))));
+    assert_eq!(settings(&cluster, 2).0, Some(30_000));
+    assert_eq!(keys_of(&cluster, 0), [key(0), key(1), key(2)]);
+    assert_eq!(query::peers(&cluster.rows, &org, &app).unwrap().len(), KEYS as usize);
+
+    cluster.done(change(2, PresenceChange::Unlink(key(1))));
+    assert_eq!((keys_of(&cluster, 0), keys_of(&cluster, 2)), (vec![key(0), key(1)], vec![key(2)]));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn every_key_belongs_to_one_device_and_leads_to_its_current_key(
+        steps in prop::collection::vec((0..5_usize, 0..KEYS, 0..KEYS), 0..60),
+    ) {
+        use PresenceChange::{Rekey, Replace, Unlink};
+        let (mut cluster, formation) = (cluster_with_devices(10), (&org("acme"), &app("alpha")));
+        for (kind, old, new) in steps {
+            cluster.send(change(new, [Replace, Replace, Rekey, Rekey, Unlink][kind](key(old))));
+            let mut linked = BTreeSet::new();
+            for (current, former) in all_former_keys(&cluster.rows, formation).unwrap() {
+                prop_assert!(former.0.len() <= FORMER_KEYS_MAX && linked.insert(current));
+                for one in &former.0 {
+                    prop_assert!(linked.insert(one.key));
+                    prop_assert_eq!(current_key(&cluster.rows, formation, &one.key).unwrap(), current);
+                    prop_assert_eq!(former.path(one.key).last().map(|last| last.successor), Some(current));
+                }
+            }
+            for alone in (0..KEYS).filter(|number| !linked.contains(&key(*number))) {
+                prop_assert_eq!(keys_of(&cluster, alone), [key(alone)]);
+            }
+        }
+    }
+}
