@@ -1,11 +1,13 @@
 //! Splits received frames into per-document messages.
 
+use automerge::ChangeHash;
 use bytes::Bytes;
 use peat_gateway_mesh::batch::SyncBatch;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::tombstone::Tombstone;
 
 use super::device::Mention;
+use super::document::chunks;
 use super::metrics::Metrics;
 
 /// A device's message about one document.
@@ -51,6 +53,18 @@ impl DocumentMessage {
             }
             Self::Malformed(reason) => Err(reason),
         }
+    }
+
+    /// Returns the sorted heads of a snapshot or sync message; none if they can't be read without decoding it.
+    pub(super) fn heads(&self) -> Vec<ChangeHash> {
+        let heads = match self {
+            Self::Snapshot { payload, .. } => chunks::heads(payload),
+            Self::Sync { payload, .. } => chunks::announced_heads(payload),
+            _ => None,
+        };
+        let mut heads = heads.unwrap_or_default();
+        heads.sort_unstable();
+        heads
     }
 
     /// Returns the shape of a snapshot or sync message.

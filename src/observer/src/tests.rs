@@ -1,6 +1,7 @@
 //! Tests the observer against stock Automerge peers, recorded captures and real connections.
 #![expect(clippy::print_stdout, reason = "a failing test shows its seed or capture")]
 
+mod agreement;
 mod capture;
 mod commit_order;
 mod enrollment;

@@ -1,5 +1,6 @@
 //! Runs a device's checks: starts them when they are due, sends their requests one at a time, and times those out.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use peat_gateway_host::clock::unix_ms;
@@ -8,10 +9,11 @@ use super::Action;
 use super::check::{Check, Index, Limits, Outcome, Response};
 use super::meter::{Meter, Sample};
 use super::schedule::{Need, Schedule};
+use super::timing::{POLL_INTERVAL, REORDER_WINDOW};
 use crate::memory::MemoryBudget;
 
 /// How long a device may take to send a list after it has processed the request.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
+const RESPONSE_TIMEOUT: Duration = POLL_INTERVAL.saturating_add(REORDER_WINDOW);
 /// How much that grows per document, for devices that close the request's stream before they prepare the list.
 const RESPONSE_TIMEOUT_PER_DOCUMENT: Duration = Duration::from_millis(1);
 /// How long a request may be without progress on a link that never becomes quiet.
@@ -49,6 +51,8 @@ struct Pass {
     is_new: bool,
     /// Whether the check has to find writes that the device has probably dropped, whatever its cause is.
     covers_loss: bool,
+    /// Whether it has to find writes that an earlier list may have suppressed.
+    covers_cooldowns: bool,
 }
 
 /// The request in flight.
@@ -135,6 +139,7 @@ impl Checker {
             restarted_at: unix_ms(),
             is_new: false,
             covers_loss: false,
+            covers_cooldowns: false,
         })
     }
 
@@ -148,7 +153,9 @@ impl Checker {
 
     /// Whether the device probably has updates that the gateway hasn't been told about.
     pub(super) fn is_owed(&self) -> bool {
-        self.schedule.need == Need::Owed || self.cause() >= Some(Cause::Loss)
+        self.schedule.need == Need::Owed
+            || self.cause() >= Some(Cause::Loss)
+            || self.pass.as_ref().is_some_and(|pass| pass.covers_cooldowns)
     }
 
     /// Whether the device has probably dropped writes, and no check has found out which.
@@ -191,6 +198,7 @@ impl Checker {
 
     /// Starts or restarts a full check. With `is_unlimited`, a device whose size is known lists everything at once.
     pub(super) fn start(&mut self, cause: Cause, is_unlimited: bool, now: Instant) {
+        self.pass.take_if(|pass| pass.check.is_keys_only());
         self.pass().covers_loss |= self.schedule.start_check(cause == Cause::Connect, now);
         let (documents, ignores_fingerprints) =
             (self.schedule.documents, self.ignores_fingerprints);
@@ -208,6 +216,31 @@ impl Checker {
         if ignores_fingerprints || is_unlimited && documents > 0 {
             pass.check.use_whole_list(documents.div_ceil(2) as usize);
         }
+    }
+
+    /// Starts a check of the documents whose writes a list may have suppressed.
+    pub(super) fn list_again(&mut self, positions: &BTreeSet<u64>, is_unlimited: bool) {
+        let is_most = 2 * positions.len() as u64 >= self.schedule.documents;
+        let lists_all = self.ignores_fingerprints || is_unlimited && is_most;
+        let pass = self.pass();
+        pass.covers_cooldowns = true;
+        positions.iter().for_each(|position| pass.check.refetch(*position, false));
+        if lists_all {
+            pass.check.use_whole_list(positions.len().div_ceil(2));
+        }
+    }
+
+    /// Starts to find out which documents the device has. `digest` is that of the last time.
+    pub(super) fn compare_keys(&mut self, digest: Option<u64>) {
+        match self.ignores_fingerprints {
+            true => self.schedule.raise(Need::Precaution),
+            false => self.pass().check.start_keys_only(digest),
+        }
+    }
+
+    /// Whether the device can describe its documents without listing them.
+    pub(super) fn compares_fingerprints(&self) -> bool {
+        !self.ignores_fingerprints
     }
 
     /// Starts the check that is due, if any. Call it only between requests.
@@ -315,6 +348,9 @@ impl Checker {
     /// Ends the check if it is finished. If it was a full one, returns the Unix time in ms at which it began.
     pub(super) fn finish(&mut self) -> Option<Option<u64>> {
         let pass = self.pass.as_mut().filter(|pass| pass.check.is_finished())?;
+        if pass.check.is_keys_only() {
+            return self.pass.take().map(|_| None);
+        }
         let has_more = pass.check.repeat_stale();
         let checked_at = if has_more { pass.started_at } else { pass.restarted_at };
         let checked_at = pass.check.is_full.then_some(checked_at);

@@ -1,20 +1,21 @@
 //! Which documents the devices hold, for the policy that expires those that none does. (ADR 0062)
 //!
-//! Only a finished check shows that a device lacks a document. A device without one may hold anything.
+//! Only a finished check shows that a device lacks a document, for which its keys suffice. A device without one may hold
+//! anything.
 
 use std::collections::HashSet;
 
+use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 
-use super::check::position_of;
+use super::check::{Check, KeysOnly, position_of};
 use super::schedule::Need;
 use super::{Devices, Tracker};
 use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
 
-/// Time between the checks that find dropped documents, on a local network and on other links, in ms. Like all
-/// background work, they also wait for their share of the link.
-const CHECK_INTERVAL_MS: (u64, u64) = (30_000, 900_000);
+/// Minimum time between two comparisons of keys, in ms, unless the link is local and the device supports fingerprints.
+const SLOW_INTERVAL_MS: u64 = 900_000;
 /// Estimated memory of a position in a set.
 const POSITION_BYTES: usize = 16;
 
@@ -24,6 +25,12 @@ pub(super) struct Held {
     pub(super) is_tracked: bool,
     /// `None` until a check has finished.
     positions: Option<HashSet<u64>>,
+    /// The digest of the summary that the positions stand for.
+    pub(super) digest: Option<u64>,
+    /// Unix time in ms of the last check.
+    checked_at: u64,
+    /// Whether the keys must be compared again.
+    pub(super) is_due: bool,
     has_news: bool,
     charge: Charge,
 }
@@ -33,15 +40,28 @@ impl Held {
         Self {
             is_tracked: false,
             positions: None,
+            digest: None,
+            checked_at: 0,
+            is_due: false,
             has_news: false,
             charge: budget.charge(Usage::SyncState, 0),
         }
     }
 
-    /// Records the result of a check.
+    /// Records the result of a check that has covered all documents.
+    pub(super) fn record_check(&mut self, check: &Check) {
+        if check.keys_only != Some(KeysOnly::Unchanged) {
+            self.set(Some(check.positions().collect()));
+        }
+        if let Some(KeysOnly::Changed(digest)) = check.keys_only {
+            self.digest = digest;
+        }
+        (self.checked_at, self.is_due) = (unix_ms(), false);
+    }
+
     pub(super) fn set(&mut self, positions: Option<HashSet<u64>>) {
         self.charge.set(positions.as_ref().map_or(0, HashSet::len) * POSITION_BYTES);
-        (self.positions, self.has_news) = (positions, true);
+        (self.positions, self.digest, self.has_news) = (positions, None, true);
     }
 }
 
@@ -57,11 +77,12 @@ impl Devices {
 
     /// Records that a link's device has mentioned a document.
     pub(crate) fn record_held(&mut self, link: LinkId, document: &DocumentKey) {
-        if let Some(Held { positions: Some(positions), charge, .. }) =
+        if let Some(Held { positions: Some(positions), digest, charge, .. }) =
             self.of(link).map(|tracker| &mut tracker.held)
             && positions.insert(position_of(document))
         {
             charge.add(POSITION_BYTES);
+            *digest = None;
         }
     }
 
@@ -70,13 +91,13 @@ impl Devices {
         let mut has_news = false;
         for tracker in self.trackers.values_mut() {
             has_news |= std::mem::take(&mut tracker.held.has_news);
-            let interval =
-                if tracker.meter.is_local() { CHECK_INTERVAL_MS.0 } else { CHECK_INTERVAL_MS.1 };
-            let is_due = tracker.held.positions.is_none()
-                || tracker.account.report.checked_at.is_none_or(|at| now >= at + interval);
-            if is_due && tracker.primary().is_some() && tracker.checker.cause().is_none() {
-                tracker.checker.schedule.raise(Need::Precaution);
+            let mut interval = tracker.checker.schedule.interval().as_millis() as u64;
+            if !tracker.meter.is_local() || !tracker.checker.compares_fingerprints() {
+                interval = interval.max(SLOW_INTERVAL_MS);
             }
+            let is_due =
+                tracker.held.positions.is_none() || now >= tracker.held.checked_at + interval;
+            tracker.held.is_due = is_due && tracker.primary().is_some();
         }
         has_news
     }
@@ -99,7 +120,8 @@ impl Devices {
 
     /// Whether a device was connected at or after a Unix time in ms.
     pub(crate) fn was_heard(&self, device: &PublicKey, since: u64) -> bool {
-        self.trackers.get(device).is_some_and(|tracker| self.is_present(tracker, since))
+        let mut keys = self.identities.former(*device).chain([*device]);
+        keys.any(|key| self.trackers.get(&key).is_some_and(|one| self.is_present(one, since)))
     }
 
     fn present(&self, since: u64) -> impl Iterator<Item = &Tracker> {

@@ -9,18 +9,18 @@
 use std::time::{Duration, Instant};
 
 use super::meter::{Meter, Sample};
+use super::timing::{CONNECTION_LINGER, IDLE_TIMEOUT, POLL_INTERVAL, REORDER_WINDOW};
 
-/// How long after a connect an older connection may still end. A device's idle timeout of 30 s starts with its first
-/// unacknowledged packet, up to 5 s after its peer died.
-const WATCH_PERIOD: Duration = Duration::from_secs(40);
+/// How long after a connect an older connection may still end, with time for one more probe.
+const WATCH_PERIOD: Duration = CONNECTION_LINGER.saturating_add(POLL_INTERVAL);
 /// Idle time after which a watched link is probed, and the timeout for the response.
-const WATCHED: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(6));
+const WATCHED: (Duration, Duration) = (POLL_INTERVAL, POLL_INTERVAL.saturating_add(REORDER_WINDOW));
 /// The same if an older connection is known to exist.
 const SUSPECT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_millis(1500));
 /// How long a device may send no data at all while it is in the middle of a frame.
-const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = IDLE_TIMEOUT.saturating_mul(2);
 /// Initial and maximum delay before requested changes are requested again. It doubles each time.
-const REMINDER_DELAY_MIN: Duration = Duration::from_secs(5);
+const REMINDER_DELAY_MIN: Duration = POLL_INTERVAL;
 const REMINDER_DELAY_MAX: Duration = Duration::from_secs(300);
 
 /// What is known about a link when it opens.

@@ -14,13 +14,19 @@
 mod account;
 mod check;
 mod checker;
+mod collections;
+mod cooldowns;
+mod dismissal;
+mod excess;
 mod held;
+mod identities;
 mod liveness;
 mod meter;
 mod outstanding;
 mod schedule;
 #[cfg(test)]
 mod tests;
+pub(crate) mod timing;
 mod tracker;
 
 use std::collections::{BTreeSet, HashMap};
@@ -37,6 +43,9 @@ use crate::memory::MemoryBudget;
 use crate::reply::LinkId;
 use check::Check;
 pub(crate) use check::{Index, Response, position_of};
+use checker::Cause;
+pub(crate) use collections::{expires, is_critical};
+pub(crate) use identities::Identities;
 pub(crate) use liveness::LinkTraits;
 pub(crate) use meter::{Pace, Sample};
 pub(crate) use outstanding::{Pending, Source};
@@ -47,38 +56,7 @@ pub(crate) use tracker::{DeviceSummary, OPENING_TIME};
 /// How long the index is kept after its last use. Devices tend to reconnect together.
 const INDEX_RETENTION: Duration = Duration::from_secs(300);
 /// How long a new leader waits for the devices of its predecessor, whose last summaries may not have been stored.
-pub(crate) const RECONNECT_TIME: Duration = Duration::from_secs(15);
-/// The collections that Peat treats as critical, in both of the spellings that its releases use.
-const CRITICAL: [&str; 4] = ["alerts", "commands", "contact-reports", "contact_reports"];
-/// Collections whose documents expire on the devices, in both spellings.
-const EXPIRING: [&str; 8] = [
-    "beacons",
-    "capabilities",
-    "cells",
-    "node-positions",
-    "node_positions",
-    "nodes",
-    "platforms",
-    "tracks",
-];
-/// The same for the collections `fleet/<id>/…`, by their last part.
-const EXPIRING_OF_FLEET: [&str; 3] = ["heartbeat", "position", "task-state"];
-
-/// Whether a document is fetched before others.
-pub(crate) fn is_critical(document: &DocumentKey) -> bool {
-    CRITICAL.contains(&document.collection()) || of_fleet(document) == Some("command")
-}
-
-/// Whether a device may silently drop a document after some time.
-pub(crate) fn expires(document: &DocumentKey) -> bool {
-    EXPIRING.contains(&document.collection())
-        || of_fleet(document).is_some_and(|kind| EXPIRING_OF_FLEET.contains(&kind))
-}
-
-/// Returns the last part of a collection `fleet/<id>/<kind>`.
-fn of_fleet(document: &DocumentKey) -> Option<&str> {
-    document.collection().strip_prefix("fleet/")?.rsplit_once('/').map(|(_, kind)| kind)
-}
+pub(crate) const RECONNECT_TIME: Duration = timing::POLL_INTERVAL.saturating_mul(3);
 
 /// What to do on a device's link.
 #[derive(Debug, PartialEq, Eq)]
@@ -126,8 +104,20 @@ pub(crate) struct Handling {
     pub probe_delay: Duration,
 }
 
-/// The devices of one formation.
+/// What became of a message about a document.
+pub(crate) struct Effect {
+    /// Why the document isn't stored; `None` if it is.
+    pub pending: Option<Pending>,
+    pub has_events: bool,
+    /// Whether the device hadn't reported this version before, even if another had.
+    pub is_change: bool,
+    /// Whether it is a live update of a document that the device doesn't update regularly.
+    pub is_irregular: bool,
+}
+
+/// The devices of one formation. A device has a tracker for each of its keys.
 pub(crate) struct Devices {
+    pub(crate) identities: Identities,
     memory: MemoryBudget,
     trackers: HashMap<PublicKey, Tracker>,
     keys: HashMap<LinkId, PublicKey>,
@@ -149,6 +139,7 @@ impl Devices {
         let (trackers, keys, absent, progressed, index, settings, tracks_held, vanished) =
             Default::default();
         Self {
+            identities: Identities::default(),
             memory,
             trackers,
             keys,
@@ -203,14 +194,10 @@ impl Devices {
         dismissed.iter().for_each(|key| self.dismiss(key));
     }
 
-    /// Gives up on a disconnected device's outstanding documents.
-    pub(crate) fn dismiss(&mut self, key: &PublicKey) {
-        if let Some(tracker) = self.trackers.get_mut(key).filter(|tracker| tracker.links.is_empty())
-        {
-            tracker.outstanding.clear();
-            tracker.checker.abandon();
-            tracker.held.set(Some(Default::default()));
-        }
+    /// Whether a link's device has yet to report its documents.
+    pub(crate) fn is_checking(&self, link: LinkId) -> bool {
+        let tracker = self.keys.get(&link).and_then(|key| self.trackers.get(key));
+        tracker.is_some_and(|tracker| tracker.checker.cause() >= Some(Cause::Connect))
     }
 
     /// Returns the disconnected devices with outstanding documents.
@@ -291,17 +278,17 @@ impl Devices {
         Some(self.of(link)?.classify(link, document, mention))
     }
 
-    /// Records what became of a message: why its document isn't stored, and whether it caused events.
+    /// Records what became of a message.
     pub(crate) fn record_message(
         &mut self,
         document: &DocumentKey,
         (mention, handling): (Mention, Handling),
-        (pending, has_events): (Option<Pending>, bool),
+        effect: Effect,
         now: Instant,
     ) {
         let link = handling.source.link;
         if let Some(tracker) = self.of(link) {
-            tracker.record_message(document, (mention, handling), pending, has_events, now);
+            tracker.record_message(document, (mention, handling), effect, now);
         }
         if handling.position.is_some() {
             self.progressed.insert(link);
@@ -464,6 +451,7 @@ impl Devices {
         committed: u64,
         now: Instant,
     ) -> Vec<(PublicKey, DeviceSummary)> {
+        self.dismiss_former_keys();
         let keys: BTreeSet<PublicKey> = self.keys.values().chain(&self.absent).copied().collect();
         let (mut summaries, mut needs_index) = (Vec::new(), false);
         for key in keys {

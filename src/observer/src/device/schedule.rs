@@ -7,13 +7,14 @@
 use std::time::{Duration, Instant};
 
 use super::meter::BACKGROUND_SHARE_DIVISOR;
+use super::timing::SPREAD_TIME;
 
 /// How much background time may be used ahead of that share.
 const ADVANCE_MAX: Duration = Duration::from_secs(3);
 /// The same on a local network.
 const LOCAL_ADVANCE_MAX: Duration = Duration::from_secs(30);
 /// Minimum time between the starts of two checks that bursts have made necessary.
-const OWED_INTERVAL_MIN: Duration = Duration::from_secs(10);
+const OWED_INTERVAL_MIN: Duration = SPREAD_TIME;
 /// Minimum time between a check and a precautionary one.
 const INTERVAL_MIN: Duration = Duration::from_secs(30);
 /// How much that time grows per document. A slow device needs 1 to 2 ms to list one.
@@ -32,8 +33,6 @@ const BURST_PUSHES: u64 = 90;
 const BURST_ROUND_PUSHES_MIN: u64 = 25;
 /// The changes in a round that suggest a bulk write. A device's limiter refills in steps of this size.
 const BULK_CHANGES_MIN: u64 = 10;
-/// How long after a check a polling device offers its documents again, because listing them has reset their sync states.
-const REOFFER_TIME: Duration = Duration::from_secs(10);
 /// Maximum number of responses that are expected at once. Many replies get none.
 const RESPONSES_EXPECTED_MAX: u64 = 256;
 
@@ -153,13 +152,21 @@ impl Schedule {
         self.need == Need::Owed || self.is_bursting && self.run.1 > 0
     }
 
+    /// Returns the minimum time between precautionary requests, each of which makes the device load all documents.
+    pub(super) fn interval(&self) -> Duration {
+        let documents = u32::try_from(self.documents).unwrap_or(u32::MAX);
+        INTERVAL_PER_DOCUMENT.saturating_mul(documents).max(INTERVAL_MIN)
+    }
+
+    /// Returns how long a check waits for a busy device to pause.
+    pub(super) fn patience(&self) -> Duration {
+        self.interval() * BUSY_INTERVALS_MAX - self.interval() * u32::from(self.jitter) / 256
+    }
+
     /// Returns the need for which a check is due now. Even a few documents are cheap to list only if the link `is_unlimited`.
     pub(super) fn due(&self, is_unlimited: bool, now: Instant) -> Need {
         let since = now - self.checked_at;
-        let documents = u32::try_from(self.documents).unwrap_or(u32::MAX);
-        let interval = INTERVAL_PER_DOCUMENT.saturating_mul(documents).max(INTERVAL_MIN);
-        let is_overdue =
-            since > interval * BUSY_INTERVALS_MAX - interval * u32::from(self.jitter) / 256;
+        let (interval, is_overdue) = (self.interval(), since > self.patience());
         let is_cheap = is_unlimited
             && self.changes > 0
             && self.changes + CHEAP_DOCUMENTS_MAX >= self.documents;
@@ -184,7 +191,7 @@ impl Schedule {
 
     /// Records the end of a full check, which found this many documents.
     pub(super) fn finish_check(&mut self, documents: u64) {
-        (self.documents, self.reoffers_until) = (documents, self.ran_at + REOFFER_TIME);
+        (self.documents, self.reoffers_until) = (documents, self.ran_at + SPREAD_TIME);
     }
 
     /// Records that a check covers everything that the device has sent so far. Returns whether one was owed.

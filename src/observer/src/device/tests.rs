@@ -47,12 +47,8 @@ impl Fixture {
         let mention = Mention { is_listed: false, is_snapshot: true, bytes: 250 };
         let handling = self.devices.classify(LINK, &document, mention).unwrap();
         let has_events = pending.is_none();
-        self.devices.record_message(
-            &document,
-            (mention, handling),
-            (pending, has_events),
-            self.now,
-        );
+        let effect = Effect { pending, has_events, is_change: true, is_irregular: false };
+        self.devices.record_message(&document, (mention, handling), effect, self.now);
         handling
     }
 

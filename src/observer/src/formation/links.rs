@@ -10,6 +10,7 @@ use peat_gateway_mesh::link::LinkStats;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use tokio::sync::watch;
 
+use crate::device::timing::IDLE_TIMEOUT;
 use crate::device::{Action, Devices};
 use crate::journal::Journal;
 use crate::link::connection::{CloseReason, LinkHandle};
@@ -19,7 +20,7 @@ use crate::observation::Observation;
 use crate::reply::{LinkId, SyncReply};
 
 /// How long a device with two links must be idle before they are closed.
-const DUPLICATE_IDLE_TIME: Duration = Duration::from_secs(60);
+const DUPLICATE_IDLE_TIME: Duration = IDLE_TIMEOUT.saturating_mul(2);
 
 /// The open links, as other tasks see them.
 pub(super) type Roster = HashMap<LinkId, LinkHandle>;

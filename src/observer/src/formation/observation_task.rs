@@ -236,10 +236,11 @@ impl<J: Journal> ObservationTask<J> {
         devices.set_settings(query::link_settings(&*view, org, &self.app)?);
         for key in devices.absent().collect::<Vec<_>>() {
             if query::revocation(&*view, org, &self.app, &key)?.is_some() {
-                devices.dismiss(&key);
+                devices.abandon(&key);
             }
         }
         self.links.update_paces(devices);
+        self.observation.read_identities()?;
         self.observation.read_policies()
     }
 

@@ -200,6 +200,7 @@ fn differs_notably((before, report_before): &Written, (after, report): &Written)
                 one.is_checking.then_some(one.budget_spent_bytes),
                 one.checked_at,
                 one.secret_generation,
+                one.excess_since,
             )
         })
     };

@@ -13,11 +13,14 @@ use std::sync::Arc;
 use peat_gateway_control::enrollment::Enrollment;
 use peat_gateway_control::rejections::RejectionLog;
 use peat_gateway_control::{Caller, Kind};
+use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_mesh::link::{Link, LinkEvent};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
-use peat_gateway_state::space::ReadError;
+use peat_gateway_state::internal::{current_key, former_keys};
+use peat_gateway_state::query;
+use peat_gateway_state::space::{ReadError, Reader};
 
 use super::enrollment::source;
 use super::peer_errors::FormationPeerErrors;
@@ -31,6 +34,7 @@ type CheckFn = dyn Fn(PublicKey, bool) -> Result<AdmissionStatus, ReadError> + S
 #[derive(Clone)]
 pub(crate) struct Access {
     check: Arc<CheckFn>,
+    is_expected: Arc<dyn Fn(PublicKey) -> Result<bool, ReadError> + Send + Sync>,
     revision: Arc<dyn Fn() -> u64 + Send + Sync>,
     peer_errors: FormationPeerErrors,
     enrollment: Arc<Enrollment>,
@@ -53,11 +57,15 @@ impl Access {
         let own = PublicKey(*own.as_bytes());
         let counted = journal.clone();
         let revision = Arc::new(move || counted.settings_counter());
+        let (reading, (of_org, of_app)) = (journal.clone(), formation_id.clone());
+        let is_expected =
+            Arc::new(move |key| is_expected(&*reading.view(), (&of_org, &of_app), key));
         let check = Arc::new(move |key, is_connected| {
             journal.admission_status(&org, &app, &own, &key, is_connected)
         });
         Self {
             check,
+            is_expected,
             revision,
             peer_errors,
             enrollment,
@@ -86,9 +94,13 @@ impl Access {
         admission_status.is_some_and(AdmissionStatus::is_admitted)
     }
 
-    /// Returns whether a device would be admitted, or could be once it has shown its certificate. With `reports`, a
-    /// rejection is reported.
+    /// Returns whether a device is expected, and would be admitted or could be once it has shown its certificate. With
+    /// `reports`, a rejection is reported.
     pub(crate) async fn may_dial(&self, peer: EndpointId, reports: bool) -> bool {
+        let (is_expected, key) = (self.is_expected.clone(), PublicKey(*peer.as_bytes()));
+        if !matches!(spawn_blocking(move || is_expected(key)).await, Ok(Ok(true))) {
+            return false;
+        }
         self.awaits_adoption(peer).await
             || match reports {
                 true => self.admits(peer, None).await,
@@ -255,4 +267,17 @@ impl Access {
         let target = format!("mesh link {org}/{app}");
         self.rejections.counts().count(&source, &Caller::Anonymous, target, code.to_owned());
     }
+}
+
+/// Whether a device may be found with this key: it isn't retired or replaced, and hasn't moved on to a later key.
+fn is_expected(
+    reader: &dyn Reader,
+    formation @ (org, app): (&OrgId, &AppId),
+    key: PublicKey,
+) -> Result<bool, ReadError> {
+    let current = current_key(reader, formation, &key)?;
+    let is_superseded = current != key
+        && (!former_keys(reader, formation, &current)?.has_kept_documents(key)
+            || query::peer(reader, org, app, &current.to_string())?.is_some());
+    Ok(!is_superseded && !query::device_presence(reader, formation, &current)?.is_retired)
 }

@@ -14,9 +14,11 @@ use peat_gateway_mesh::identity::EndpointId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::device::timing::CONNECTION_LINGER;
+
 /// How long after the gateway has connected a dial that the device began earlier may still arrive. A later dial means
 /// that the device isn't using the gateway's connection.
-const CROSSING_TIME: Duration = Duration::from_secs(35);
+const CROSSING_TIME: Duration = CONNECTION_LINGER;
 
 /// The connections of one device that are being set up, or have just been.
 #[derive(Debug, Default)]

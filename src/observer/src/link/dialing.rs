@@ -5,7 +5,7 @@
 //! one connection per peer, and may close or lose track of the one that works.
 //!
 //! An attempt sends several kilobytes into a link that other devices may share, so attempts get rarer the longer a
-//! device stays away.
+//! device stays away, and rarer still once another identity has its address.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
+use futures_util::FutureExt as _;
 use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::admission::Enroll;
 use peat_gateway_mesh::dialect::Dialect;
@@ -33,14 +34,16 @@ use super::access::Access;
 use super::connection::{CloseReason, Direction, LinkServer, reject_link};
 use super::credentials::Credentials;
 use super::crossing::{Crossing, Crossings};
+use super::occupants::Occupants;
 use super::own_certificate::OwnCertificate;
 use super::peer_errors::FormationPeerErrors;
 use super::targets::{Target, Targets};
+use crate::device::timing::POLL_INTERVAL;
 
 /// Initial backoff before redialing a device. Doubles with each attempt.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(200);
 /// Maximum backoff before redialing a device that was lost recently.
-const REDIAL_DELAY_MAX: Duration = Duration::from_secs(5);
+const REDIAL_DELAY_MAX: Duration = POLL_INTERVAL;
 /// The delays between attempts to dial a device.
 const REDIAL_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(REDIAL_DELAY_MIN)
@@ -50,10 +53,12 @@ const REDIAL_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
 const ABSENCE_DIVISOR: u32 = 10;
 /// Maximum delay for a static peer, and for any other device.
 const ABSENT_DELAY_MAX: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(300));
+/// The same once another identity has responded at the address. The device may still return, because addresses are reused.
+const DISPLACED_DELAY: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3600));
 /// How long a device that isn't a static peer is dialed after it was lost.
 const ABSENCE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How long a device that has dialed the gateway gets to do so again. peat-node tries every 5 s.
-const OWN_REDIAL_TIME: Duration = Duration::from_secs(7);
+const OWN_REDIAL_TIME: Duration = POLL_INTERVAL.saturating_add(Duration::from_secs(2));
 /// Delay between closing a link and redialing the device. Without it, the device may mistake the new
 /// connection for the closed one.
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
@@ -76,6 +81,7 @@ struct Inbound {
 struct Dialed {
     inbound: Arc<Mutex<HashMap<EndpointId, watch::Sender<Inbound>>>>,
     crossings: Crossings,
+    occupants: Occupants,
 }
 
 impl Dialed {
@@ -141,7 +147,9 @@ pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<
                     let target = (id, Target::default());
                     tasks.spawn(dial(context.clone(), dialed.clone(), target, guard.0.subscribe()));
                 }
-                tasks.spawn(serve_inbound(context.clone(), guard, link));
+                let occupancy = dialed.occupants.enter(id, link.remote_address());
+                let serving = serve_inbound(context.clone(), guard, link);
+                tasks.spawn(serving.map(|()| drop(occupancy)));
             }
             Some(Err((_, LinkError::NotCertified { peer }))) => {
                 context.access.report_ended_secret(peer).await;
@@ -195,7 +203,8 @@ async fn dial(
     let crossing = dialed.crossings.register(id);
     let maintain = async {
         loop {
-            dial_with_backoff(&context, (id, &mut target), &crossing, &mut inbound).await;
+            let device = (id, &mut target);
+            dial_with_backoff((&context, &dialed.occupants), device, &crossing, &mut inbound).await;
             let mut all = dialed.lock();
             if inbound.borrow().open == 0 {
                 return drop(all.remove(&id));
@@ -225,7 +234,7 @@ async fn wait_for_inbound(inbound: &mut watch::Receiver<Inbound>, target: &mut T
 }
 
 async fn dial_with_backoff(
-    context: &DialContext,
+    (context, occupants): (&DialContext, &Occupants),
     (id, target): (EndpointId, &mut Target),
     crossing: &Crossing,
     inbound: &mut watch::Receiver<Inbound>,
@@ -251,7 +260,16 @@ async fn dial_with_backoff(
             sleep(REDIAL_DELAY_MAX).await;
             continue;
         }
-        let mut rival = inbound.clone();
+        let mut sockets = resolve(context, id, target).await;
+        let taken = sockets.extract_if(.., |socket| occupants.has_other(*socket, id)).count();
+        if taken > 0 && sockets.is_empty() {
+            // A static peer takes over as soon as its address is free, as when it moves to a new secret.
+            let delay = if target.is_static { REDIAL_DELAY_MAX } else { DISPLACED_DELAY.1 };
+            pause(delay, inbound).await;
+            continue;
+        }
+        let (peer, mut rival, mut is_displaced) =
+            (PeerAddress { id, sockets }, inbound.clone(), false);
         // The dials of devices with other dialects fail, or those devices close one of two connections themselves.
         let yields = target.dialect == Some(Dialect::Versioned);
         let connected = tokio::select! {
@@ -261,7 +279,7 @@ async fn dial_with_backoff(
                 sleep(REDIAL_DELAY_MIN).await;
                 continue;
             }
-            connected = connect(context, caller, id, target) => connected,
+            connected = connect(caller, &peer, target) => connected,
             _ = async { drop(rival.wait_for(|inbound| inbound.open > 0).await) } => continue,
         };
         match connected {
@@ -278,8 +296,10 @@ async fn dial_with_backoff(
                 context.peer_errors.record_connected(id);
                 target.dialect = Some(link.dialect());
                 let direction = Direction::Outbound { redials_if_empty };
+                let occupancy = occupants.enter(id, link.remote_address());
                 let reason =
                     context.server.serve((link, received), direction, &context.shutdown).await;
+                drop(occupancy);
                 crossing.set_outbound(None);
                 (delays, lost_at) = (REDIAL_BACKOFF.build(), Instant::now());
                 redials_if_empty = reason != Some(CloseReason::Silent);
@@ -290,34 +310,50 @@ async fn dial_with_backoff(
                 }
             }
             Err(error) => {
-                // Only a guess waits until the device is known to be reachable. Other timeouts may be the link's.
-                let is_unexplained = target.dialect.is_some() && is_timeout(&error);
-                if suggests_other_dialect(&error) {
-                    // The device may have been replaced by one of another kind.
-                    target.dialect = None;
-                }
-                if matches!(error, LinkError::Refused { code, .. } if code == u64::from(CLOSE_CERTIFICATE_REQUIRED))
-                {
-                    context.certificate.request_issuance();
-                }
-                // A named peer's ID is derived from the secret, so this is how a wrong secret fails.
-                // During a rotation, it is dialed under the IDs of both secrets.
-                if target.is_named
-                    && !context.credentials.is_rotating()
-                    && error.is_identity_mismatch()
-                {
-                    context.peer_errors.handshake_failed(id, &error);
-                }
-                match is_unexplained {
-                    true => {
-                        tracing::debug!(%error, peer = %id, "timed out connecting to device; retrying")
-                    }
-                    false => context.peer_errors.note(id, &error),
-                }
+                is_displaced = error.is_identity_mismatch();
+                report_failure(context, (id, target), &error);
             }
         }
         let backoff = delays.next().unwrap_or(REDIAL_DELAY_MAX);
-        sleep(backoff.max(absent_delay(lost_at.elapsed(), target.is_static))).await;
+        let delay = match is_displaced {
+            true if target.is_static => DISPLACED_DELAY.0,
+            true => DISPLACED_DELAY.1,
+            false => backoff.max(absent_delay(lost_at.elapsed(), target.is_static)),
+        };
+        pause(delay, inbound).await;
+    }
+}
+
+/// Waits before the next attempt, unless the device connects.
+async fn pause(delay: Duration, inbound: &watch::Receiver<Inbound>) {
+    let mut inbound = inbound.clone();
+    tokio::select! { () = sleep(delay) => {}, Ok(()) = inbound.changed() => {} }
+}
+
+/// Reports a failed attempt, and prepares the next one.
+fn report_failure(
+    context: &DialContext,
+    (id, target): (EndpointId, &mut Target),
+    error: &LinkError,
+) {
+    // Only a guess waits until the device is known to be reachable. Other timeouts may be the link's.
+    let is_unexplained = target.dialect.is_some() && is_timeout(error);
+    if suggests_other_dialect(error) {
+        // The device may have been replaced by one of another kind.
+        target.dialect = None;
+    }
+    if matches!(error, LinkError::Refused { code, .. } if *code == u64::from(CLOSE_CERTIFICATE_REQUIRED))
+    {
+        context.certificate.request_issuance();
+    }
+    // A named peer's ID is derived from the secret, so this is how a wrong secret fails.
+    // During a rotation, it is dialed under the IDs of both secrets.
+    if target.is_named && !context.credentials.is_rotating() && error.is_identity_mismatch() {
+        context.peer_errors.handshake_failed(id, error);
+    }
+    match is_unexplained {
+        true => tracing::debug!(%error, peer = %id, "timed out connecting to device; retrying"),
+        false => context.peer_errors.note(id, error),
     }
 }
 
@@ -336,15 +372,13 @@ fn is_timeout(error: &LinkError) -> bool {
 }
 
 async fn connect(
-    context: &DialContext,
     (endpoint, key): (&MeshEndpoint, &FormationKey),
-    id: EndpointId,
+    peer: &PeerAddress,
     target: &Target,
 ) -> Result<Link, LinkError> {
-    let peer = PeerAddress { id, sockets: resolve(context, id, target).await };
     match target.dialect {
-        Some(dialect) => endpoint.connect(&peer, key, dialect).await,
-        None => endpoint.connect_guessing(&peer, key, target.is_named).await,
+        Some(dialect) => endpoint.connect(peer, key, dialect).await,
+        None => endpoint.connect_guessing(peer, key, target.is_named).await,
     }
 }
 

@@ -7,6 +7,7 @@ mod crossing;
 pub(super) mod dialing;
 pub(super) mod duplicate_keys;
 pub(super) mod enrollment;
+mod occupants;
 pub(super) mod outbox;
 pub(super) mod own_certificate;
 pub(super) mod peer_errors;

@@ -21,11 +21,12 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
+use crate::device::timing::POLL_INTERVAL;
 use crate::document::chunks;
 use crate::observation::probe;
 
 /// How long a device has to deliver its certificate, on a local network. After that, it is rejected.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = POLL_INTERVAL;
 /// The round trips that are added to the timeout. The exchange takes two, behind the device's first push.
 const TIMEOUT_ROUND_TRIPS: u32 = 60;
 /// Maximum bytes of frames that are kept for the observation. Further frames are dropped, and the check that
@@ -35,7 +36,7 @@ const KEPT_BYTES_MAX: usize = 1 << 20;
 const MESSAGES_MAX: usize = 16;
 
 /// How long the first devices after a restore are held, on a local network.
-const FIRST_CONTACT_TIME: Duration = Duration::from_secs(5);
+const FIRST_CONTACT_TIME: Duration = POLL_INTERVAL;
 /// The round trips that are added to that time.
 const FIRST_CONTACT_ROUND_TRIPS: u32 = 10;
 /// Maximum number of held devices that each is asked about, and of revocations that are read from it. Others are

@@ -20,6 +20,8 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) struct LinkState {
     /// The device's public key.
     pub(super) peer: PublicKey,
+    /// The key that stands for the device as a holder of documents, which may be a later one.
+    pub(super) device: PublicKey,
     pub(super) connected_at: Instant,
     /// A closed link stays until its deferred snapshots and its undecided versions are processed.
     pub(super) is_closed: bool,
@@ -52,9 +54,10 @@ impl LinkStates {
         }
     }
 
-    pub(super) fn insert(&mut self, link: LinkId, peer: PublicKey) {
+    pub(super) fn insert(&mut self, link: LinkId, peer: PublicKey, device: PublicKey) {
         let state = LinkState {
             peer,
+            device,
             connected_at: Instant::now(),
             is_closed: false,
             exchanges: ExchangeTable::new(&self.budget),
@@ -79,7 +82,22 @@ impl LinkStates {
     }
 
     pub(super) fn device_of(&self, link: LinkId) -> Option<PublicKey> {
+        self.get(link).map(|state| state.device)
+    }
+
+    pub(super) fn key_of(&self, link: LinkId) -> Option<PublicKey> {
         self.get(link).map(|state| state.peer)
+    }
+
+    /// Updates the devices that the links' keys stand for.
+    pub(super) fn identify(&mut self, holder: impl Fn(PublicKey) -> PublicKey) {
+        self.states.values_mut().for_each(|state| state.device = holder(state.peer));
+    }
+
+    /// Returns the open links with their devices.
+    pub(super) fn open(&self) -> impl Iterator<Item = (LinkId, PublicKey)> {
+        let open = self.states.iter().filter(|(_, state)| !state.is_closed);
+        open.map(|(link, state)| (*link, state.device))
     }
 
     pub(super) fn is_connected(&self, device: &PublicKey) -> bool {
@@ -88,10 +106,7 @@ impl LinkStates {
 
     /// Returns an open link of a device.
     pub(super) fn link_of(&self, device: &PublicKey) -> Option<LinkId> {
-        self.states
-            .iter()
-            .find(|(_, state)| state.peer == *device && !state.is_closed)
-            .map(|(link, _)| *link)
+        self.open().find(|(_, other)| other == device).map(|(link, _)| link)
     }
 
     /// Whether a link is past the time in which its device pushes its backlog.
@@ -107,7 +122,7 @@ impl LinkStates {
     /// Returns a device's closed links.
     pub(super) fn closed_of(&self, device: PublicKey) -> Vec<LinkId> {
         let closed =
-            self.states.iter().filter(|(_, state)| state.peer == device && state.is_closed);
+            self.states.iter().filter(|(_, state)| state.device == device && state.is_closed);
         closed.map(|(link, _)| *link).collect()
     }
 

@@ -31,7 +31,8 @@ use peat_gateway_state::command::{EventBody, NewEvent, PEAT_NODE_FROM};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::space::ReadError;
 
-use crate::device::{Devices, Handling, Index, Mention, Pending, Sample};
+use crate::device::timing::SPREAD_TIME;
+use crate::device::{Devices, Effect, Handling, Index, Mention, Pending, Sample};
 use crate::document::chunks;
 use crate::document::replica::Replica;
 use crate::document_message::DocumentMessage;
@@ -50,10 +51,10 @@ use review::Reviews;
 use snapshots::DeferredSnapshots;
 use store::Store;
 #[cfg(test)]
-pub(crate) use sync::UNKNOWN_CHANGE;
+pub(crate) use sync::{EXISTENCE_GUARD, UNKNOWN_CHANGE};
 use versions::{
-    DeviceVersions, Origin, REVIVAL_DELAY, Transport, UnconfirmedDeletions, UndecidedVersions,
-    VersionError,
+    DeviceVersions, Novelty, Origin, StaleDocuments, Transport, UnconfirmedDeletions,
+    UndecidedVersions, VersionError,
 };
 
 /// One formation's documents, and the state of syncing them with its devices.
@@ -67,6 +68,7 @@ pub(crate) struct Observation<J> {
     deferred: DeferredSnapshots,
     undecided: UndecidedVersions,
     unconfirmed_deletions: UnconfirmedDeletions,
+    stale: StaleDocuments,
     reviews: Reviews,
     /// The documents that can't be journaled.
     quarantine: Quarantine,
@@ -89,6 +91,7 @@ impl<J: Journal> Observation<J> {
             deferred: DeferredSnapshots::new(budget.clone()),
             undecided: UndecidedVersions::new(budget),
             unconfirmed_deletions: UnconfirmedDeletions::new(),
+            stale: StaleDocuments::new(budget),
             reviews: Reviews::new(budget),
             quarantine: Quarantine::default(),
             metrics,
@@ -99,10 +102,11 @@ impl<J: Journal> Observation<J> {
     /// Registers a new link to the device with the key `peer`.
     pub(crate) fn connect(&mut self, link: LinkId, peer: PublicKey) {
         // Its earlier snapshots must not follow newer ones. They stay outstanding, and are fetched again.
-        for closed in self.links.closed_of(peer) {
+        let device = self.devices.identities.holder(peer);
+        for closed in self.links.closed_of(device) {
             self.forget_link(closed);
         }
-        self.links.insert(link, peer);
+        self.links.insert(link, peer, device);
         self.devices.connect(link, peer);
     }
 
@@ -112,8 +116,8 @@ impl<J: Journal> Observation<J> {
         let successor = self.devices.disconnect(link, sample, Instant::now());
         let Some(state) = self.links.get_mut(link) else { return successor };
         state.is_closed = true;
-        let peer = state.peer;
-        match self.links.is_connected(&peer) {
+        let device = state.device;
+        match self.links.is_connected(&device) {
             true => self.forget_link(link),
             false => self.release_if_closed(link),
         }
@@ -153,10 +157,12 @@ impl<J: Journal> Observation<J> {
         };
         let Some(handling) = self.devices.classify(link, &document, mention) else { return Ok(()) };
         let ticket = self.output.newest_ticket();
-        self.take_version(&document, (mention, handling), message, now)?;
+        let Novelty { is_change, is_irregular } =
+            self.take_version(&document, (mention, handling), message, now)?;
         let (pending, has_events) =
             (self.pending(link, &document, now), self.output.newest_ticket() > ticket);
-        self.devices.record_message(&document, (mention, handling), (pending, has_events), now);
+        let effect = Effect { pending, has_events, is_change, is_irregular };
+        self.devices.record_message(&document, (mention, handling), effect, now);
         if let Some(state) =
             self.links.get_mut(link).filter(|_| has_events && handling.source.needs_probe)
         {
@@ -180,7 +186,7 @@ impl<J: Journal> Observation<J> {
         {
             Some(Pending::Deferred)
         } else if state.probes.is_requested(document) {
-            Some(Pending::Dropped(Some(now + REVIVAL_DELAY)))
+            Some(Pending::Dropped(Some(now + SPREAD_TIME)))
         } else {
             self.replicas.uncommitted_ticket(document).map(Pending::Uncommitted)
         }
@@ -193,57 +199,63 @@ impl<J: Journal> Observation<J> {
         (mention, handling): (Mention, Handling),
         message: DocumentMessage,
         now: Instant,
-    ) -> Result<(), ReadError> {
+    ) -> Result<Novelty, ReadError> {
         let link = handling.source.link;
+        // The versions of a document that is ignored or on hold aren't compared, so any may be a change.
+        let skipped = Ok(Novelty { is_change: true, is_irregular: false });
         let is_live = self.links.is_live(link, now) && handling.may_be_live;
-        let Some(state) = self.links.get_mut(link) else { return Ok(()) };
+        let Some(state) = self.links.get_mut(link) else { return skipped };
         if handling.probe_delay.is_zero() {
             state.probes.record_present(document);
         }
-        let (device, is_on_hold) = (state.peer, state.rejected.until(document, now).is_some());
+        let (key, device) = (state.peer, state.device);
+        let is_on_hold = state.rejected.until(document, now).is_some();
         if self.reviews.is_ignored(document) {
             if let DocumentMessage::Sync { payload, is_listed: false, .. } = &message {
                 self.decline(handling, document, payload, now);
             }
-            return Ok(());
+            return skipped;
         }
         if self.reviews.expires_unheld(document) {
             self.devices.record_held(link, document);
         }
         if !self.unconfirmed_deletions.is_empty() {
-            self.unconfirmed_deletions.remove(&(device, document.clone()));
+            self.unconfirmed_deletions.remove(&(key, document.clone()));
         }
         if is_on_hold || self.quarantine.until(document, now).is_some() {
-            return Ok(());
+            return skipped;
         }
-        let holding = self.device_versions.mention(document, (device, link), is_live);
-        if mention.is_snapshot {
-            holding.transport = Transport::Snapshot;
-        }
-        if self.repeats_doubt(link, document, &message) {
-            return Ok(());
+        let heads = message.heads();
+        let novelty = self.device_versions.mention(
+            (document, &heads),
+            (device, link),
+            (is_live, mention.is_snapshot),
+            now,
+        );
+        if self.repeats_doubt(link, document, &heads) {
+            return Ok(novelty);
         }
         let message = match message {
             DocumentMessage::Snapshot { key, payload, is_listed } => {
-                if self.is_current(document, &payload)? {
+                if self.is_current(document, &heads)? {
                     self.device_versions.record_held(document, device);
                     self.metrics.snapshots_known.inc();
-                    return Ok(());
+                    return Ok(novelty);
                 }
                 match self.deferred.offer(link, document, payload, now) {
                     Some(payload) => DocumentMessage::Snapshot { key, payload, is_listed },
-                    None => return Ok(()),
+                    None => return Ok(novelty),
                 }
             }
             DocumentMessage::Sync { ref payload, is_listed, .. }
                 if self.process_unchanged(handling, document, payload, is_listed, now)? =>
             {
                 self.device_versions.record_held(document, device);
-                return Ok(());
+                return Ok(novelty);
             }
             message => message,
         };
-        self.process_message((link, Some(handling)), document, message, now)
+        self.process_message((link, Some(handling)), document, message, now).map(|()| novelty)
     }
 
     /// Processes a device's response to a reconciliation request.
@@ -308,6 +320,7 @@ impl<J: Journal> Observation<J> {
     ) -> Result<(), ReadError> {
         self.received_at = peat_gateway_trace::now();
         let Some(mut replica) = self.replica(document, now)? else { return Ok(()) };
+        self.identify_holders(&mut replica);
         // `apply` keeps the versions that a policy asks for from the events' `before` images.
         let keeps_versions =
             self.reviews.policy(document).is_some_and(|policy| policy.keep_versions_ms.is_some());
@@ -323,6 +336,7 @@ impl<J: Journal> Observation<J> {
         match result {
             Ok(Ok(true)) => {
                 replica.end_message();
+                self.stale.record(document, &replica, now);
                 self.replicas.put(document.clone(), replica, self.output.committed());
             }
             Ok(Ok(false)) => {}
@@ -389,6 +403,15 @@ impl<J: Journal> Observation<J> {
         self.replicas.peek(document, Replica::memory_bytes).unwrap_or(usize::MAX)
     }
 
+    /// Returns the tombstones on which the rule decides once their device has been asked for the document.
+    #[cfg(test)]
+    pub(crate) fn postponed_deletions(&self) -> Vec<(PublicKey, DocumentKey)> {
+        let postponed = self.unconfirmed_deletions.iter().filter(|(_, one)| one.is_postponed);
+        let mut all = Vec::from_iter(postponed.map(|(subject, _)| subject.clone()));
+        all.sort();
+        all
+    }
+
     /// Returns the replica's JSON, or `None` if it isn't in memory.
     #[cfg(test)]
     pub(crate) fn replica_json(&mut self, document: &DocumentKey) -> Option<String> {
@@ -428,10 +451,10 @@ impl<J: Journal> Observation<J> {
             }
         }
         self.metrics.changes_observed.inc_by(events.len() as u64);
-        let sender = self.links.device_of(link);
+        let sender = self.links.key_of(link);
         if !replica.is_diverged() {
             // Mirrors what `apply` will do.
-            replica.versions.holders = Vec::from_iter(sender);
+            replica.versions.holders = Vec::from_iter(self.links.device_of(link));
         }
         for (events, bytes) in pieces(events) {
             replica.newest_ticket = self.output.newest_ticket() + 1;

@@ -13,10 +13,9 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_state::ids::{DocumentKey, Hash32};
 
+use crate::device::timing::PUSH_DELAY;
 use crate::device::{Pace, expires};
 
-/// How long a document must be quiet before it is probed: longer than any device suppresses pushes.
-const DELAY: Duration = Duration::from_millis(2100);
 /// Maximum number of probes per link and round. Each costs the device a disk write, and its echo uses one of the
 /// device's 100 pushes a second.
 const PROBES_PER_ROUND_MAX: usize = 20;
@@ -152,17 +151,17 @@ impl Probes {
         };
         self.has_skipped |= self.changed.expire(age, now);
         self.followed_up.expire(age, now);
-        let requested = self.requested.older_than(DELAY, now).take(limit);
+        let requested = self.requested.older_than(PUSH_DELAY, now).take(limit);
         let mut due: BTreeSet<DocumentKey> = requested.cloned().collect();
         // Newest first, so that a live write doesn't wait for the tail of a backlog.
-        let changed: Vec<_> = self.changed.older_than(DELAY, now).collect();
-        let changed = changed.into_iter().rev().chain(self.followed_up.older_than(DELAY, now));
+        let changed: Vec<_> = self.changed.older_than(PUSH_DELAY, now).collect();
+        let changed = changed.into_iter().rev().chain(self.followed_up.older_than(PUSH_DELAY, now));
         due.extend(changed.take(limit - due.len()).cloned());
         for document in &due {
             self.requested.remove(document);
             self.followed_up.remove(document);
             // A probe this soon after a change could miss a suppressed write.
-            if self.changed.added.get(document).is_some_and(|added| *added + DELAY <= now) {
+            if self.changed.added.get(document).is_some_and(|added| *added + PUSH_DELAY <= now) {
                 self.changed.remove(document);
                 self.followed_up.add(document, now);
             }
@@ -191,8 +190,8 @@ mod tests {
         let (mut probes, start) = (Probes::default(), Instant::now());
         probes.changed.add(&key(1), start);
         probes.changed.add(&key(1), start + SECOND);
-        assert_eq!(probes.take_due(start + DELAY, Pace::UNLIMITED), []);
-        assert_eq!(probes.take_due(start + SECOND + DELAY, Pace::UNLIMITED), [key(1)]);
+        assert_eq!(probes.take_due(start + PUSH_DELAY, Pace::UNLIMITED), []);
+        assert_eq!(probes.take_due(start + SECOND + PUSH_DELAY, Pace::UNLIMITED), [key(1)]);
         assert_eq!(probes.take_due(start + SECOND * 5, Pace::UNLIMITED), []);
         assert_eq!(probes.take_due(start + SECOND * 6, Pace::UNLIMITED), [key(1)]);
         assert_eq!(probes.take_due(start + SECOND * 9, Pace::UNLIMITED), []);

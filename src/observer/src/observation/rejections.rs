@@ -77,7 +77,7 @@ impl<J: Journal> Observation<J> {
         now: Instant,
     ) {
         self.metrics.documents_unanswered.inc();
-        self.gaps().record(reason, Some(document.as_str()), self.links.device_of(link), detail);
+        self.gaps().record(reason, Some(document.as_str()), self.links.key_of(link), detail);
         let Some(state) = self.links.get_mut(link) else { return };
         if state.rejected.hold(document, now) {
             tracing::error!(
@@ -146,7 +146,7 @@ impl<J: Journal> Observation<J> {
         replica: &Replica,
         events: &[NewEvent],
     ) -> bool {
-        let (gaps, key, sender) = (self.gaps(), document.as_str(), self.links.device_of(link));
+        let (gaps, key, sender) = (self.gaps(), document.as_str(), self.links.key_of(link));
         let was_too_deep = gaps.has(GapReason::NestingTooDeep, key);
         let is_too_deep = !replica.is_deleted()
             && (was_too_deep
@@ -192,7 +192,7 @@ impl<J: Journal> Observation<J> {
         document: Option<&str>,
         detail: &str,
     ) {
-        if self.gaps().record(reason, document, self.links.device_of(link), detail) {
+        if self.gaps().record(reason, document, self.links.key_of(link), detail) {
             tracing::warn!(
                 org = %self.store.org, app = %self.store.app, document, link, reason = reason.name(), detail,
                 "skipped a device's input; the formation is incomplete"
@@ -203,7 +203,7 @@ impl<J: Journal> Observation<J> {
     /// Records or clears the gap of a device that has stopped pushing its writes.
     pub(crate) fn record_pushing(&self, link: LinkId, is_pushing: bool) {
         if is_pushing {
-            self.gaps().clear(GapReason::DeviceNotPushing, self.links.device_of(link));
+            self.gaps().clear(GapReason::DeviceNotPushing, self.links.key_of(link));
         } else {
             let detail = "the device responds to requests, but doesn't push or list its documents";
             self.record_gap(GapReason::DeviceNotPushing, link, None, detail);

@@ -85,6 +85,21 @@ impl<J: Journal> Store<J> {
         Ok(notes.dismissed.iter().any(|dismissed| dismissed == heads))
     }
 
+    /// Whether these heads were an alternative to the current version until their holders had been absent for too long.
+    pub(super) fn is_unrefuted(
+        &self,
+        document: &DocumentKey,
+        replica: &Replica,
+        heads: &[Hash32],
+    ) -> Result<bool, ReadError> {
+        let notes = query::document_notes(&*self.journal.view(), (&self.org, &self.app), document)?;
+        Ok(notes.unrefuted.is_some_and(|(current, versions)| {
+            current == event::sorted(&replica.heads())
+                && versions.iter().any(|one| one == heads)
+                && notes.dismissed.iter().all(|one| one != heads)
+        }))
+    }
+
     /// Whether a deletion at this Unix time in ms is no later than one that has been forgotten. A device that still
     /// resends its tombstone would otherwise push a newer deletion out, whose tombstone it resends too.
     pub(super) fn may_have_forgotten(&self, deleted_at: u64) -> Result<bool, ReadError> {

@@ -19,6 +19,7 @@ use super::harness::{device, stored_json};
 use crate::document_message::{DocumentMessage, split_frame};
 use crate::journal::Journal;
 use crate::metrics::Metrics;
+use crate::observation::EXISTENCE_GUARD;
 use crate::observation::Observation;
 
 const LINK: u64 = 1;
@@ -134,10 +135,13 @@ fn replayed_captures_produce_the_recorded_heads_and_documents() {
             for received in split_frame(frame, false, &metrics) {
                 stock.take(&received);
                 observation.take(LINK, received, Instant::now()).unwrap();
+                for (device, document) in observation.postponed_deletions() {
+                    observation.confirm_suspect(device, document, Instant::now()).unwrap();
+                }
                 commit(&mut observation, &journal, &org);
                 for reply in observation.output.take_replies() {
                     let message = Message::decode(&reply.payload).unwrap();
-                    assert!(message.changes.is_empty());
+                    assert!(message.changes.iter().eq([EXISTENCE_GUARD]));
                     ours.entry(reply.document.to_string()).or_default().push(message);
                 }
             }

@@ -191,6 +191,21 @@ impl FakeJournal {
             Arc::make_mut(rows).insert(key, codec::encode(&Document { last_modified, ..head }));
         }
     }
+
+    /// Records that a device has been connected.
+    pub(super) fn add_peer(&self, key: PublicKey) {
+        let peer = Peer {
+            peer_id: key.to_string(),
+            addresses: Vec::new(),
+            last_seen: unix_ms(),
+            dialect: None,
+            documents_behind: None,
+            link: None,
+            uncertified: None,
+        };
+        let row = (Space::Peer, keys::peer(&org(), &app(), &peer.peer_id));
+        Arc::make_mut(&mut self.stored.lock().unwrap().rows.0).insert(row, codec::encode(&peer));
+    }
 }
 
 impl Stored {

@@ -11,10 +11,10 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::json;
 use peat_gateway_mesh::tombstone::{Direction, Tombstone};
 use peat_gateway_state::command::{
-    AppendChanges, ChangeDocument, DocumentBatch, EventBody, Extension, RowForm, SequencedEvent,
-    SetHistoryRetention, SetPolicies,
+    AppendChanges, ChangeDocument, ChangePresence, DocumentBatch, EventBody, Extension,
+    PresenceChange, RowForm, SequencedEvent, SetHistoryRetention, SetPolicies,
 };
-use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::ids::{Hash32, PublicKey};
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
     CollectionPolicy, DocumentAction, EVENTS_KEPT, EventKind, HistoryRetention,
@@ -29,8 +29,10 @@ use crate::device::{Pace, Sample};
 use crate::document::replica::{Aging, Replica};
 use crate::document::stored::StoredDocument;
 use crate::document_message::DocumentMessage;
+use crate::gaps::{Gaps, Guard};
 use crate::journal::proposer::Proposer;
 use crate::journal::{Journal, compaction, retention};
+use crate::link::peers::Peers;
 use crate::metrics::Metrics;
 use crate::observation::Observation;
 use crate::observation::versions::{DECISION_DELAY, Transport};
@@ -44,6 +46,10 @@ const MESSAGES_MAX: usize = 100;
 pub(super) struct Device {
     pub document: Option<Automerge>,
     pub link: Option<LinkId>,
+    /// The number of its key.
+    key: u8,
+    /// A copy of its disk.
+    image: (Option<Automerge>, Option<Tombstone>),
     sync: State,
     /// The newest one, which it resends on every connection.
     tombstone: Option<Tombstone>,
@@ -60,6 +66,7 @@ pub(super) struct Fleet {
     transport: Transport,
     journal: FakeJournal,
     observation: Observation<FakeJournal>,
+    gaps: (Gaps, Guard),
     now: Instant,
     /// Numbers links, actors and tombstones.
     counter: u64,
@@ -72,22 +79,26 @@ fn proposer(journal: &FakeJournal) -> Proposer<FakeJournal> {
     Proposer { org: org(), journal: journal.clone(), metrics }
 }
 
-fn observe(journal: &FakeJournal, aging: Aging) -> Observation<FakeJournal> {
-    let mut observation =
-        Observation::new(org(), app(), journal.clone(), proposer(journal).metrics);
+fn observe(journal: &FakeJournal, aging: Aging) -> (Observation<FakeJournal>, (Gaps, Guard)) {
+    let metrics = proposer(journal).metrics;
+    let gaps = (metrics.gaps.clone(), metrics.gaps.track(&org(), &app()));
+    let mut observation = Observation::new(org(), app(), journal.clone(), metrics);
     observation.store.aging = aging;
+    observation.read_identities().unwrap();
     observation.read_policies().unwrap();
-    observation
+    (observation, gaps)
 }
 
 impl Fleet {
     /// Creates devices that are all offline.
     pub(super) fn new(devices: usize, transport: Transport, aging: Aging) -> Self {
         let journal = FakeJournal::new();
+        let (observation, gaps) = observe(&journal, aging);
         Self {
-            devices: (0..devices).map(|_| Device::default()).collect(),
+            devices: (0..devices as u8).map(|key| Device { key, ..Device::default() }).collect(),
             transport,
-            observation: observe(&journal, aging),
+            observation,
+            gaps,
             journal,
             now: Instant::now(),
             counter: 0,
@@ -98,12 +109,55 @@ impl Fleet {
     pub(super) fn connect(&mut self, at: usize) {
         self.disconnect(at);
         self.counter += 1;
-        self.observation.connect(self.counter, device(at as u8));
+        self.observation.connect(self.counter, device(self.devices[at].key));
         self.devices[at].link = Some(self.counter);
         if let Some(tombstone) = &self.devices[at].tombstone {
             self.report_tombstone(at, tombstone.encode().unwrap());
         }
         self.report(at, true);
+        self.confirm_deletions();
+    }
+
+    /// Answers the lists that show whether a device has a document along with its tombstone.
+    fn confirm_deletions(&mut self) {
+        for (key, document) in self.observation.postponed_deletions() {
+            let is_asked = |one: &Device| device(one.key) == key && one.link.is_some();
+            match self.devices.iter().position(is_asked) {
+                Some(at) if self.devices[at].document.is_some() => self.report(at, true),
+                Some(_) => self.observation.confirm_suspect(key, document, self.now).unwrap(),
+                None => {}
+            }
+            self.commit();
+        }
+    }
+
+    /// Gives a device a new key, and links it to the previous one.
+    pub(super) fn change_key(&mut self, at: usize, change: fn(PublicKey) -> PresenceChange) {
+        self.disconnect(at);
+        let unused = self.devices.iter().map(|one| one.key).max().unwrap() + 1;
+        let (old, new) =
+            (device(std::mem::replace(&mut self.devices[at].key, unused)), device(unused));
+        [old, new].into_iter().for_each(|key| self.journal.add_peer(key));
+        let command = ChangePresence::new((org(), app()), Some(new), vec![change(old)]);
+        self.operate(Extension::ChangePresence(command));
+    }
+
+    /// Replaces a device with one that has no documents.
+    pub(super) fn replace(&mut self, at: usize) {
+        self.change_key(at, PresenceChange::Replace);
+        self.devices[at] = Device { key: self.devices[at].key, ..Device::default() };
+    }
+
+    pub(super) fn copy_disk(&mut self, at: usize) {
+        let device = &mut self.devices[at];
+        device.image = (device.document.clone(), device.tombstone.clone());
+    }
+
+    /// Stops a device, and puts the copy of its disk back.
+    pub(super) fn restore_disk(&mut self, at: usize) {
+        self.disconnect(at);
+        let device = &mut self.devices[at];
+        (device.document, device.tombstone) = device.image.clone();
     }
 
     pub(super) fn disconnect(&mut self, at: usize) {
@@ -114,7 +168,7 @@ impl Fleet {
 
     /// Starts a new leader, to which no device is connected yet.
     pub(super) fn fail_over(&mut self) {
-        self.observation = observe(&self.journal, self.observation.store.aging);
+        (self.observation, self.gaps) = observe(&self.journal, self.observation.store.aging);
         self.devices.iter_mut().for_each(|device| device.link = None);
     }
 
@@ -180,6 +234,7 @@ impl Fleet {
         if device.tombstone.as_ref().is_none_or(|own| own.lamport < tombstone.lamport) {
             (device.document, device.tombstone) = (None, Some(tombstone));
             self.report_tombstone(at, payload);
+            self.confirm_deletions();
         }
     }
 
@@ -211,6 +266,7 @@ impl Fleet {
 
     fn operate(&mut self, command: Extension) {
         assert_eq!(self.journal.apply(command.into()), Outcome::Done);
+        self.observation.read_identities().unwrap();
         self.observation.read_policies().unwrap();
         self.pass(Duration::ZERO);
     }
@@ -400,6 +456,13 @@ impl Fleet {
         Replica::load(Some(self.stored()), Some(Aging::default())).unwrap().heads()
     }
 
+    /// Whether the formation has a gap that names the document, after the time that it takes to report one.
+    pub(super) fn is_reported(&mut self) -> bool {
+        (0..2).for_each(|_| self.pass(DECISION_DELAY));
+        let gaps = self.gaps.0.report(&Peers::default()).remove(0).gaps;
+        gaps.iter().any(|gap| gap.document.as_deref() == Some(KEY))
+    }
+
     pub(super) fn is_diverged(&self) -> bool {
         !self.stored().versions.alternatives.is_empty()
     }
@@ -448,14 +511,15 @@ impl Fleet {
 
     /// Whether a value appears in the patches or versions of any event.
     pub(super) fn was_delivered(&self, value: &str) -> bool {
+        self.first_event(value).is_some()
+    }
+
+    /// Returns the number of the first such event.
+    pub(super) fn first_event(&self, value: &str) -> Option<usize> {
         let quoted = format!("\"{value}\"");
-        if self.summaries().iter().any(|summary| summary.to_string().contains(&quoted)) {
-            return true;
-        }
-        let stored = self.journal.stored.lock().unwrap();
-        stored
-            .events
-            .iter()
-            .any(|event| String::from_utf8_lossy(&event.2.patches).contains(&quoted))
+        self.journal.stored.lock().unwrap().events.iter().position(|(_, _, event)| {
+            matches!(&event.body, EventBody::Versions { summary, .. } if summary.contains(&quoted))
+                || String::from_utf8_lossy(&event.patches).contains(&quoted)
+        })
     }
 }

@@ -23,6 +23,7 @@ use crate::document::replica::Aging;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::metrics::Metrics;
+use crate::observation::EXISTENCE_GUARD;
 use crate::observation::{Observation, UNKNOWN_CHANGE};
 use crate::reply::SyncReply;
 
@@ -250,7 +251,7 @@ impl World {
 
     /// Checks that a reply relays nothing: it mentions only changes that the device had.
     fn check_reply(&self, node: usize, message: &Message) {
-        assert!(message.changes.is_empty(), "a reply carried changes");
+        assert!(message.changes.iter().eq([EXISTENCE_GUARD]), "a reply carried changes");
         assert!(message.flags.is_none(), "a reply carried flags");
         let node = &self.nodes[node];
         let has = |hash: &ChangeHash| {

@@ -6,7 +6,7 @@ use automerge::{ActorId, AutoCommit, ObjType, ROOT};
 use serde_json::json;
 
 use super::fleet::Fleet;
-use super::harness::{Harness, LINK, app, device, key, org, stored_json, written};
+use super::harness::{Harness, LINK, app, device, everything, key, org, stored_json, written};
 use crate::document::replica::{Aging, Replica};
 use crate::journal::Journal as _;
 use crate::observation::versions::Transport;
@@ -51,8 +51,10 @@ async fn a_document_with_a_reused_actor_id_is_the_same_after_it_is_loaded_again(
     original.put(ROOT, "lost", 2).unwrap();
     restored.put(ROOT, "found", 3).unwrap();
     let mut harness = Harness::new();
-    for document in [&mut original, &mut restored] {
-        harness.push("cells:a", document.document());
+    // The branches are merged only if they come from different devices.
+    harness.observation.connect(LINK + 1, device(2));
+    for (link, document) in [(LINK, &mut original), (LINK + 1, &mut restored)] {
+        harness.send_message(link, "cells:a", everything(document.document()));
         harness.submit().await;
         harness.settled().await;
     }

@@ -10,6 +10,7 @@
 //! The guards cover all other times with a fingerprint. If the clock is among those, the device responds with bounds
 //! that reveal it, and sends no documents. Silence therefore never means that the request missed the clock.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 use std::time::Instant;
 
@@ -63,6 +64,15 @@ pub(super) enum Summary<'r> {
     Ranges { second: u64, ranges: Vec<(Range<u64>, Option<Fingerprint>)> },
     /// Its timestamps aren't the current time, so ranges of IDs can't be addressed.
     Unusable,
+}
+
+impl Summary<'_> {
+    /// Returns a hash of the fingerprints, which changes with the device's keys; `None` if there are none.
+    pub(super) fn digest(&self) -> Option<u64> {
+        let Self::Ranges { ranges, .. } = self else { return None };
+        let fingerprints: Option<Vec<_>> = ranges.iter().map(|(_, one)| *one).collect();
+        Some(BuildHasherDefault::<DefaultHasher>::default().hash_one(fingerprints?))
+    }
 }
 
 /// Returns the request to which a device responds with a [`Summary`], even if its circuit breaker is open.

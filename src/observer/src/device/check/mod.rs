@@ -7,7 +7,8 @@
 //!
 //! Fingerprints find new documents for a few bytes each. Nothing compares versions, so finding missed updates takes a
 //! list of every stored document. A check has one request in flight at a time, and resumes after a reconnect. A device
-//! on a local network, or one that doesn't support ranges, is asked for the whole list instead.
+//! on a local network, or one that doesn't support ranges, is asked for the whole list instead. A check of keys only ends
+//! before the pages.
 
 mod index;
 mod inventory;
@@ -104,6 +105,17 @@ pub(super) enum Outcome {
     Unsupported,
 }
 
+/// The progress of a check that only finds out which documents the device has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum KeysOnly {
+    /// It waits for the summary, and has the digest of the previous one.
+    Started(Option<u64>),
+    /// The summary equals the previous one.
+    Unchanged,
+    /// It is another, and has this digest.
+    Changed(Option<u64>),
+}
+
 /// The progress of one check.
 pub(super) struct Check {
     inventory: Inventory,
@@ -112,6 +124,7 @@ pub(super) struct Check {
     request: Option<(Request, Instant)>,
     /// Whether the check covers all documents, instead of only those given to [`Check::refetch`].
     pub(super) is_full: bool,
+    pub(super) keys_only: Option<KeysOnly>,
     /// Whether a partial check must find out if the device still has its documents.
     is_in_doubt: bool,
     /// Whether the device's IDs have been compared since the check began or was restarted.
@@ -132,6 +145,7 @@ impl Check {
             addressing: Addressing::Unknown,
             request: None,
             is_full: false,
+            keys_only: None,
             is_in_doubt: false,
             has_summary: false,
             has_compared: false,
@@ -146,6 +160,16 @@ impl Check {
         self.inventory.replace_all(Status::Current, Status::Stale);
         (self.is_full, self.has_summary, self.request) = (true, false, None);
         (self.addressing, self.misses) = (Addressing::Unknown, 0);
+    }
+
+    /// Makes a new check one that fetches nothing, unless the device can only be asked for its whole list.
+    pub(super) fn start_keys_only(&mut self, digest: Option<u64>) {
+        self.restart();
+        self.keys_only = Some(KeysOnly::Started(digest));
+    }
+
+    pub(super) fn is_keys_only(&self) -> bool {
+        self.keys_only.is_some()
     }
 
     /// Makes the next request one for the whole list, which has at least `documents_min` entries.
@@ -204,6 +228,9 @@ impl Check {
     /// Returns how many documents the gateway lacks or has in an old version. The parts that the check hasn't reached
     /// are estimated from the others.
     pub(super) fn outstanding(&self) -> u64 {
+        if self.is_keys_only() {
+            return 0;
+        }
         let unchecked = self.inventory.count(&BACKGROUND) as u64;
         let updated =
             (unchecked * self.sampled.1.saturating_sub(STRAY_UPDATES_MAX)) / self.sampled.0.max(1);
@@ -246,8 +273,9 @@ impl Check {
 
     /// Whether the device has reported every document since the check began.
     pub(super) fn is_finished(&self) -> bool {
+        let wanted = self.inventory.count(&FOREGROUND) + self.inventory.count(&BACKGROUND);
         self.request.is_none()
-            && self.inventory.count(&FOREGROUND) + self.inventory.count(&BACKGROUND) == 0
+            && (wanted == 0 || self.is_keys_only())
             && (!self.is_full || self.is_surveyed())
     }
 
@@ -267,7 +295,7 @@ impl Check {
         limits: Limits,
         now: Instant,
     ) -> Option<(Frame, bool, u64)> {
-        let is_urgent = self.inventory.count(&FOREGROUND) > 0;
+        let is_urgent = self.inventory.count(&FOREGROUND) > 0 && !self.is_keys_only();
         let wanted = self.inventory.count(if is_urgent { &FOREGROUND } else { &BACKGROUND });
         let is_mostly_wanted = self.is_surveyed() && 2 * wanted >= self.inventory.len();
         if limits.page_bytes.is_none() && is_mostly_wanted {
@@ -281,7 +309,8 @@ impl Check {
                 || self.has_compared && self.inventory.count(&[Status::Stale]) > 0);
         let mut statuses =
             FOREGROUND.into_iter().chain(BACKGROUND.into_iter().filter(|_| may_check));
-        let status = statuses.find(|status| self.inventory.count(&[*status]) > 0);
+        let status =
+            statuses.find(|status| self.inventory.count(&[*status]) > 0 && !self.is_keys_only());
         let is_comparing = !self.survey.is_finished() && status.is_none();
         let (frame, request, is_background, bytes) = match (&self.addressing, index) {
             (Addressing::WholeList(_), _) if !is_urgent && !limits.may_use_background => {

@@ -9,7 +9,7 @@ use peat_gateway_mesh::negentropy::{POSITIONS, fingerprint, position};
 use super::inventory::Status;
 use super::messages::{self, Aim, Clock, Response, Summary};
 use super::survey::Counts;
-use super::{Addressing, Check, Index, MANY_DOCUMENTS, Outcome, Request};
+use super::{Addressing, Check, Index, KeysOnly, MANY_DOCUMENTS, Outcome, Request};
 
 /// With fewer stored documents than this, a whole list repeats too little to be worth a comparison.
 const WHOLE_LIST_REPEATS_MAX: usize = 200;
@@ -21,7 +21,7 @@ impl Check {
     pub(in crate::device) fn ignores_index(&self, response: &Response, is_unlimited: bool) -> bool {
         match (&self.request, messages::summary(response)) {
             (Some((Request::Summary, _)), Some(Summary::Ids(ids))) => {
-                ids.is_empty() || is_unlimited || !self.is_full
+                ids.is_empty() || is_unlimited || !self.is_full || self.is_keys_only()
             }
             (Some((Request::Summary, _)), Some(Summary::Ranges { .. })) => {
                 !self.is_full && !self.is_in_doubt
@@ -79,6 +79,17 @@ impl Check {
         let guess = index.len().max(WHOLE_LIST_REPEATS_MAX) as u64;
         let (mut differing, mut equal) = (Vec::new(), Vec::new());
         let mut has_vanished = false;
+        if let Some(keys_only) = &mut self.keys_only {
+            let digest = summary.digest();
+            if digest.is_some() && *keys_only == KeysOnly::Started(digest) {
+                (*keys_only, self.has_summary) = (KeysOnly::Unchanged, true);
+                return false;
+            }
+            // The keys may change between two summaries of one check.
+            let is_first = matches!(keys_only, KeysOnly::Started(_));
+            *keys_only = KeysOnly::Changed(digest.filter(|_| is_first));
+        }
+        let is_unlimited = is_unlimited && !self.is_keys_only();
         match summary {
             Summary::Unusable => self.use_whole_list(1),
             Summary::Ids(ids) => {

@@ -81,7 +81,12 @@ impl<J: Journal> Observation<J> {
             None => Duration::ZERO,
         });
         let delay = if self.devices.has_vanished() { Some(Duration::ZERO) } else { delay };
-        delay.map(|delay| Instant::now() + delay).into_iter().chain(self.undecided.due()).min()
+        delay
+            .map(|delay| Instant::now() + delay)
+            .into_iter()
+            .chain(self.undecided.due())
+            .chain(self.stale.due())
+            .min()
     }
 
     /// Does a bounded part of the work that is due.
@@ -104,6 +109,7 @@ impl<J: Journal> Observation<J> {
                 self.review_document(&document, (now, now_ms))?;
             }
         }
+        self.report_stale(now);
         Ok(())
     }
 
@@ -194,6 +200,7 @@ impl<J: Journal> Observation<J> {
         replica.record_images(false);
         self.remove(document, &mut replica, DeletionReason::Erased);
         self.reviews.finish_request(document);
+        self.stale.record(document, &replica, now);
         self.replicas.put(document.clone(), replica, self.output.committed());
         Ok(())
     }

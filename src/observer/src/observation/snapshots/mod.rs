@@ -4,10 +4,12 @@ mod deferred;
 
 use std::time::Instant;
 
+use automerge::ChangeHash;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
 use super::Observation;
+use super::links::LinkState;
 use super::versions::{Origin, Transport, VersionError, Waited};
 use crate::document::chunks;
 use crate::document::replica::Replica;
@@ -53,7 +55,7 @@ impl<J: Journal> Observation<J> {
         let Some((link, document, version)) = self.undecided.take_due(now) else {
             return Ok(false);
         };
-        let Some(device) = self.links.device_of(link) else { return Ok(true) };
+        let Some(&LinkState { peer, device, .. }) = self.links.get(link) else { return Ok(true) };
         let waited = Some(Waited { is_live: version.is_live, is_outdated: version.is_outdated });
         let origin = Origin {
             link,
@@ -69,48 +71,42 @@ impl<J: Journal> Observation<J> {
             })?;
         }
         let pending = self.pending(link, &document, now);
-        self.devices.record_pending((device, link), &document, pending, now);
+        self.devices.record_pending((peer, link), &document, pending, now);
         self.release_if_closed(link);
         Ok(true)
     }
 
-    /// Whether a message repeats the version of its link that is waiting. Any other version ends that wait.
+    /// Whether these sorted heads repeat the version of a link that is waiting. Any other version ends that wait.
     pub(super) fn repeats_doubt(
         &mut self,
         link: LinkId,
         document: &DocumentKey,
-        message: &DocumentMessage,
+        heads: &[ChangeHash],
     ) -> bool {
         let Some(version) = self.undecided.get(link, document) else { return false };
-        let heads = match message {
-            DocumentMessage::Snapshot { payload, .. } => chunks::heads(payload),
-            DocumentMessage::Sync { payload, .. } => chunks::announced_heads(payload),
-            _ => None,
-        };
-        let is_repeated = heads.is_some_and(|mut heads| {
-            heads.sort_unstable();
-            heads == version.heads
-        });
+        let is_repeated = heads == version.heads;
         if !is_repeated {
             self.undecided.remove(link, document);
         }
         is_repeated
     }
 
-    /// Whether a snapshot is the current version of a document that isn't diverged. Only its heads are read.
+    /// Whether a snapshot with these heads is the current version of a document that isn't diverged.
     pub(super) fn is_current(
         &self,
         document: &DocumentKey,
-        saved: &[u8],
+        heads: &[ChangeHash],
     ) -> Result<bool, ReadError> {
-        let Some(heads) = chunks::heads(saved) else { return Ok(false) };
+        if heads.is_empty() {
+            return Ok(false);
+        }
         let has_heads = |replica: &Replica| {
             !replica.is_diverged() && heads.iter().all(|head| replica.holds(head))
         };
         if let Some(is_current) = self.replicas.peek(document, has_heads) {
             return Ok(is_current);
         }
-        self.store.is_current(document, &heads)
+        self.store.is_current(document, heads)
     }
 
     pub(super) fn process_snapshot(

@@ -4,7 +4,7 @@
 //!  device: heads, have, changes ───────► Exchange::reply ───► heads  ⊆ announced by the device and known here
 //!                                            ▲                need   ⊆ announced or depended on by the device
 //!                                            │                have   = Bloom filter of the gateway's changes
-//!                                         Replica             changes: always empty
+//!                                         Replica             changes: only the existence guard
 //! ```
 //!
 //! Replies differ from standard Automerge replies in three ways, so that the gateway relays nothing and only
@@ -37,13 +37,14 @@ use automerge::{Change, ChangeHash};
 
 use super::orphan_budget::{OrphanBudget, Reservation};
 use super::search::Search;
+use crate::device::timing::POLL_INTERVAL;
 use crate::document::graph;
 use crate::document::replica::Replica;
 
 /// After this many consecutive replies without progress, the next reply makes the device restart the sync.
 const STALLED_REPLIES_BEFORE_RESET: u32 = 2;
 /// How long the document isn't requested on this link if restarting the sync made no progress either.
-pub(crate) const REQUEST_RETRY_DELAY: Duration = Duration::from_secs(5);
+pub(crate) const REQUEST_RETRY_DELAY: Duration = POLL_INTERVAL;
 /// Minimum time between two confirmations of the same offer. Some devices store a document on each
 /// confirmation and offer whatever they store, which would cause a busy loop. Others offer everything every
 /// five seconds and drop a peer after five offers without a reply, so the interval must be shorter than that.
@@ -51,12 +52,12 @@ const CONFIRMATION_INTERVAL_MIN: Duration = Duration::from_millis(1500);
 /// The interval grows by this many round trips, because the offer that a confirmation causes takes one to arrive.
 const CONFIRMATION_ROUND_TRIPS: u32 = 4;
 /// The longest that the interval gets.
-const CONFIRMATION_INTERVAL_MAX: Duration = Duration::from_secs(15);
+const CONFIRMATION_INTERVAL_MAX: Duration = POLL_INTERVAL.saturating_mul(3);
 
-/// Bytes that aren't an Automerge chunk, sent in a probe's list of changes. Devices store an empty document for any
-/// valid sync message with an unknown key, which would undo a silent deletion or an expiry. Automerge skips an invalid
+/// Bytes that aren't an Automerge chunk, sent as the changes of every message. Devices store an empty document for any
+/// valid sync message with an unknown key, and any reply may cross a silent deletion or an expiry. Automerge skips an invalid
 /// chunk if the document has content and returns an error if it is empty, so the device then stores nothing.
-const EXISTENCE_GUARD: &[u8] = b"probe";
+pub(crate) const EXISTENCE_GUARD: &[u8] = b"probe";
 
 /// The change at which a parking message claims to have last synced. No document contains it.
 pub(crate) const UNKNOWN_CHANGE: ChangeHash = ChangeHash([0xff; 32]);
@@ -233,8 +234,7 @@ impl Exchange {
 
     /// Returns a message to which a device responds with only its heads, and only if it has the document.
     pub(crate) fn probe() -> Message {
-        let changes = ChunkList::from(EXISTENCE_GUARD.to_vec());
-        Message { changes, ..parking(Vec::new()) }
+        parking(Vec::new())
     }
 
     /// Returns the reply, or `None` if the device needs no confirmation or it is too early to request again.
@@ -436,7 +436,7 @@ fn message(heads: Vec<ChangeHash>, need: Vec<ChangeHash>, have: Vec<Have>) -> Me
         heads,
         need,
         have,
-        changes: ChunkList::empty(),
+        changes: ChunkList::from(EXISTENCE_GUARD.to_vec()),
         flags: None,
         version: MessageVersion::V1,
     }

@@ -16,8 +16,9 @@ use peat_gateway_state::space::ReadError;
 
 use super::Observation;
 use super::rejections::classify;
-use super::versions::{Origin, REORDER_WINDOW, Transport, VersionError};
+use super::versions::{Origin, Transport, VersionError};
 use crate::device::Handling;
+use crate::device::timing::REORDER_WINDOW;
 use crate::document::chunks;
 use crate::document::graph::{self, Node, causal_order};
 use crate::document::replica::{ApplyError, Branch, Replica};
@@ -26,7 +27,7 @@ use crate::reply::{LinkId, SyncReply, Urgency};
 use exchange::Announcement;
 pub(super) use exchange::Exchange;
 #[cfg(test)]
-pub(crate) use exchange::UNKNOWN_CHANGE;
+pub(crate) use exchange::{EXISTENCE_GUARD, UNKNOWN_CHANGE};
 pub(super) use orphan_budget::OrphanBudget;
 pub(super) use table::ExchangeTable;
 
@@ -168,12 +169,18 @@ impl<J: Journal> Observation<J> {
             self.store.recall(document, replica, &nodes, mentioned)?;
         }
         let new_changes = unseen.iter().filter(|hash| !replica.holds(hash)).count();
-        // An unrelated history is buffered until it is complete, because a merge would pick every value
-        // arbitrarily. The changes of a latest-only document are buffered too, and become one snapshot.
+        // An unrelated history or a restored device's is buffered until it is complete, because a merge would pick
+        // every value arbitrarily. The changes of a latest-only document are buffered too, and become one snapshot.
+        let is_fork = !changes.is_empty()
+            && replica.heads().iter().all(|head| {
+                !message.heads.contains(head)
+                    && changes.iter().all(|one| !one.deps().contains(head))
+            })
+            && self.is_only_holder(origin, replica);
         let is_buffered = |change: &mut Change| {
             let is_other_root = change.deps().is_empty() && !replica.is_new();
             !replica.holds(&change.hash())
-                && (is_other_root || origin.transport == Transport::Snapshot)
+                && (is_other_root || is_fork || origin.transport == Transport::Snapshot)
         };
         exchange.keep_orphans(changes.extract_if(.., is_buffered).collect());
         let (ready, orphans) = causal_order(changes, |hash| replica.holds(hash));

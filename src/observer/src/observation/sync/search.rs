@@ -9,11 +9,13 @@ use std::time::{Duration, Instant};
 
 use automerge::ChangeHash;
 
+use crate::device::timing::{IDLE_TIMEOUT, PUSH_COOLDOWN};
+
 /// How long after a guess any reset message counts as its rejection. Until then, one with new heads may be a write
 /// that crossed the request.
-const GUESS_TIMEOUT: Duration = Duration::from_secs(2);
+const GUESS_TIMEOUT: Duration = PUSH_COOLDOWN;
 /// Minimum time between two requests for a whole history, which may take long to arrive.
-const HISTORY_RETRY_DELAY: Duration = Duration::from_secs(30);
+const HISTORY_RETRY_DELAY: Duration = IDLE_TIMEOUT;
 /// After this many requests for single ancestors in a trimmed document, the sync restarts, in case a message was lost.
 /// After twice as many, the ancestors are taken to be trimmed ones, and the whole history is requested.
 const ANCESTOR_REQUESTS_BEFORE_RESTART: u32 = 4;

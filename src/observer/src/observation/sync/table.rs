@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use peat_gateway_state::ids::DocumentKey;
 
 use super::exchange::Exchange;
+use crate::device::timing::SPREAD_TIME;
 use crate::memory::{Charge, MemoryBudget, Usage};
 
 /// Maximum number of exchanges per link. At the limit, all are cleared.
@@ -17,7 +18,7 @@ const EXCHANGES_MAX: usize = 200_000;
 const EXCHANGE_BYTES: usize = 384;
 /// How long an exchange is kept after its last use, however short memory is. Devices that poll do so every five
 /// seconds, and would otherwise get a confirmation each time.
-const RETENTION_MIN: Duration = Duration::from_secs(10);
+const RETENTION_MIN: Duration = SPREAD_TIME;
 
 /// A link's exchanges, by document.
 pub(crate) struct ExchangeTable {

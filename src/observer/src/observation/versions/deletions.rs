@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::tombstone::Tombstone;
 use peat_gateway_state::command::{NewEvent, POLICIES_FROM};
@@ -11,11 +12,12 @@ use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 use peat_gateway_state::record::{Deletion, DeletionReason};
 use peat_gateway_state::space::ReadError;
 
-use super::{EXTENSIONS_VERSION, Origin, REORDER_WINDOW, REVIVAL_DELAY, Transport, VersionError};
+use super::{EXTENSIONS_VERSION, Origin, Transport, VersionError, Waited};
 use crate::device::Pending;
+use crate::device::timing::{REORDER_WINDOW, SPREAD_TIME};
 use crate::document::event;
 use crate::document::replica::Replica;
-use crate::document::rule::{Decision, Position, Relation, Report, Role, decide};
+use crate::document::rule::{Decision, Position, Report, Role, Writer, decide};
 use crate::document::version::Version;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
@@ -27,10 +29,18 @@ pub(crate) const TOMBSTONE_CONTENT: &str = "null";
 /// Maximum number of unconfirmed deletions. The documents of further ones stay.
 const UNCONFIRMED_DELETIONS_MAX: usize = 10_000;
 
-/// The live documents whose holder has reported a known or outdated tombstone for them, each with that tombstone.
+/// The live documents whose holder has reported an old tombstone for them, by that device's key.
 ///
 /// A device resends its tombstones even after it has written the document again. Only a list shows which it is.
-pub(crate) type UnconfirmedDeletions = HashMap<(PublicKey, DocumentKey), (Deletion, String)>;
+pub(crate) type UnconfirmedDeletions = HashMap<(PublicKey, DocumentKey), UnconfirmedDeletion>;
+
+/// A tombstone that waits for a list.
+pub(crate) struct UnconfirmedDeletion {
+    payload: Bytes,
+    deleted_by: String,
+    /// Whether the rule is yet to decide on it. Otherwise it is known or outdated.
+    pub(crate) is_postponed: bool,
+}
 
 impl<J: Journal> Observation<J> {
     /// Processes a tombstone, even if its document is on hold: deletion fixes that, and a device announces it only once.
@@ -46,7 +56,7 @@ impl<J: Journal> Observation<J> {
         else {
             return Ok(());
         };
-        let (device, hash) = (state.peer, event::tombstone_hash(payload));
+        let (key, device, hash) = (state.peer, state.device, event::tombstone_hash(payload));
         let is_repeated = !state.probes.record_deleted(document, hash);
         if self.reviews.is_ignored(document) {
             return Ok(());
@@ -66,10 +76,11 @@ impl<J: Journal> Observation<J> {
             let live =
                 |one: &Replica| one.versions.holders.first().copied().filter(|_| !one.is_deleted());
             let stored = || head.as_ref().filter(|head| !head.deleted).and_then(|head| head.holder);
-            this.replicas.peek(document, live).unwrap_or_else(stored)
+            let holder = this.replicas.peek(document, live).unwrap_or_else(stored);
+            holder.map(|key| this.devices.identities.holder(key))
         };
-        let (tombstone, mut pending) =
-            ((Deletion::by_tombstone(hash, deleted_at), deleted_by.clone()), None);
+        let (payload, deleted_by) = (payload.clone(), deleted_by.clone());
+        let mut pending = None;
         if !is_known
             || is_uncommitted
             || head.as_ref().is_some_and(|head| head.divergence.is_some())
@@ -84,10 +95,13 @@ impl<J: Journal> Observation<J> {
             && !is_repeated
             && self.unconfirmed_deletions.len() < UNCONFIRMED_DELETIONS_MAX
         {
-            self.unconfirmed_deletions.insert((device, document.clone()), tombstone);
+            let deletion = UnconfirmedDeletion { payload, deleted_by, is_postponed: false };
+            self.unconfirmed_deletions.entry((key, document.clone())).or_insert(deletion);
+        }
+        if self.unconfirmed_deletions.contains_key(&(key, document.clone())) {
             pending = Some(Pending::Dropped(Some(now + REORDER_WINDOW)));
         }
-        self.devices.record_pending((device, link), document, pending, now);
+        self.devices.record_pending((key, link), document, pending, now);
         Ok(())
     }
 
@@ -129,9 +143,11 @@ impl<J: Journal> Observation<J> {
             let order = (!fields.is_empty())
                 .then(|| replica.fields().compare_with_time(deleted_at, fields))
                 .flatten();
-            let report = self.report(origin, replica, Relation::LateTombstone);
-            match decide(Report { order: order.map(Ordering::reverse), is_source: false, ..report })
-            {
+            let report = self.report(origin, replica, true);
+            // Only a device that had the current version can have deleted that one.
+            let is_write = report.position == Position::Current;
+            let order = order.map(Ordering::reverse);
+            match decide(Report { order, is_write, is_live: false, is_source: false, ..report }) {
                 Decision::Ignore => {
                     return self.move_holder(origin, replica, Position::Superseded, &[]);
                 }
@@ -142,6 +158,9 @@ impl<J: Journal> Observation<J> {
                         (vec![hash], TOMBSTONE_CONTENT.to_owned()),
                         Vec::new(),
                     );
+                }
+                _ if is_write && order.is_none() && self.postpone(origin, payload, &deleted_by) => {
+                    return Ok(());
                 }
                 Decision::Replace | Decision::ReplaceAndDiverge => {}
             }
@@ -161,6 +180,23 @@ impl<J: Journal> Observation<J> {
         Ok(())
     }
 
+    /// Makes a holder's late tombstone wait for a list if it is older than the connection. Returns whether it did.
+    fn postpone(&mut self, origin: Origin<'_>, payload: &[u8], deleted_by: &str) -> bool {
+        let Origin { link, document, waited, .. } = origin;
+        let Some(state) = self.links.get(link) else { return false };
+        let connected_at =
+            unix_ms().saturating_sub(state.connected_at.elapsed().as_millis() as u64);
+        let is_postponed = waited.is_none()
+            && deleted_at(payload) < connected_at
+            && self.unconfirmed_deletions.len() < UNCONFIRMED_DELETIONS_MAX;
+        if is_postponed {
+            let (payload, deleted_by) = (Bytes::copy_from_slice(payload), deleted_by.to_owned());
+            let deletion = UnconfirmedDeletion { payload, deleted_by, is_postponed };
+            self.unconfirmed_deletions.insert((state.peer, document.clone()), deletion);
+        }
+        is_postponed
+    }
+
     /// Records that a device's tombstone is about to become current. Tombstones spread faster than anything else, so
     /// who sends one first says nothing about who writes the document.
     fn learn_deleter(&mut self, origin: Origin<'_>, replica: &Replica, is_live: bool) {
@@ -172,19 +208,30 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Deletes a document whose holder turned out to have only its tombstone.
-    pub(in crate::observation) fn confirm_suspect(
+    pub(crate) fn confirm_suspect(
         &mut self,
-        device: PublicKey,
+        key: PublicKey,
         document: DocumentKey,
         now: Instant,
     ) -> Result<(), ReadError> {
-        let Some((mut deletion, deleted_by)) =
-            self.unconfirmed_deletions.remove(&(device, document.clone()))
+        let Some(UnconfirmedDeletion { payload, deleted_by, is_postponed }) =
+            self.unconfirmed_deletions.remove(&(key, document.clone()))
         else {
             return Ok(());
         };
+        let device = self.devices.identities.holder(key);
         let link = self.links.link_of(&device).unwrap_or(GATEWAY);
+        let mut deletion =
+            Deletion::by_tombstone(event::tombstone_hash(&payload), deleted_at(&payload));
         self.with_replica(link, &document, now, |this, replica| {
+            if is_postponed {
+                let (transport, document) = (Transport::Snapshot, &document);
+                let waited = Some(Waited { is_live: false, is_outdated: false });
+                let origin = Origin { link, device, document, transport, now, waited };
+                return this
+                    .process_tombstone(origin, replica, &payload, deleted_by)
+                    .map(|()| true);
+            }
             let others = this.other_holders(&document, replica, device);
             let is_held = others.iter().any(|holder| this.links.is_connected(holder));
             if !replica.is_deleted()
@@ -304,7 +351,9 @@ impl<J: Journal> Observation<J> {
                 (None, None) => None,
             }
         });
-        let mut report = Report { order, ..self.report(origin, replica, Relation::AfterTombstone) };
+        // Holding a tombstone is no objection to a later write.
+        let mut report =
+            Report { order, writer: Writer::Absent, ..self.report(origin, replica, is_new) };
         let has_tombstone = self.links.tombstone(link, document).is_some();
         if report.role == Role::Writer && has_tombstone && is_new {
             // It wrote the document after it deleted it, whatever time the content has.
@@ -314,6 +363,7 @@ impl<J: Journal> Observation<J> {
             // No device disagrees with the version.
             report.role = Role::Unknown;
         }
+        report.is_held &= report.is_relayed();
         report.is_reset = self.is_reset(origin, report.order.filter(|_| is_new));
         let decision = decide(report);
         if self.waits(origin, replica, &version, (report, decision)) {
@@ -348,7 +398,7 @@ impl<J: Journal> Observation<J> {
         if is_recreated && origin.transport == Transport::Sync {
             return Ok(true);
         }
-        let delay = if is_recreated { REORDER_WINDOW } else { REVIVAL_DELAY };
+        let delay = if is_recreated { REORDER_WINDOW } else { SPREAD_TIME };
         if self.deleted_for(document, replica)? > delay {
             return Ok(true);
         }

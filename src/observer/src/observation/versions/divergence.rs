@@ -143,6 +143,13 @@ impl<J: Journal> Observation<J> {
         Ok(())
     }
 
+    /// Like [`Observation::other_holders`], without the hardware that the reporting device has replaced.
+    pub(super) fn rivals(&self, origin: Origin<'_>, replica: &Replica) -> Vec<PublicKey> {
+        let mut holders = self.other_holders(origin.document, replica, origin.device);
+        holders.retain(|holder| !self.devices.identities.succeeds(origin.device, *holder));
+        holders
+    }
+
     /// Returns the recorded and the connected holders of the current version, without `device`.
     pub(super) fn other_holders(
         &self,
@@ -152,7 +159,7 @@ impl<J: Journal> Observation<J> {
     ) -> Vec<PublicKey> {
         let seen = self
             .device_versions
-            .of_current(document)
+            .at(document, Position::Current)
             .filter(|holder| self.links.is_connected(holder));
         let mut holders = Vec::new();
         let all = replica.versions.holders.iter().copied().chain(seen);

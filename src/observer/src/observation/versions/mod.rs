@@ -11,10 +11,12 @@
 mod deletions;
 mod device_versions;
 mod divergence;
+mod identities;
+mod stale;
 mod undecided;
 mod unrelated;
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use automerge::{Change, ChangeHash};
 use peat_gateway_state::command::DIVERGENCE_FROM;
@@ -30,16 +32,12 @@ use crate::document::version::Version;
 use crate::journal::Journal;
 use crate::reply::LinkId;
 pub(super) use deletions::{TOMBSTONE_CONTENT, UnconfirmedDeletions};
-pub(super) use device_versions::DeviceVersions;
+pub(super) use device_versions::{DeviceVersions, Novelty};
+pub(super) use stale::StaleDocuments;
 #[cfg(test)]
 pub(crate) use undecided::DECISION_DELAY;
 pub(super) use undecided::UndecidedVersions;
 
-/// How long a deleted history stays deleted whatever devices send, because they may not have
-/// received the tombstone yet.
-pub(super) const REVIVAL_DELAY: Duration = Duration::from_secs(10);
-/// How long after a tombstone a frame that was sent before it may still arrive.
-pub(super) const REORDER_WINDOW: Duration = Duration::from_secs(1);
 /// The first cluster version that accepts incremental snapshots and revives deleted documents.
 const EXTENSIONS_VERSION: u16 = 5;
 
@@ -109,6 +107,7 @@ impl<J: Journal> Observation<J> {
         let is_alternative = replica.versions.alternatives.iter().any(|one| one.heads == sorted);
         let position = if is_alternative { Position::Alternative } else { Position::Superseded };
         let is_needed = match replica.is_deleted() {
+            _ if !is_alternative && self.store.is_unrefuted(document, replica, &sorted)? => true,
             true if is_alternative => {
                 replica.versions.holders == [device] || self.may_restore(origin, replica)
             }
@@ -153,8 +152,14 @@ impl<J: Journal> Observation<J> {
         }
         Some(match is_alternative {
             true => {
-                self.other_holders(document, replica, device).is_empty()
-                    && !replica.unverifiable.contains(&event::sorted(heads))
+                let (heads, versions) = (event::sorted(heads), &replica.versions);
+                let mut alternatives = versions.alternatives.iter();
+                // Repeating a report adds no evidence, unless an operator has linked the holders to the device since.
+                let is_repeated = versions.holders.is_empty()
+                    && alternatives.any(|one| one.heads == heads && one.holders.contains(&device));
+                !is_repeated
+                    && self.rivals(origin, replica).is_empty()
+                    && !replica.unverifiable.contains(&heads)
             }
             false => is_holder || is_merge || is_displaced,
         })
@@ -177,7 +182,9 @@ impl<J: Journal> Observation<J> {
             replica.unverifiable.insert(heads);
             return self.diverge(origin, replica, &version);
         }
-        let is_same_history = replica.is_new() || version.roots().all(|root| replica.holds(&root));
+        let is_same_history = replica.is_new()
+            || version.roots().all(|root| replica.holds(&root))
+                && (version.contains(replica) || !self.is_only_holder(origin, replica));
         let is_merged = version.heads().len() > 1 || is_same_history && !version.contains(replica);
         let mut branches = Vec::new();
         for head in version.heads().into_iter().filter(|_| is_merged) {
@@ -200,6 +207,19 @@ impl<J: Journal> Observation<J> {
             Some(_) => Ok(()),
             None => self.report_losers(origin, replica, branches),
         }
+    }
+
+    /// Whether the current version came from the reporting device, and no other is known to have it. If that device
+    /// continues from an earlier state, as after a restore, it has lost the rest, and no merge would ever happen on it.
+    pub(super) fn is_only_holder(&self, origin: Origin<'_>, replica: &Replica) -> bool {
+        let (Origin { device, document, .. }, versions) = (origin, &replica.versions);
+        let was_holder = match versions.holders.first() {
+            Some(holder) => *holder == device,
+            None => versions.alternatives.iter().any(|one| one.holders == [device]),
+        };
+        was_holder
+            && replica.heads().len() == 1
+            && self.other_holders(document, replica, device).is_empty()
     }
 
     /// Sends sinks the branches that lost in a merge: a snapshot alone shows only the winner.
@@ -302,8 +322,11 @@ impl<J: Journal> Observation<J> {
         };
         // A connected writer that never got the version isn't its source.
         let writer = self.evidence(origin, replica).writer;
-        let is_stand_in =
-            writer.is_some_and(|writer| writer != device && !self.links.is_connected(&writer));
+        let is_stand_in = writer.is_some_and(|writer| {
+            writer != device
+                && !self.links.is_connected(&writer)
+                && !self.devices.identities.succeeds(device, writer)
+        });
         self.device_versions.record_write(document, device, gap, is_stand_in);
     }
 
@@ -323,7 +346,7 @@ impl<J: Journal> Observation<J> {
     ) -> Writer {
         let holds = |writer: &PublicKey| {
             replica.versions.holders.contains(writer)
-                || self.device_versions.of_current(document).any(|one| one == *writer)
+                || self.device_versions.at(document, Position::Current).any(|one| one == *writer)
         };
         match writer.filter(holds) {
             Some(writer) if self.links.is_connected(&writer) => Writer::Connected,

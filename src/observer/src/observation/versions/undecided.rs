@@ -10,11 +10,12 @@ use automerge::ChangeHash;
 use bytes::Bytes;
 use peat_gateway_state::ids::DocumentKey;
 
+use crate::device::timing::POLL_INTERVAL;
 use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
 
 /// How long a version waits. That includes a probe of the writer, which is sent after 2 to 3 s.
-pub(crate) const DECISION_DELAY: Duration = Duration::from_secs(5);
+pub(crate) const DECISION_DELAY: Duration = POLL_INTERVAL;
 /// Maximum memory of a formation's waiting versions. Further ones are decided immediately.
 const UNDECIDED_BYTES_MAX: usize = 16 << 20;
 /// Estimated memory of an entry, without its key and its content.
@@ -26,7 +27,7 @@ pub(crate) struct UndecidedVersion {
     pub heads: Vec<ChangeHash>,
     pub saved: Bytes,
     pub is_live: bool,
-    /// See [`crate::document::rule::Report::is_outdated`].
+    /// Whether the writer has written live since the device reported it.
     pub is_outdated: bool,
 }
 

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::command::{DIVERGENCE_FROM, NewEvent};
-use peat_gateway_state::ids::{DocumentKey, PublicKey};
+use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{Alternative, Divergence};
 use peat_gateway_state::space::ReadError;
 
@@ -13,10 +13,11 @@ use super::{Origin, Transport, VersionError, remove_holders};
 use crate::document::event;
 use crate::document::fields::Content;
 use crate::document::replica::Replica;
-use crate::document::rule::{Decision, Gap, Position, Relation, Report, Role, Writer, decide};
+use crate::document::rule::{Decision, Gap, Position, Report, Role, Writer, decide};
 use crate::document::version::Version;
 use crate::journal::Journal;
 use crate::observation::Observation;
+use crate::observation::links::LinkState;
 
 impl<J: Journal> Observation<J> {
     /// Applies the rule to a version with a history that the current version lacks.
@@ -32,19 +33,35 @@ impl<J: Journal> Observation<J> {
         }
         let is_new = self.learn_report(origin, replica, &version)?;
         let fields = self.reviews.version_fields(document);
-        let order = (!fields.is_empty())
+        let by_field = (!fields.is_empty())
             .then(|| version.fields().compare(&replica.fields(), fields))
-            .flatten();
-        let relation = self.relation(document, replica, &version)?;
-        // A write on top of the current version is later than it, even if the writer's clock went back.
-        let order = order.filter(|_| relation != Relation::Successor);
+            .flatten()
+            .filter(|order| order.is_ne());
         let current = replica.state().content_text();
-        let report = Report {
-            order,
-            is_reset: self.is_reset(origin, order.filter(|_| is_new)),
-            has_same_content: current == version.content_text(),
-            ..self.report(origin, replica, relation)
+        let mut report = self.report(origin, replica, is_new);
+        report.is_write = is_new && !version.shares_changes(replica);
+        let is_outdated = origin.waited.is_some_and(|waited| waited.is_outdated)
+            && (report.is_write && report.is_relayed() && report.writer == Writer::Connected);
+        let is_revert = !is_new
+            && report.position == Position::Current
+            && heads.iter().all(|head| !replica.holds(head))
+            && replica.versions.alternatives.iter().all(|one| one.heads != event::sorted(&heads));
+        // A write on top of the current version is later than it, even if the writer's clock went back.
+        report.order = match version.contains(replica) && heads.len() == 1 {
+            true => Some(Ordering::Greater),
+            false => by_field
+                .or_else(|| (current == version.content_text()).then_some(Ordering::Greater)),
         };
+        report.is_reset = self.is_reset(origin, report.order.filter(|_| is_new));
+        if is_outdated || is_revert && self.is_known_older(origin, report) {
+            report.order.get_or_insert(Ordering::Less);
+        }
+        if is_new && version.contains(replica) {
+            // An absent holder's changes are all part of the merge.
+            report.is_held = report.is_held_by_connected;
+        }
+        // Nothing shows whether the device was restored, or has got back a version that an old copy had replaced.
+        report.is_held |= is_revert && !report.is_live;
         let can_diverge = self.store.journal.version() >= DIVERGENCE_FROM;
         let decision = if can_diverge { decide(report) } else { Decision::Replace };
         if self.waits(origin, replica, &version, (report, decision)) {
@@ -52,7 +69,7 @@ impl<J: Journal> Observation<J> {
         }
         match decision {
             Decision::Diverge => self.diverge(origin, replica, &version),
-            Decision::Ignore if report.order == Some(Ordering::Less) => {
+            Decision::Ignore if by_field.is_some() || !is_new => {
                 self.ignore(origin, replica, &version)
             }
             Decision::Ignore => {
@@ -94,33 +111,41 @@ impl<J: Journal> Observation<J> {
     pub(super) fn is_reset(&mut self, origin: Origin<'_>, order: Option<Ordering>) -> bool {
         order == Some(Ordering::Less)
             && self.device_versions.record_regression(origin.document, origin.device)
+            && !origin.waited.is_some_and(|waited| waited.is_outdated)
     }
 
-    /// Returns the inputs to the rule that don't depend on the content.
-    pub(super) fn report(
-        &mut self,
-        origin: Origin<'_>,
-        replica: &Replica,
-        relation: Relation,
-    ) -> Report {
+    /// Whether the writer has gone back to a version that it certainly replaced with a later one.
+    fn is_known_older(&mut self, origin: Origin<'_>, report: Report) -> bool {
+        // After a gap, the successor may itself have been an old copy.
+        let is_ordered = match report.gap {
+            Gap::None => true,
+            Gap::Possible => !report.is_live || report.is_source,
+            Gap::Certain => false,
+        };
+        is_ordered
+            && report.role == Role::Writer
+            && !self.device_versions.may_be_reordered(origin.document, origin.device)
+    }
+
+    /// Returns the inputs to the rule for a write without proof of its order. `is_new` is set if the gateway sees it for
+    /// the first time.
+    pub(super) fn report(&mut self, origin: Origin<'_>, replica: &Replica, is_new: bool) -> Report {
         let Origin { device, document, .. } = origin;
-        let (holders, evidence) =
-            (self.other_holders(document, replica, device), self.evidence(origin, replica));
+        let (holders, evidence) = (self.rivals(origin, replica), self.evidence(origin, replica));
+        let succeeds = |writer| self.devices.identities.succeeds(device, writer);
+        let is_successor = is_new && evidence.writer.is_some_and(succeeds);
         Report {
-            relation,
+            order: None,
+            is_reset: false,
+            is_write: true,
+            is_live: self.is_live(origin),
+            is_source: evidence.is_source,
             position: self.position(origin, replica),
-            role: evidence.role,
+            role: if is_successor { Role::Writer } else { evidence.role },
             writer: self.writer_state(document, replica, evidence.writer),
             gap: evidence.gap,
-            order: None,
-            is_source: evidence.is_source,
-            is_reset: false,
-            is_live: self.is_live(origin),
-            is_outdated: origin.waited.is_some_and(|waited| waited.is_outdated),
-            is_recorded_holder: replica.versions.holders.contains(&device),
+            is_held: !holders.is_empty(),
             is_held_by_connected: holders.iter().any(|holder| self.links.is_connected(holder)),
-            is_held_by_any: !holders.is_empty(),
-            has_same_content: false,
         }
     }
 
@@ -141,7 +166,7 @@ impl<J: Journal> Observation<J> {
         let may_be_lagging = match report.is_reset {
             // A relay that catches up passes on the versions that the gateway missed, which looks the same at first.
             true => self.device_versions.reset_for(document, device, now) < DECISION_DELAY,
-            false => report.role == Role::Relay && !report.is_source,
+            false => report.is_relayed(),
         };
         if !may_wait || !is_diverging || !may_be_lagging {
             return false;
@@ -228,9 +253,7 @@ impl<J: Journal> Observation<J> {
         if next.alternatives.is_empty() {
             return next;
         }
-        if report.is_live
-            && matches!(report.relation, Relation::Unrelated | Relation::AfterTombstone)
-        {
+        if report.is_live && report.is_write {
             // A live write is later than anything that an absent device has reported, or that a relay holds. So is
             // any version of a device that has written nothing during several of them.
             let holders = next.alternatives.iter().flat_map(|one| &one.holders).copied();
@@ -268,9 +291,9 @@ impl<J: Journal> Observation<J> {
         let Origin { document, now, .. } = origin;
         self.links.cancel_recheck(origin.link, document);
         for link in self.undecided.record_current(document, &replica.heads(), is_live_write) {
-            let Some(device) = self.links.device_of(link) else { continue };
+            let Some(&LinkState { peer, device, .. }) = self.links.get(link) else { continue };
             self.device_versions.record_held(document, device);
-            self.devices.record_pending((device, link), document, None, now);
+            self.devices.record_pending((peer, link), document, None, now);
             self.release_if_closed(link);
         }
     }
@@ -310,21 +333,5 @@ impl<J: Journal> Observation<J> {
         };
         self.enqueue(origin.link, origin.document, replica, events);
         Ok(())
-    }
-
-    fn relation(
-        &self,
-        document: &DocumentKey,
-        replica: &Replica,
-        version: &Version,
-    ) -> Result<Relation, ReadError> {
-        let heads = version.heads();
-        let is_new = !self.store.knows(document, replica, &heads)?;
-        Ok(match version.contains(replica) {
-            true if heads.len() == 1 => Relation::Successor,
-            true if is_new => Relation::MergeWithNew,
-            false if is_new && !version.shares_changes(replica) => Relation::Unrelated,
-            _ => Relation::Recombination,
-        })
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Gaps live in the leader's memory. A new leader checks every device, and so finds them again.
 
+mod remedies;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -13,6 +15,7 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 
 use super::link::peers::{ConnectedPeer, Peers};
+use remedies::{STALE, STALE_REMEDY, remedy};
 
 /// Maximum number of gaps per formation and reason. Further ones are found when documents are retried.
 const GAPS_MAX: usize = 10_000;
@@ -57,6 +60,8 @@ struct Tracked {
     /// Whether a connected device probably has updates that it hasn't announced.
     is_checking: bool,
     gaps: BTreeMap<GapReason, BTreeMap<Subject, Entry>>,
+    /// The stale documents, which count as rejected ones. Nothing that clears another gap applies to them.
+    stale: BTreeMap<Subject, Entry>,
 }
 
 /// The document and the device that a gap is about.
@@ -117,6 +122,7 @@ impl Gaps {
             outstanding: 0,
             is_checking: false,
             gaps: BTreeMap::new(),
+            stale: BTreeMap::new(),
         };
         state.formations.insert((org.clone(), app.clone()), tracked);
         Guard { gaps: self.clone(), org: org.clone(), app: Some(app.clone()), id }
@@ -159,7 +165,8 @@ impl Gaps {
     ) -> Vec<FormationCompleteness> {
         let mut state = self.lock();
         let State { formations, held_back, stalls, .. } = &mut *state;
-        let affected = formations.values().filter(|tracked| !tracked.gaps.is_empty()).count();
+        let affected =
+            formations.values().filter(|one| one.gaps.len() + one.stale.len() > 0).count();
         let listed_max = (LISTED_TOTAL / affected.max(1)).clamp(1, LISTED_MAX);
         // A formation that has just been held back is tracked until its task exits.
         let running = formations.iter_mut().filter(|(key, _)| !held_back.contains_key(key));
@@ -168,10 +175,14 @@ impl Gaps {
             tracked.prune(now, &peers);
             let stall = stalls.range((org.clone(), 0)..=(org.clone(), u64::MAX)).next();
             let stall = stall.map(|(_, entry)| (GapReason::JournalFull, &(None, None), entry));
-            let mut gaps_by_reason: BTreeMap<_, _> =
-                tracked.gaps.iter().map(|(reason, gaps)| (*reason, gaps.len() as u64)).collect();
-            gaps_by_reason.extend(stall.map(|(reason, ..)| (reason, 1)));
-            let recorded = tracked.gaps.iter().flat_map(|(reason, gaps)| {
+            let stale = (!tracked.stale.is_empty())
+                .then_some((&GapReason::DocumentRejected, &tracked.stale));
+            let all = tracked.gaps.iter().chain(stale);
+            let mut gaps_by_reason = BTreeMap::from_iter(stall.map(|(reason, ..)| (reason, 1)));
+            for (reason, gaps) in all.clone() {
+                *gaps_by_reason.entry(*reason).or_default() += gaps.len() as u64;
+            }
+            let recorded = all.flat_map(|(reason, gaps)| {
                 gaps.iter().map(|(subject, entry)| (*reason, subject, entry))
             });
             let gaps: Vec<_> =
@@ -290,6 +301,20 @@ impl FormationGaps {
         })
     }
 
+    /// Replaces the stale documents. Each comes with a connected device that holds another version.
+    pub(super) fn record_stale(&self, documents: Vec<(&str, PublicKey)>) {
+        self.update(|tracked| {
+            let mut before = std::mem::take(&mut tracked.stale);
+            for (document, device) in documents.into_iter().take(GAPS_MAX) {
+                let subject = (Some(document.to_owned()), Some(device));
+                let entry = before.remove(&subject);
+                tracked
+                    .stale
+                    .insert(subject, entry.unwrap_or_else(|| Entry::new(STALE, STALE_REMEDY)));
+            }
+        });
+    }
+
     /// Whether a document has a gap for this reason.
     pub(super) fn has(&self, reason: GapReason, document: &str) -> bool {
         self.update(|tracked| {
@@ -363,50 +388,6 @@ impl FormationGaps {
 fn about(document: &str) -> std::ops::RangeInclusive<Subject> {
     let document = Some(document.to_owned());
     (document.clone(), None)..=(document, Some(PublicKey([u8::MAX; 32])))
-}
-
-fn remedy(reason: GapReason) -> &'static str {
-    match reason {
-        GapReason::FormationUnavailable => {
-            "free the formation's UDP port on the leader, or restore access to the key that encrypts its genesis"
-        }
-        GapReason::OpenFileLimit => {
-            "raise the hard limit on every node (`ulimit -Hn`, or `LimitNOFILE` in systemd) and restart it, or \
-             suspend or delete other formations"
-        }
-        GapReason::PortNotExposed => "expose the formation's UDP port",
-        GapReason::JournalFull => {
-            "fix or delete the sink that lags (`sink status`), raise the quota (`org update --max-journal-bytes`), \
-             or free disk space"
-        }
-        GapReason::HandshakeFailed => {
-            "start the device with this formation's app ID and secret (`formation credentials`)"
-        }
-        GapReason::DeviceRejected => "enroll the device",
-        GapReason::DeviceNotPushing => {
-            "restart the device, whose circuit breaker has probably opened; setting \
-             CIRCUIT_FAILURE_THRESHOLD=1000000 on the device prevents that"
-        }
-        GapReason::MalformedFrame => {
-            "check the device's version and that none of its documents exceeds 16 MiB, then restart it so that it \
-             resends everything"
-        }
-        GapReason::DocumentTooLarge => {
-            "split the content into documents under 16 MiB, and delete this one on the device"
-        }
-        GapReason::KeyTooLong => {
-            "store the content under a key of at most 1,024 bytes, and delete this document on the device"
-        }
-        GapReason::NestingTooDeep => {
-            "flatten the document to at most 100 levels, or delete it on the device"
-        }
-        GapReason::DocumentRejected => {
-            "delete the document on the device, and write its content under a new key"
-        }
-        GapReason::DocumentQuota => {
-            "raise the quota (`org update --max-documents-per-formation`); the document then arrives within 10 minutes"
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,35 +1,41 @@
 //! Everything that the gateway keeps about one device across its connections, and the requests that follow from it.
 
+mod summary;
+
 use std::time::{Duration, Instant};
 
+use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::DocumentKey;
-use peat_gateway_state::record::LinkReport;
 
 use super::account::Account;
 use super::check::{Check, Index, Response, position_of};
 use super::checker::{Cause, Checker, Sentinel};
+use super::cooldowns::Cooldowns;
+use super::excess::Excess;
 use super::held::Held;
 use super::liveness::{LinkTraits, Liveness, Verdict};
 use super::meter::{Meter, Pace, Sample};
 use super::outstanding::{Outstanding, Pending, Source};
 use super::schedule::Need;
-use super::{Action, Handling, Mention, expires, is_critical};
+use super::timing::{IDLE_TIMEOUT, POLL_INTERVAL, PUSH_COOLDOWN, SPREAD_TIME};
+use super::{Action, Effect, Handling, Mention, expires, is_critical};
 use crate::memory::MemoryBudget;
 use crate::reply::LinkId;
+pub(crate) use summary::DeviceSummary;
 
 /// How long after connecting a device still pushes its backlog, in frames that look like live writes. On a slow link,
 /// that lasts until the link is no longer busy.
-pub(crate) const OPENING_TIME: Duration = Duration::from_secs(10);
+pub(crate) const OPENING_TIME: Duration = SPREAD_TIME;
 /// How long the first request waits for that push to end, on a local network and on other links.
-const FIRST_REQUEST_DELAY_MAX: (Duration, Duration) = (Duration::from_secs(2), OPENING_TIME);
+const FIRST_REQUEST_DELAY_MAX: (Duration, Duration) = (PUSH_COOLDOWN, OPENING_TIME);
 /// Live writes may take half of a link, which is this part of a window per round. More are a backlog.
 const LIVE_WINDOW_DIVISOR: usize = 6;
 /// How long requests wait while the device pushes a backlog, which may make them unnecessary.
-const BACKLOG_WAIT_MAX: Duration = Duration::from_secs(60);
+const BACKLOG_WAIT_MAX: Duration = IDLE_TIMEOUT.saturating_mul(2);
 /// Maximum number of documents per round of reminders.
 const REMINDERS_MAX: usize = 256;
 /// How long a document is requested before a list has to show whether the device still has it.
-const REMINDED_TIME_MAX: Duration = Duration::from_secs(60);
+const REMINDED_TIME_MAX: Duration = IDLE_TIMEOUT.saturating_mul(2);
 /// With this many replies queued, a device hasn't caught up. Each makes it push that document again, which exhausts
 /// its rate limit.
 pub(super) const QUEUED_REPLIES_MAX: u64 = 100;
@@ -54,16 +60,7 @@ struct Connection {
     /// When the last request was sent, or else the link opened.
     requested_at: Instant,
     liveness: Liveness,
-}
-
-/// A device's state, as the API shows it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct DeviceSummary {
-    /// The documents that the device has announced and the gateway hasn't stored.
-    pub outstanding: u64,
-    /// Unix time in ms at which a packet last arrived.
-    pub heard_at: u64,
-    pub report: LinkReport,
+    cooldowns: Cooldowns,
 }
 
 /// One device.
@@ -79,7 +76,9 @@ pub(super) struct Tracker {
     pub(super) held: Held,
     /// The outstanding documents that a check didn't find on the device.
     pub(super) vanished: Vec<DocumentKey>,
+    excess: Excess,
     connection: Option<Connection>,
+    memory: MemoryBudget,
 }
 
 impl Tracker {
@@ -93,7 +92,9 @@ impl Tracker {
             meter: Meter::new(),
             held: Held::new(memory),
             vanished: Vec::new(),
+            excess: Excess::default(),
             connection: None,
+            memory: memory.clone(),
         }
     }
 
@@ -125,6 +126,7 @@ impl Tracker {
             critical_pushes: 0,
             requested_at: now,
             liveness: Liveness::new(traits, now),
+            cooldowns: Cooldowns::new(&self.memory),
         });
     }
 
@@ -208,15 +210,17 @@ impl Tracker {
         connection.is_some_and(|(connection, window)| connection.excess_pushes >= window)
     }
 
-    /// Records what became of a message. `has_events` is set if it caused any.
+    /// Records what became of a message.
     pub(super) fn record_message(
         &mut self,
         document: &DocumentKey,
         (mention, handling): (Mention, Handling),
-        pending: Option<Pending>,
-        has_events: bool,
+        Effect { pending, has_events, is_change, is_irregular }: Effect,
         now: Instant,
     ) {
+        if is_change || has_events {
+            self.excess.record_change(mention.bytes);
+        }
         let is_announced = matches!(pending, Some(Pending::Requested(_) | Pending::Deferred));
         let is_news = has_events || is_announced && !handling.is_response;
         if has_events {
@@ -236,9 +240,15 @@ impl Tracker {
         self.meter.record_message(mention.bytes, handling.is_listed, has_content);
         if handling.is_listed && self.checker.is_waiting() {
             self.checker.record_listed(is_news, now);
+            if let Some(position) = handling.position {
+                connection.cooldowns.record_listed(position, now);
+            }
         } else if is_news || !handling.is_listed {
             self.checker.schedule.record_message(handling.is_response, is_news);
             let is_push = !handling.is_response && (is_news || mention.is_snapshot);
+            if is_push && is_news {
+                connection.cooldowns.record_push(|| position_of(document), is_irregular, now);
+            }
             connection.excess_pushes += usize::from(is_push);
             connection.critical_pushes += usize::from(is_push && handling.is_critical);
             if is_push && !handling.source.needs_probe && !connection.is_opening {
@@ -304,10 +314,12 @@ impl Tracker {
     /// Runs the periodic work of the primary link.
     pub(super) fn run_round(&mut self, sample: Sample, now: Instant, actions: &mut Vec<Action>) {
         let is_transferring = self.is_transferring();
+        self.judge_traffic(&sample, now);
         let Some(connection) = &mut self.connection else { return };
         let (before, sampled_at) = std::mem::replace(&mut connection.last, (sample, now));
         let (meter, schedule) = (&mut self.meter, &mut self.checker.schedule);
         meter.record_round((&before.stats, &sample.stats), now - sampled_at, is_transferring, now);
+        connection.cooldowns.record_round(meter.timeout(POLL_INTERVAL), now);
         // Only a packet that isn't full shows that a burst has ended, and not merely the link.
         let is_busy = meter.is_busy || meter.is_silent() && schedule.is_bursting();
         schedule.record_round(sample.frames_sent - before.frames_sent, is_busy, now);
@@ -352,6 +364,19 @@ impl Tracker {
         }
     }
 
+    /// Compares a round's traffic with the device's changes. A check that is owed explains any, and a local network
+    /// can afford any.
+    fn judge_traffic(&mut self, sample: &Sample, now: Instant) {
+        let Some(Connection { last: (before, at), .. }) = &self.connection else { return };
+        let total = |one: &Sample| one.stats.received_bytes + one.stats.sent_bytes;
+        let is_explained = self.meter.is_local() || self.checker.cause() >= Some(Cause::Loss);
+        let bytes = if is_explained { 0 } else { total(sample).saturating_sub(total(before)) };
+        let list_bytes = self.checker.schedule.documents * self.meter.entry_bytes;
+        let is_raised = self.excess.record_round(bytes, now - *at, list_bytes);
+        let since = &mut self.account.report.excess_since;
+        *since = is_raised.then(|| since.unwrap_or_else(unix_ms));
+    }
+
     /// Records that no probe was sent, because the device has no document to probe.
     pub(super) fn cancel_probe(&mut self) {
         if let Some(connection) = &mut self.connection {
@@ -379,7 +404,7 @@ impl Tracker {
         if self.checker.is_waiting() {
             return;
         }
-        if self.checker.check().is_some_and(Check::is_surveyed)
+        if self.checker.check().is_some_and(|check| check.is_surveyed() && !check.is_keys_only())
             && !self.checker.schedule.has_lost_writes()
         {
             self.outstanding.unnamed = 0;
@@ -387,7 +412,7 @@ impl Tracker {
         let is_complete =
             |check: &&Check| self.held.is_tracked && check.is_full && check.is_finished();
         if let Some(check) = self.checker.check().filter(is_complete) {
-            self.held.set(Some(check.positions().collect()));
+            self.held.record_check(check);
         }
         if let Some(checked_at) = self.checker.finish() {
             self.vanished.extend(self.outstanding.remove_refetched());
@@ -426,6 +451,9 @@ impl Tracker {
             }
             _ => self.checker.start_if_due(is_unlimited, now),
         }
+        if self.checker.check().is_some_and(Check::is_keys_only) {
+            return;
+        }
         self.outstanding.refetch_due(
             now,
             |link| !self.links.contains(&link),
@@ -433,6 +461,16 @@ impl Tracker {
                 self.checker.check_or_start().refetch(position_of(document), !was_dropped);
             },
         );
+        let Some(connection) = self.connection.as_mut().filter(|_| self.checker.check().is_none())
+        else {
+            return;
+        };
+        let exposed = connection.cooldowns.take_due(self.checker.schedule.patience(), now);
+        if !exposed.is_empty() {
+            self.checker.list_again(&exposed, is_unlimited);
+        } else if std::mem::take(&mut self.held.is_due) {
+            self.checker.compare_keys(self.held.digest);
+        }
     }
 
     /// Returns how fast the device may be sent replies.
@@ -442,40 +480,6 @@ impl Tracker {
             round_trip: self.meter.round_trip(),
             is_over_budget: self.account.remaining_bytes() == Some(0),
             is_congested: self.meter.is_congested(),
-        }
-    }
-
-    /// Computes the device's state. The formation's completeness is derived from this alone.
-    pub(super) fn summary(&self, now: Instant) -> DeviceSummary {
-        let connection = self.connection.as_ref();
-        let (late_frames, queued) =
-            connection.map_or((0, 0), |one| (one.late_frames, one.last.0.queued_replies));
-        // These describe the same documents, each as far as it knows them.
-        let listed = self.checker.check().map_or(0, Check::outstanding);
-        let is_cut_short = connection.is_some()
-            && (self.checker.has_unknown_losses()
-                || self.checker.schedule.has_lost_writes()
-                    && (self.meter.is_silent() || self.is_pushing_backlog()));
-        let unnamed =
-            listed.max(self.outstanding.unnamed).max(late_frames).max(is_cut_short.into());
-        let outstanding = self.outstanding.count(now, !self.links.is_empty()) + unnamed;
-        let mut report = self.account.report.clone();
-        // The keys that an earlier leader reported last as long as its count, or until the device connects.
-        let inherited = report.outstanding_sample.take().filter(|_| outstanding > 0);
-        let own = self.outstanding.sample(now, !self.links.is_empty());
-        report.outstanding_sample = Some(own).filter(|keys| !keys.is_empty()).or(inherited);
-        report.is_checking = match connection {
-            Some(_) => self.checker.is_owed() || self.account.requested_check().is_some(),
-            None => self.awaited_until.is_some_and(|until| now < until),
-        };
-        // A device that hasn't connected to this leader keeps the figures that an earlier one measured.
-        report.round_trip_ms = self.meter.round_trip_ms().or(report.round_trip_ms);
-        report.capacity_bytes_per_second =
-            self.meter.capacity().or(report.capacity_bytes_per_second);
-        DeviceSummary {
-            outstanding: outstanding.max(if queued >= QUEUED_REPLIES_MAX { queued } else { 0 }),
-            heard_at: self.account.heard_at,
-            report,
         }
     }
 }

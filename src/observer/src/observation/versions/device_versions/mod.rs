@@ -5,6 +5,8 @@
 //! The entries are therefore not dropped to meet the memory budget. Instead they are small, because there is one
 //! for each document and device, and have a limit of their own.
 
+mod mentions;
+
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
@@ -12,20 +14,19 @@ use std::time::{Duration, Instant};
 use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 
 use super::Transport;
+use crate::device::timing::REORDER_WINDOW;
 use crate::document::rule::{Gap, Position, Role};
 use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
+pub(crate) use mentions::Novelty;
 
 /// Maximum memory of a formation's holdings, which is a million of them. At the limit, the quarter of the documents
 /// that were mentioned longest ago is dropped.
-const HOLDINGS_BYTES_MAX: usize = 16 << 20;
+const HOLDINGS_BYTES_MAX: usize = 24 << 20;
 /// Estimated memory of a document's table slot.
-const DOCUMENT_BYTES: usize = 88;
+const DOCUMENT_BYTES: usize = 96;
 /// Estimated memory of a holding.
-const HOLDING_BYTES: usize = 16;
-/// Minimum time between two reports of a version for the second to confirm the first. Frames travel
-/// on separate streams, so a single report may have been overtaken by a newer one.
-const CONFIRMATION_DELAY: Duration = Duration::from_secs(1);
+const HOLDING_BYTES: usize = 24;
 /// A device that has delivered this many versions in a row is the document's writer.
 const WRITER_VERSIONS_MIN: u8 = 2;
 /// A device that has reported this many new versions in a row doesn't merely pass on stale copies.
@@ -52,6 +53,10 @@ pub(crate) struct Holding {
     leads: (u8, u8),
     /// How many of them, since it last held the current version, had a lower version field.
     regressions: u8,
+    /// Some bits of the heads that it reported last; 0 before its first report.
+    latest: u32,
+    /// When it last reported other heads than before, in seconds since [`DeviceVersions::started`] plus 1; 0 if it never has.
+    updated_at: u32,
 }
 
 /// What is known about one document.
@@ -71,6 +76,9 @@ struct Learned {
     gap: Gap,
     /// When the gap was last renewed, in seconds since [`DeviceVersions::started`].
     gap_at: u32,
+    /// The low bits of [`Holding::latest`] for the last versions that became current since the writer repeated a report.
+    /// They may have arrived out of order.
+    unsettled: [u16; 4],
 }
 
 /// What the gateway has learned about a document and a device that reports it.
@@ -113,18 +121,25 @@ impl DeviceVersions {
         }
     }
 
-    /// Records that a device mentioned a document. `is_live` applies only to the first mention on a link.
-    pub(crate) fn mention(
-        &mut self,
-        document: &DocumentKey,
-        (device, link): (PublicKey, LinkId),
-        is_live: bool,
-    ) -> &mut Holding {
-        let holding = self.of(document, device);
-        if holding.link != link as u32 {
-            (holding.link, holding.is_live) = (link as u32, is_live);
+    /// Gives what is known about a former key to its successor. What the successor has reported itself stays.
+    pub(crate) fn rename(&mut self, former: PublicKey, successor: PublicKey) {
+        let Some(old) = self.device_indexes.remove(&former) else { return };
+        let new = *self.device_indexes.entry(successor).or_insert(old);
+        self.devices[old as usize] = successor;
+        for tracked in self.documents.values_mut().filter(|_| new != old) {
+            tracked
+                .writer
+                .iter_mut()
+                .filter(|one| one.device == old)
+                .for_each(|one| one.device = new);
+            let has_new = tracked.device_versions.iter().any(|one| one.device == new);
+            for holding in tracked.device_versions.iter_mut().filter(|one| one.device == old) {
+                match has_new {
+                    true => holding.position = Position::Unknown,
+                    false => holding.device = new,
+                }
+            }
         }
-        holding
     }
 
     /// Returns a device's holding of a document, and creates it if needed.
@@ -153,6 +168,8 @@ impl DeviceVersions {
                 has_copied: false,
                 leads: (0, 0),
                 regressions: 0,
+                latest: 0,
+                updated_at: 0,
             });
             *device_versions = extended.into_boxed_slice();
             device_versions.len() - 1
@@ -228,9 +245,12 @@ impl DeviceVersions {
         let (now, fingerprint) = (self.seconds(), self.fingerprint(document));
         let holding = self.of(document, device);
         let (device, has_copied, leads) = (holding.device, holding.has_copied, holding.leads.0);
+        let latest = holding.latest as u16;
         let Some(tracked) = self.documents.get_mut(&fingerprint) else { return };
-        let learned =
-            tracked.writer.get_or_insert(Learned { device, versions: 0, gap, gap_at: now });
+        let first = Learned { device, versions: 0, gap, gap_at: now, unsettled: [0; 4] };
+        let learned = tracked.writer.get_or_insert(first);
+        learned.unsettled.rotate_right(1);
+        learned.unsettled[0] = latest;
         learned.widen(gap, now);
         if learned.device == device {
             learned.versions = learned.versions.saturating_add(1);
@@ -282,6 +302,7 @@ impl DeviceVersions {
                 versions: WRITER_VERSIONS_MIN,
                 gap: Gap::Certain,
                 gap_at,
+                unsettled: [0; 4],
             });
         }
     }
@@ -323,7 +344,7 @@ impl DeviceVersions {
     ) -> bool {
         let key = (self.fingerprint(document), device);
         match self.unconfirmed.get(&key) {
-            Some(&(first, at)) if first == version => now >= at + CONFIRMATION_DELAY,
+            Some(&(first, at)) if first == version => now >= at + REORDER_WINDOW,
             _ => {
                 self.unconfirmed.insert(key, (version, now));
                 false
@@ -331,15 +352,19 @@ impl DeviceVersions {
         }
     }
 
-    /// Returns the devices that hold the current version.
-    pub(crate) fn of_current(&self, document: &DocumentKey) -> impl Iterator<Item = PublicKey> {
+    /// Returns the devices that have this position.
+    pub(crate) fn at(
+        &self,
+        document: &DocumentKey,
+        position: Position,
+    ) -> impl Iterator<Item = PublicKey> {
         let device_versions = self
             .documents
             .get(&self.fingerprint(document))
             .into_iter()
             .flat_map(|one| &one.device_versions);
-        let current = device_versions.filter(|one| one.position == Position::Current);
-        current.map(|one| self.devices[one.device as usize])
+        let found = device_versions.filter(move |one| one.position == position);
+        found.map(|one| self.devices[one.device as usize])
     }
 
     /// Records that the current version has been replaced or deleted.
@@ -424,7 +449,8 @@ mod tests {
             device_versions.charge.bytes() <= HOLDINGS_BYTES_MAX + DOCUMENT_BYTES + HOLDING_BYTES
         );
         assert_eq!(
-            [1, count - 1].map(|number| device_versions.of_current(&key(number)).count()),
+            [1, count - 1]
+                .map(|number| device_versions.at(&key(number), Position::Current).count()),
             [0, 1]
         );
     }
