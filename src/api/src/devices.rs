@@ -77,7 +77,7 @@ async fn list_devices(
     Selection::new(list, cursor.as_deref(), limit)?.respond(&uri, all, |device| device).await
 }
 
-/// Returns a device, by node ID or endpoint ID, with its link and a week of contacts.
+/// Returns a device, by any of its node IDs or endpoint IDs, with its link and a week of contacts.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/devices/{device}",
@@ -93,7 +93,7 @@ async fn get_device(
     Ok(ApiResponse::of(reply, |detail| detail))
 }
 
-/// Sets a device's own contact interval, mutes it, or retires it.
+/// Sets a device's own contact interval, mutes or retires it, or says which device it replaces.
 #[utoipa::path(
     patch,
     path = "/orgs/{org_id}/formations/{app_id}/devices/{device}",

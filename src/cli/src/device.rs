@@ -1,4 +1,4 @@
-//! `device`: which devices are in contact, and what is expected of them.
+//! `device`: which devices are in contact, which keys they have had, and what is expected of them.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ enum Verb {
         #[arg(long, value_parser = ["connected", "disconnected", "silent", "retired", "never_seen"], ignore_case = true)]
         state: Option<String>,
     },
-    /// Show a device's state, its link, and a week of contacts
+    /// Show a device's state, its keys, its link, and a week of contacts
     Get(Target),
     /// Show or set how often a formation's devices, or one of them, are expected to make contact
     Expect {
@@ -61,10 +61,25 @@ enum Verb {
     },
     /// End the muting early
     Unmute(Selection),
-    /// Expect no more contact from a device, until it returns. Its certificate stays valid
+    /// Stop dialing a device and expect no more contact, until it returns. Its certificate stays valid
     Retire(Target),
     /// Expect contact from a retired device again
     Reinstate(Target),
+    /// Let a new device take an old one's place, with its settings and history. Certificates and revocations don't move
+    Replace {
+        /// Formation ID
+        formation: String,
+        /// Node ID or endpoint ID of the old device
+        old: String,
+        /// Node ID or endpoint ID of the new device, which must have connected or have a certificate
+        new: String,
+        /// Only the key is new: the device still has its documents
+        #[arg(long)]
+        kept_documents: bool,
+        /// Make the old device one of its own again
+        #[arg(long, conflicts_with = "kept_documents")]
+        undo: bool,
+    },
 }
 
 #[derive(Args, Debug)]
@@ -90,7 +105,19 @@ const COLUMNS: &[Column] = &[
     ("LAST CONTACT", "/contact"),
     ("EXPECTED EVERY", "/interval"),
     ("MUTED UNTIL", "/muted"),
+    ("OUTSTANDING", "/outstanding"),
+    ("ROUND TRIP", "/round_trip"),
+    ("CERTIFICATE", "/certificate"),
+    ("KEYS", "/keys"),
     ("VIA", "/via"),
+];
+const KEY_COLUMNS: &[Column] = &[
+    ("KEY", "/key"),
+    ("NODE ID", "/node_id"),
+    ("CERTIFICATE", "/certificate"),
+    ("LAST SEEN", "/last_seen"),
+    ("UNDELIVERED", "/undelivered"),
+    ("STATUS", "/status"),
 ];
 const CONTACT_COLUMNS: &[Column] = &[
     ("HOUR", "/hour"),
@@ -133,6 +160,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Reinstate(target) => {
             update.retired = Some(false);
             of_target(target)
+        }
+        Verb::Replace { formation, old, new, kept_documents, undo } => {
+            *if undo { &mut update.unlink } else { &mut update.replaces } = Some(old);
+            update.kept_documents = kept_documents.then_some(true);
+            (formation, Some(new))
         }
     };
     let (client, is_read) = (&context.client, update == PresenceUpdate::default());
@@ -193,6 +225,10 @@ fn row(device: &DevicePresenceView, via: Option<&str>) -> Value {
         "contact": device.last_contact.map(format_timestamp),
         "interval": device.interval_ms.map(format_duration),
         "muted": device.muted_until.map(format_timestamp),
+        "outstanding": device.outstanding,
+        "round_trip": device.round_trip_ms.map(|ms| format!("{ms} ms")),
+        "certificate": device.keys.last().and_then(|key| key.certificate.as_ref()),
+        "keys": device.keys.len().max(1),
         "via": via,
     })
 }
@@ -206,10 +242,22 @@ fn print_device(
         return Ok(output::write(&output::json(&json!(detail)))?);
     }
     let mut record = row(&detail.presence, None);
-    record["outstanding"] = json!(detail.link.as_ref().map(|link| link.outstanding));
     record["documents"] = detail.outstanding_documents.join(", ").into();
-    let further = [("OUTSTANDING", "/outstanding"), ("OUTSTANDING DOCUMENTS", "/documents")];
-    context.print_record(&[&COLUMNS[..COLUMNS.len() - 1], &further].concat(), &record)?;
+    record["budget"] = json!(detail.presence.hourly_budget_bytes.map(format_size));
+    let further = [("BUDGET PER HOUR", "/budget"), ("UNDELIVERED DOCUMENTS", "/documents")];
+    context.print_record(&[&COLUMNS[..COLUMNS.len() - 2], &further].concat(), &record)?;
+    let keys = detail.presence.keys.iter().rev().map(|key| {
+        let change = key.change.as_ref().zip(key.changed_at.map(format_timestamp));
+        json!({
+            "key": key.endpoint_id,
+            "node_id": key.node_id,
+            "certificate": key.certificate,
+            "last_seen": if key.connected { Some("now".into()) } else { key.last_seen.map(format_timestamp) },
+            "undelivered": key.undelivered,
+            "status": change.map_or_else(|| "current".into(), |(change, at)| format!("{change} at {at}")),
+        })
+    });
+    context.print_details(KEY_COLUMNS, &keys.collect::<Vec<_>>())?;
     let contacts = detail.contacts.iter().rev().filter(|_| with_contacts).map(|hour| {
         json!({
             "hour": format_timestamp(hour.began_at),

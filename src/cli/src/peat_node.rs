@@ -31,6 +31,13 @@ pub(super) struct Settings {
     /// Where the device reaches the gateway [default: the formation's mesh addresses]
     #[arg(long, value_name = "HOST:PORT", requires = "peat_node")]
     address: Option<String>,
+    /// Another peer of the device, as ID@HOST:PORT; repeatable. The settings replace the device's list of peers
+    #[arg(long, value_name = "PEER", value_delimiter = ',', requires = "peat_node")]
+    other_peer: Vec<String>,
+    /// Leave the gateway out of the device's peers, so that an unreachable gateway can't delay its start. Add the device
+    /// to the formation's static peers instead
+    #[arg(long, requires = "name", conflicts_with_all = ["address", "other_peer"])]
+    no_dial: bool,
     /// The device's UDP port, at which the gateway redials it; 0 leaves it to peat-node, which picks a new one at
     /// each start
     #[arg(long, value_name = "PORT", requires = "peat_node", default_value_t = UDP_PORT_DEFAULT)]
@@ -63,19 +70,21 @@ impl Settings {
             Some(address) => vec![address.clone()],
             None => field!(CredentialsView: mesh_addresses).decode(credentials).unwrap_or_default(),
         };
-        if addresses.is_empty() {
+        if addresses.is_empty() && !self.no_dial {
             let remedy = "the gateway doesn't know where devices reach it; pass --address, or set \
                           PEAT_MESH_ADVERTISE on the gateway";
             return Err(Failure::new(Exit::Usage, remedy));
         }
-        if addresses.len() > 1 {
+        if addresses.len() > 1 && !self.no_dial {
             eprintln!(
                 "warning: peat-node tries these addresses in turn, and waits up to 90 s for each follower; \
                  pass one DNS name for all gateway nodes as --address"
             );
         }
-        let peers: Vec<String> =
-            addresses.iter().map(|address| format!("{gateway}@{address}")).collect();
+        // peat-node dials its peers in turn, so the others don't wait for the gateway.
+        let of_gateway = addresses.iter().map(|address| format!("{gateway}@{address}"));
+        let others = self.other_peer.iter().map(|peer| peer.trim().to_owned());
+        let peers = Some(others.chain(of_gateway).collect::<Vec<_>>()).filter(|_| !self.no_dial);
         let port = Some(self.udp_port).filter(|port| *port != 0);
         let settings: [(&str, &str, &str, Value); 6] = [
             ("node-id", "PEAT_NODE_NODE_ID", "nodeId", self.name.clone().into()),
@@ -188,12 +197,28 @@ mod tests {
     }
 
     #[test]
+    fn other_peers_come_before_the_gateway_and_a_device_that_is_dialed_keeps_its_own() {
+        let credentials = json!({
+            "device_app_id": "a", "shared_key": "k", "gateway_id": "ab", "mesh_addresses": ["gw:1"],
+        });
+        let peers = |other_peer, no_dial| {
+            let (peat_node, name, address) = Default::default();
+            let settings = Settings { peat_node, name, address, other_peer, no_dial, udp_port: 7 };
+            let text = settings.render(Format::Env, &credentials).ok().unwrap();
+            text.lines().find_map(|line| line.strip_prefix("PEAT_NODE_PEERS=").map(str::to_owned))
+        };
+        assert_eq!(peers(vec![" cd@b:2".into()], false).unwrap(), "cd@b:2,ab@gw:1");
+        assert_eq!(peers(Vec::new(), true), None);
+    }
+
+    #[test]
     fn settings_are_quoted_for_their_format() {
         let credentials = json!({
             "device_app_id": "007", "shared_key": "A+/=", "gateway_id": "ab", "mesh_addresses": ["gw:1"],
         });
         let name = Some("it's $HOME".into());
-        let settings = Settings { peat_node: None, name, address: None, udp_port: 7 };
+        let (peat_node, address, other_peer, no_dial) = Default::default();
+        let settings = Settings { peat_node, name, address, other_peer, no_dial, udp_port: 7 };
         let render = |format| settings.render(format, &credentials).ok().unwrap();
         let name = r"'it'\''s $HOME'";
         assert_eq!(

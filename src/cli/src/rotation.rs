@@ -74,6 +74,7 @@ const DEVICES: &[Column] = columns! { RotatingDevice:
     ("DEVICE", node_id),
     ("ENDPOINT ID", endpoint_id),
     ("MOVED", moved),
+    ("VIA", via),
     ("RENEWS", renews),
     ("LAST SEEN", last_seen),
 };

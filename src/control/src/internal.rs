@@ -6,6 +6,7 @@ pub use crate::audit::filter::{Filter as AuditFilter, Searches as AuditSearches}
 pub use crate::audit::forwarding_update::update as update_audit_forwarding;
 pub use crate::clock::change_clock;
 pub use crate::deletions::finish_deletions;
+pub use crate::devices::view::link_report as device_link_report;
 pub use crate::formations::settings::{
     get as formation_settings, update as update_formation_settings,
 };

@@ -141,6 +141,7 @@ pub(crate) fn view(known: KnownPeer, report: LinkReport, settings: &LinkSettings
     link.capacity_bytes_per_second = report.capacity_bytes_per_second;
     link.hourly_budget_bytes = own.or(settings.formation.hourly_budget_bytes);
     link.has_own_budget = own.is_some();
+    link.undelivered = report.undelivered.unwrap_or(0);
     link.budget_spent_bytes = report.spent_bytes_at(unix_ms());
     link
 }

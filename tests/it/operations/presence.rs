@@ -131,7 +131,7 @@ fn a_relayed_device_is_in_contact_through_its_heartbeats_and_a_lost_formation_ne
             site.device("scout", &format!("--credentials credentials --peer truck@{relay}"));
         site.receives(&mut scout, "platforms:scout").await;
         site.until("device list field", |all| {
-            states(all) == ["scout never_seen", "truck connected"]
+            states(all) == ["scout disconnected", "truck connected"]
         })
         .await;
         let table = site.operator.run("peat-gateway device list field --org acme").stdout;

@@ -65,7 +65,7 @@ impl PolicyRule {
             rule("fleet/*/task-state", Some(HOUR_MS), false, &["timestamp"]),
             rule("capabilities", None, true, &[]),
             rule("cells", None, true, &["last_update", "timestamp"]),
-            rule("nodes", None, false, &["last_heartbeat", "timestamp"]),
+            rule("nodes", None, false, &["last_heartbeat", "last_seen", "timestamp"]),
             rule("tracks", None, false, &["last_update", "last_seen", "timestamp"]),
             rule("commands", None, false, &["last_update"]),
             rule("node*states", None, false, &["timestamp"]),

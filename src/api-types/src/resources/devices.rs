@@ -9,7 +9,7 @@ use crate::LinkView;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct DevicePresenceView {
-    /// The device's endpoint ID: 64 hexadecimal digits.
+    /// The device's current endpoint ID: 64 hexadecimal digits.
     pub endpoint_id: String,
     /// The node ID in the device's certificate; null if it has no certificate, or if the caller lacks permission to
     /// read certificates.
@@ -28,6 +28,47 @@ pub struct DevicePresenceView {
     pub muted_until: Option<u64>,
     /// Whether an operator has retired the device. A connected one gets that state when it disconnects.
     pub retired: bool,
+    /// The keys that the device has had, oldest first. The last is its current one.
+    #[serde(default)]
+    #[schema(required = false)]
+    pub keys: Vec<DeviceKeyView>,
+    /// The documents that it has announced under any of these keys and that the gateway still waits for.
+    #[serde(default)]
+    #[schema(required = false)]
+    pub outstanding: u64,
+    /// The latest round-trip time of its link.
+    #[serde(default)]
+    pub round_trip_ms: Option<u64>,
+    /// The device's own budget for its link, or else the formation's.
+    #[serde(default)]
+    pub hourly_budget_bytes: Option<u64>,
+    /// Unix time in ms since which its link's traffic is far out of proportion to its changes; null if it isn't.
+    #[serde(default)]
+    pub excess_traffic_since: Option<u64>,
+}
+
+/// One of the keys that a device has had.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DeviceKeyView {
+    /// The key, which is also an endpoint ID.
+    pub endpoint_id: String,
+    /// The node ID for which it was certified; null if it wasn't, or if the caller lacks permission to read certificates.
+    pub node_id: Option<String>,
+    /// `valid`, `expired`, `revoked`, `reissued` for a later key, or `none`; null if the caller lacks permission to read
+    /// certificates.
+    pub certificate: Option<String>,
+    /// Why the key has a successor: `reissued` by a rotation, or `rekeyed` or `replaced` according to an operator. Null for
+    /// the current key.
+    pub change: Option<String>,
+    /// Unix time in ms of that change.
+    pub changed_at: Option<u64>,
+    /// Whether the key has a connection to the gateway.
+    pub connected: bool,
+    /// Unix time in ms of its last connection; null if none is recorded.
+    pub last_seen: Option<u64>,
+    /// The documents that were announced under this key and have never arrived, even if the key is revoked.
+    pub undelivered: u64,
 }
 
 /// A device with its link and its contacts.
@@ -37,9 +78,9 @@ pub struct DeviceDetail {
     /// Whether the device is in contact.
     #[serde(flatten)]
     pub presence: DevicePresenceView,
-    /// Its link to the gateway; null if none is recorded.
+    /// Its latest link to the gateway, under whichever key; null if none is recorded.
     pub link: Option<LinkView>,
-    /// The keys of up to 20 of its outstanding documents, as far as the gateway knows them. Empty if the caller lacks
+    /// The IDs of up to 20 undelivered documents per key, as far as the gateway knows them. Empty if the caller lacks
     /// permission to read documents.
     pub outstanding_documents: Vec<String>,
     /// The hours of the last week in which it was connected, oldest first.
@@ -109,6 +150,16 @@ pub struct PresenceUpdate {
     /// For a formation: the collection whose documents are heartbeats. An empty name removes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heartbeat_collection: Option<String>,
+    /// For a device: the node ID or endpoint ID of the device that it succeeds. It inherits the settings and the history
+    /// of that one, but not its certificate or its revocation. Requires cluster version 10.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<String>,
+    /// With `replaces`: whether only the key is new, so that the device still has the old one's documents.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept_documents: Option<bool>,
+    /// For a device: the node ID or endpoint ID of a predecessor that becomes a device of its own again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unlink: Option<String>,
 }
 
 /// Evidence that a device reaches the gateway through another: a document whose key names the device has arrived from

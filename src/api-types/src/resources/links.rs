@@ -46,6 +46,10 @@ pub struct LinkView {
     pub has_own_budget: bool,
     /// Bytes spent on catching up and on checks in the current hour.
     pub budget_spent_bytes: u64,
+    /// The documents that were outstanding when the device's key was revoked.
+    #[serde(default)]
+    #[schema(required = false)]
+    pub undelivered: u64,
 }
 
 /// How much traffic the gateway may cause on a link to catch up and to check documents. Live writes and critical

@@ -68,6 +68,9 @@ pub struct RotatingDevice {
     pub renews: bool,
     /// Unix time in ms at which the device was last connected; null if it never was with this endpoint ID.
     pub last_seen: Option<u64>,
+    /// The endpoint ID of the relay through which the device is known to have moved; null if it has connected itself.
+    #[serde(default)]
+    pub via: Option<String>,
 }
 
 /// How a formation treats devices that return after their certificate has expired.

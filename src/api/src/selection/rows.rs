@@ -198,6 +198,7 @@ impl Row for DevicePresenceView {
         }),
         Field("muted", BOOLEANS, |row| word(row.muted_until.is_some())),
         Field("last_contact", &[], |row| Number(row.last_contact.unwrap_or(0))),
+        Field("outstanding", &[], |row| Number(row.outstanding)),
     ];
 
     fn id(&self) -> String {
@@ -205,7 +206,7 @@ impl Row for DevicePresenceView {
     }
 
     fn texts(&self) -> Vec<&str> {
-        vec![self.node_id.as_deref().unwrap_or(&self.endpoint_id)]
+        self.keys.iter().map(|key| key.node_id.as_deref().unwrap_or(&key.endpoint_id)).collect()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Which devices are in contact, and which have gone silent. (ADR 0067)
+//! Which devices are in contact, and which have gone silent. A device is one, whatever keys it has had. (ADR 0067, 0072)
 //!
 //! ```text
 //!   peers, certificates, heartbeats ──► Roster ──► monitor (leader) ──ReportPresence──► stored states, journal
@@ -8,26 +8,26 @@
 //! Only the leader decides a state, so all nodes agree, and a new leader starts from what the old one reported.
 
 mod monitor;
-mod relays;
+pub(crate) mod relays;
 pub mod roster;
+pub(crate) mod view;
 
 use std::sync::Arc;
 
 use peat_gateway_api_types::{
-    ContactHourView, DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate, RelayView,
+    DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate, RelayView,
 };
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{ChangePresence, Extension, PRESENCE_FROM, PresenceChange};
-use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::ContactHour;
 use peat_gateway_state::{Reader, query};
 
 use self::roster::Roster;
+use self::view::Viewer;
 use crate::access::{Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
-use crate::links::{self, key_of};
-use crate::presence::KnownPeer;
+use crate::links::key_of;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Page, Reply, Snapshot};
 
@@ -68,10 +68,11 @@ impl Devices {
         (org, app): (&str, &str),
     ) -> Result<Reply<Page<DevicePresenceView>>, Error> {
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
-        let list = move |_: &dyn Reader, roster: Roster| {
-            let items =
-                roster.devices.iter().map(|device| roster.view(device, sees_names)).collect();
-            Ok(Page { items, more: false })
+        let list = move |reader: &dyn Reader, mut roster: Roster| {
+            roster.add_relayed_contacts(&relays::contacts(reader, &roster)?, roster.now);
+            let viewer = Viewer::new(reader, &roster, sees_names)?;
+            let items = roster.devices.iter().map(|device| viewer.presence(device));
+            Ok(Page { items: items.collect::<Result<_, _>>()?, more: false })
         };
         self.with_roster(call, (org, app), 0, list).await
     }
@@ -86,7 +87,7 @@ impl Devices {
             .await
     }
 
-    /// Returns a device, by node ID or endpoint ID, with its link and a week of contacts.
+    /// Returns a device, by any of its node IDs or endpoint IDs, with its link and a week of contacts.
     pub async fn get(
         &self,
         call: &Call,
@@ -134,7 +135,15 @@ impl Devices {
         let (scope, unless_zero) =
             (FormationRef::parse(org, app)?, |ms: u64| (ms > 0).then_some(ms));
         let collection = update.heartbeat_collection.map(|name| name.trim().to_owned());
+        let replaced = self.predecessor(call, &scope, update.replaces, device).await?;
+        let unlinked = self.predecessor(call, &scope, update.unlink, device).await?;
+        let succeed = match update.kept_documents {
+            Some(true) => PresenceChange::Rekey,
+            Some(false) | None => PresenceChange::Replace,
+        };
         let changes = [
+            replaced.map(succeed),
+            unlinked.map(PresenceChange::Unlink),
             update.interval_ms.map(|ms| PresenceChange::Interval(unless_zero(ms))),
             update.mute_ms.map(|ms| PresenceChange::Mute(unless_zero(ms))),
             update.retired.map(PresenceChange::Retire),
@@ -150,6 +159,23 @@ impl Devices {
         Ok(self.store.propose(call, Extension::ChangePresence(command).into()).await?.index)
     }
 
+    /// Returns the key of a device's predecessor. One with the device's own node ID is the revoked holder of that ID.
+    async fn predecessor(
+        &self,
+        call: &Call,
+        scope: &FormationRef,
+        name: Option<String>,
+        device: Option<PublicKey>,
+    ) -> Result<Option<PublicKey>, Error> {
+        let Some(name) = name else { return Ok(None) };
+        let key = key_of(&self.store, call, scope, &name).await?;
+        let Some(node) = MeshNodeId::parse(name.trim()).ok().filter(|_| Some(key) == device) else {
+            return Ok(Some(key));
+        };
+        let snapshot = self.store.read(call).await?;
+        Ok(query::revoked_key(snapshot.reader(), &scope.org, &scope.app, &node)?.or(Some(key)))
+    }
+
     async fn detail(
         &self,
         call: &Call,
@@ -160,28 +186,14 @@ impl Devices {
         let may = |operation| call.caller.may(operation, Resource::Formation(org, app));
         let (sees_names, sees_documents) =
             (may(Operation::ReadCertificate), may(Operation::ReadDocument));
-        let describe = move |reader: &dyn Reader, roster: Roster| {
-            let (org, app) = (&roster.formation.org_id, &roster.formation.app_id);
-            let device = roster.devices.iter().find(|device| device.key == key);
-            let device = device.ok_or_else(|| {
+        let describe = move |reader: &dyn Reader, mut roster: Roster| {
+            if roster.find(key).is_some_and(|device| roster.is_known_only_by_relays(device)) {
+                roster.add_relayed_contacts(&relays::contacts(reader, &roster)?, roster.now);
+            }
+            let device = roster.find(key).ok_or_else(|| {
                 Error::not_found("unrevoked device with the endpoint ID", &key.to_string())
             })?;
-            let mut detail = DeviceDetail::default();
-            detail.presence = roster.view(device, sees_names);
-            let hours = query::contact_hours(reader, (org, app), &key, roster.now)?;
-            detail.contacts = hours.iter().map(contact_view).collect();
-            if let Some(peer) = device.peer.clone() {
-                let report = query::link_report(reader, org, app, &key)?;
-                let sample = report.outstanding_sample.iter().flatten();
-                let is_shown = sees_documents && peer.documents_behind > Some(0);
-                detail.outstanding_documents =
-                    sample.filter(|_| is_shown).map(ToString::to_string).collect();
-                let node_id = device.node_id.clone().filter(|_| sees_names);
-                let known = KnownPeer { peer, connected_since: device.connected_since, node_id };
-                detail.link =
-                    Some(links::view(known, report, &query::link_settings(reader, org, app)?));
-            }
-            Ok(detail)
+            Ok(Viewer::new(reader, &roster, sees_names)?.detail(device, sees_documents)?)
         };
         self.with_roster(call, (org, app), index, describe).await
     }
@@ -212,15 +224,4 @@ impl Devices {
         };
         snapshot.read_long(read).await
     }
-}
-
-fn contact_view(hour: &ContactHour) -> ContactHourView {
-    let mut view = ContactHourView::default();
-    view.began_at = hour.hour * 3_600_000;
-    view.minutes = (0..60).filter(|minute| hour.minutes >> minute & 1 == 1).collect();
-    (view.connections, view.round_trip_ms) = (hour.connections, hour.round_trip_ms);
-    (view.received_bytes, view.sent_bytes) = (hour.received_bytes, hour.sent_bytes);
-    view.loss = (hour.sent_packets > 0)
-        .then(|| (hour.lost_packets as f64 / hour.sent_packets as f64).min(1.0));
-    view
 }

@@ -1,6 +1,6 @@
 //! The leader's task that reports each device's change of state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use peat_gateway_api_types::SinkOptions;
@@ -16,6 +16,7 @@ use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
 
 use super::Devices;
+use super::relays::{self, Evidence};
 use super::roster::Roster;
 
 /// Interval between two looks at all devices.
@@ -24,8 +25,18 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_FACTOR: u32 = 100;
 const INTERVAL_MAX: Duration = Duration::from_secs(20);
 
-/// The Unix time in ms since which this leader has observed each active formation.
-type Observed = BTreeMap<(OrgId, AppId), u64>;
+/// Minimum time between two searches for documents of relayed devices, in ms, and how much it takes per document.
+const SEARCH_INTERVAL_MS: (u64, u64) = (5000, 2);
+
+/// What this leader has observed of an active formation. Times are Unix ms.
+#[derive(Clone)]
+struct Watch {
+    since: u64,
+    relayed: Evidence,
+    searched_at: u64,
+}
+
+type Observed = BTreeMap<(OrgId, AppId), Watch>;
 type Reports = Vec<((OrgId, AppId), Vec<Transition>)>;
 
 impl Devices {
@@ -62,8 +73,22 @@ fn look(
     let (mut observed, mut reports, now) = (Observed::new(), Reports::new(), unix_ms());
     for formation in query::active_formations(view)? {
         let id = (formation.org_id.clone(), formation.app_id.clone());
-        let since = before.get(&id).copied().unwrap_or(now);
-        let mut transitions = transitions(&Roster::read(view, formation, gateway, now)?, since);
+        let new = || Watch { since: now, relayed: Evidence::new(), searched_at: 0 };
+        let mut watch = before.get(&id).cloned().unwrap_or_else(new);
+        let mut roster = Roster::read(view, formation, gateway, now)?;
+        let (minimum, per_document) = SEARCH_INTERVAL_MS;
+        let interval = minimum.max(per_document * u64::from(roster.formation.documents));
+        if now.abs_diff(watch.searched_at) >= interval {
+            // A document may expire before its device is overdue.
+            watch.relayed.extend(relays::contacts(view, &roster)?);
+            let unconnected =
+                roster.devices.iter().filter(|one| roster.is_known_only_by_relays(one));
+            let unconnected: BTreeSet<_> = unconnected.map(|device| device.key).collect();
+            watch.relayed.retain(|key, _| unconnected.contains(key));
+            watch.searched_at = now;
+        }
+        roster.add_relayed_contacts(&watch.relayed, watch.searched_at);
+        let mut transitions = transitions(&roster, watch.since);
         if !transitions.is_empty() {
             let sinks = query::sinks(view, &id.0, None, usize::MAX)?;
             if !sinks.iter().any(|sink| {
@@ -73,7 +98,7 @@ fn look(
             }
             reports.push((id.clone(), transitions));
         }
-        observed.insert(id, since);
+        observed.insert(id, watch);
     }
     Ok((observed, reports))
 }
@@ -91,8 +116,9 @@ fn transitions(roster: &Roster, observed_since: u64) -> Vec<Transition> {
     let departed = (roster.departed.iter()).map(|(key, stored)| {
         (Transition::new(*key, None, stored.last_contact), None, stored.state, false)
     });
+    // A key that has got a successor is removed before the device appears under its new one.
     let with_event =
-        present.chain(departed).map(|(mut transition, node_id, previous, is_muted)| {
+        departed.chain(present).map(|(mut transition, node_id, previous, is_muted)| {
             let event = json!({
                 "endpoint_id": transition.device.to_string(),
                 "node_id": node_id.map(ToString::to_string),

@@ -7,24 +7,52 @@ use std::collections::BTreeMap;
 
 use peat_gateway_api_types::RelayView;
 use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::internal::current_key;
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::roster::{Device, Roster};
 
-/// Returns the newest evidence for each device without a connection. Reads all of the formation's head records.
+/// When the newest document that names a device arrived from another one, in Unix ms, and from which key.
+pub(crate) type Evidence = BTreeMap<PublicKey, (u64, PublicKey)>;
+
+/// Returns the relay of each device without a connection.
 pub(super) fn find(reader: &dyn Reader, roster: &Roster) -> Result<Vec<RelayView>, ReadError> {
-    let absent = roster.devices.iter().filter(|device| device.connected_since.is_none());
-    let by_name: BTreeMap<String, &Device> = absent
+    let formation = (&roster.formation.org_id, &roster.formation.app_id);
+    let view = |(device, (observed_at, via)): (PublicKey, (u64, PublicKey))| {
+        let mut view = RelayView::default();
+        (view.endpoint_id, view.observed_at) = (device.to_string(), observed_at);
+        view.via = current_key(reader, formation, &via)?.to_string();
+        Ok(view)
+    };
+    let evidence = search(reader, roster, |device| device.connected_since.is_none())?;
+    evidence.into_iter().map(view).collect()
+}
+
+/// Returns the evidence that counts as contact. A track that others report about a lost device would hide its silence,
+/// so that is only the evidence about devices of which nothing better is known.
+pub(super) fn contacts(reader: &dyn Reader, roster: &Roster) -> Result<Evidence, ReadError> {
+    search(reader, roster, |device| roster.is_known_only_by_relays(device))
+}
+
+/// Returns the evidence about the selected devices since their last connections. Reads all of the formation's head
+/// records, unless no device is selected.
+pub(crate) fn search(
+    reader: &dyn Reader,
+    roster: &Roster,
+    is_selected: impl Fn(&Device) -> bool,
+) -> Result<Evidence, ReadError> {
+    let by_name: BTreeMap<String, &Device> = (roster.devices.iter())
+        .filter(|device| is_selected(device))
         .flat_map(|device| [(device.name(), device), (device.key.to_string(), device)])
         .collect();
-    let mut newest = BTreeMap::<PublicKey, (u64, PublicKey)>::new();
+    let mut newest = Evidence::new();
     if !by_name.is_empty() {
         let formation = (&roster.formation.org_id, &roster.formation.app_id);
         query::scan_documents(reader, formation, "", None, &mut |key, head| {
             let Some(sender) = head.holder.filter(|_| !head.deleted) else { return true };
             for device in key.as_str().split([':', '/']).filter_map(|part| by_name.get(part)) {
                 let last_seen = device.peer.as_ref().map_or(0, |peer| peer.last_seen);
-                if sender != device.key && head.last_modified > last_seen {
+                if head.last_modified > last_seen && device.keys().all(|own| own != sender) {
                     let known = newest.entry(device.key).or_insert((0, sender));
                     *known = (head.last_modified, sender).max(*known);
                 }
@@ -32,11 +60,5 @@ pub(super) fn find(reader: &dyn Reader, roster: &Roster) -> Result<Vec<RelayView
             true
         })?;
     }
-    let view = |(device, (observed_at, via)): (PublicKey, (u64, PublicKey))| {
-        let mut view = RelayView::default();
-        (view.endpoint_id, view.via, view.observed_at) =
-            (device.to_string(), via.to_string(), observed_at);
-        view
-    };
-    Ok(newest.into_iter().map(view).collect())
+    Ok(newest)
 }

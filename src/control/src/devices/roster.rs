@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_api_types::{DevicePresenceView, FormationPresence};
+use peat_gateway_api_types::FormationPresence;
 use peat_gateway_state::ids::{DocumentKey, MeshNodeId, PublicKey};
+use peat_gateway_state::internal::{FormerKeys, KeyChange, all_former_keys};
 use peat_gateway_state::record::{
     DevicePresence, Expectation, Formation, FormationStatus, Peer, PresenceSettings, PresenceState,
 };
 use peat_gateway_state::{ReadError, Reader, query};
+
+use super::relays::Evidence;
 
 /// How long a device still counts as connected after its last packet, so that a reconnect isn't two transitions.
 const LINGER_MS: u64 = 10_000;
@@ -33,16 +36,20 @@ pub struct Roster {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Device {
-    /// Its key, which is also its endpoint ID.
+    /// Its current key, which is also its endpoint ID.
     pub key: PublicKey,
     /// The node ID in its certificate.
     pub node_id: Option<MeshNodeId>,
     /// Unix time in ms of its last connection or heartbeat.
     pub last_contact: Option<u64>,
     pub(super) stored: DevicePresence,
+    pub(super) former: FormerKeys,
+    /// The latest record among those of its keys. A replaced key that is in use again isn't this device.
     pub(super) peer: Option<Peer>,
     pub(super) connected_since: Option<u64>,
     certified_at: Option<u64>,
+    /// Unix time in ms until which its contacts are known, if that isn't now.
+    known_until: Option<u64>,
 }
 
 impl Device {
@@ -53,10 +60,34 @@ impl Device {
             node_id,
             last_contact,
             stored: DevicePresence::default(),
+            former: FormerKeys::default(),
             peer,
             connected_since,
             certified_at,
+            known_until: None,
         }
+    }
+
+    /// Takes over the contacts of a former key.
+    fn absorb(&mut self, other: Self) {
+        let path = self.former.path(other.key);
+        let replaced_at =
+            path.filter(|one| one.change == KeyChange::Replaced).map(|one| one.changed_at);
+        if let Some(replaced_at) = replaced_at.min() {
+            self.last_contact = self.last_contact.max(other.last_contact.min(Some(replaced_at)));
+            return;
+        }
+        let recency =
+            |one: &Self| (one.connected_since, one.peer.as_ref().map(|peer| peer.last_seen));
+        self.last_contact = self.last_contact.max(other.last_contact);
+        if recency(&other) > recency(self) {
+            (self.peer, self.connected_since) = (other.peer, other.connected_since);
+        }
+    }
+
+    /// Returns its keys, the current one last.
+    pub(super) fn keys(&self) -> impl Iterator<Item = PublicKey> {
+        self.former.0.iter().map(|former| former.key).chain([self.key])
     }
 
     /// Returns its node ID, or else its endpoint ID.
@@ -103,6 +134,24 @@ impl Roster {
                     (Some(certificate.node_id), Some(certificate.issued_at));
             }
         }
+        for (key, former) in all_former_keys(reader, (org, app))? {
+            let mut others: Vec<_> =
+                former.0.iter().filter_map(|one| devices.remove(&one.key)).collect();
+            // Revoking the current key ends the device, but an earlier key that is still valid must stay visible.
+            if query::revocation(reader, org, app, &key)?.is_some() {
+                others.retain(|other| {
+                    other.node_id.is_some() || !former.has_kept_documents(other.key)
+                });
+                devices.extend(others.into_iter().map(|other| (other.key, other)));
+            } else if !others.is_empty() || devices.contains_key(&key) {
+                let device = devices.entry(key).or_insert_with(|| Device::new(key));
+                if device.node_id.is_none() {
+                    device.node_id = query::node_of_key(reader, org, app, &key)?;
+                }
+                device.former = former;
+                others.into_iter().for_each(|other| device.absorb(other));
+            }
+        }
         let mut listed = Vec::with_capacity(devices.len());
         for (key, mut device) in devices {
             if device.node_id.is_none() && query::revocation(reader, org, app, &key)?.is_some() {
@@ -145,7 +194,9 @@ impl Roster {
         }
         // The device may have tried to make contact while nobody was listening.
         let is_awaited = now < observed_since + RETURN_GRACE_MS
-            && last_seen.is_some_and(|at| at < observed_since);
+            && last_seen
+                .or_else(|| device.known_until.and(device.last_contact))
+                .is_some_and(|at| at < observed_since);
         if is_awaited && stored.state == Some(PresenceState::Connected) {
             return PresenceState::Connected;
         }
@@ -162,7 +213,9 @@ impl Roster {
             .map(|(at, ms)| at.saturating_add(ms));
         let is_excused = is_awaited && stored.state != Some(PresenceState::Silent);
         match deadline {
-            Some(deadline) if now > deadline && !is_excused => PresenceState::Silent,
+            Some(deadline) if device.known_until.unwrap_or(now) > deadline && !is_excused => {
+                PresenceState::Silent
+            }
             _ if device.last_contact.is_some() => PresenceState::Disconnected,
             _ => PresenceState::NeverSeen,
         }
@@ -210,22 +263,24 @@ impl Roster {
         summary
     }
 
-    pub(super) fn view(&self, device: &Device, with_name: bool) -> DevicePresenceView {
-        let (state, expectation) = (self.state(device), self.expectation(device));
-        let mut view = DevicePresenceView::default();
-        view.endpoint_id = device.key.to_string();
-        view.node_id = device.node_id.as_ref().filter(|_| with_name).map(ToString::to_string);
-        view.state = state.word().to_owned();
-        view.since = match device.stored.state {
-            _ if state == PresenceState::NeverSeen => None,
-            Some(stored) if stored == state => Some(device.stored.since),
-            _ => device.connected_since.or(device.last_contact),
-        };
-        view.last_contact = device.last_contact;
-        (view.interval_ms, view.muted_until) = (expectation.interval_ms, expectation.muted_until);
-        view.has_own_interval = device.stored.expectation.interval_ms.is_some();
-        view.retired = device.stored.is_retired;
-        view
+    /// Whether a device has never connected, and the formation has no heartbeats.
+    pub(super) fn is_known_only_by_relays(&self, device: &Device) -> bool {
+        device.peer.is_none() && self.settings.heartbeat_collection.is_none()
+    }
+
+    /// Adds the result of [`super::relays::contacts`], which was read at a Unix time in ms.
+    pub(super) fn add_relayed_contacts(&mut self, evidence: &Evidence, read_at: u64) {
+        for device in self.devices.iter_mut().filter(|device| device.peer.is_none()) {
+            if let Some((observed_at, _)) = evidence.get(&device.key) {
+                device.last_contact = device.last_contact.max(Some(*observed_at));
+                device.known_until = Some(read_at);
+            }
+        }
+    }
+
+    /// Returns the device that has or had a key.
+    pub(super) fn find(&self, key: PublicKey) -> Option<&Device> {
+        self.devices.iter().find(|device| device.keys().any(|one| one == key))
     }
 }
 

@@ -1,20 +1,26 @@
 //! Reports which devices have moved to the credentials of a formation's latest rotation.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_api_types::{RotatingDevice, RotationView};
-use peat_gateway_state::ids::PublicKey;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::ids::{MeshNodeId, PublicKey};
+use peat_gateway_state::internal::current_key;
 use peat_gateway_state::record::{AdmissionBasis, Peer, Rotation};
 use peat_gateway_state::{Reader, query};
 
 use super::Formations;
 use super::rotation::is_named_after_key;
 use crate::access::{Operation, Resource, authorize};
+use crate::devices::relays;
+use crate::devices::roster::{Device, Roster};
 use crate::formation_ref::FormationRef;
 use crate::{Call, Error, Reply};
 
 /// Maximum number of devices that are listed. The counts cover all.
 const LISTED_MAX: usize = 5000;
+/// How long after its move a relay may still deliver documents that it got with the old secret, in ms.
+const RELAY_BACKLOG_MS: u64 = 15_000;
 
 impl Formations {
     /// Returns a formation's latest rotation.
@@ -42,7 +48,7 @@ impl Formations {
             0 => self.store.read(call).await?,
             _ => self.store.read_since(index).await?,
         };
-        scope.formation(&snapshot)?;
+        let formation = scope.formation(&snapshot)?;
         let gateway = self.mesh_node_name.clone();
         let read = move |reader: &dyn Reader| {
             let rotation = query::rotation(reader, &scope.org, &scope.app)?;
@@ -53,6 +59,12 @@ impl Formations {
             }
             let mut devices = certified(reader, &scope, &rotation)?;
             devices.retain(|device| device.node_id.as_deref() != Some(&*gateway));
+            add_relayed(
+                reader,
+                Roster::read(reader, formation, &gateway, unix_ms())?,
+                &rotation,
+                &mut devices,
+            )?;
             devices.extend(uncertified(reader, &scope, &rotation)?);
             devices.sort_by_key(|device| device.moved);
             view.waiting = devices.partition_point(|device| !device.moved) as u64;
@@ -92,7 +104,9 @@ fn certified(
     let renewal_suffices = !rotation.rotates_secret()
         || formation.is_some_and(|formation| formation.enrollment_settings().shares_secret);
     for certificate in query::certificates(reader, org, app, None, usize::MAX)? {
-        if certificate.revoked_at.is_some() {
+        let is_replaced =
+            current_key(reader, (org, app), &certificate.subject)? != certificate.subject;
+        if certificate.revoked_at.is_some() || is_replaced {
             continue;
         }
         let mut device = RotatingDevice::default();
@@ -113,6 +127,36 @@ fn certified(
     Ok(devices)
 }
 
+/// Counts a device as moved if a document that names it has come through a relay with the new secret. Devices with
+/// different secrets don't sync with each other.
+fn add_relayed(
+    reader: &dyn Reader,
+    roster: Roster,
+    rotation: &Rotation,
+    devices: &mut [RotatingDevice],
+) -> Result<(), Error> {
+    let (org, app) = (&roster.formation.org_id, &roster.formation.app_id);
+    let mut waiting = BTreeMap::new();
+    for device in devices.iter_mut().filter(|device| !device.moved && rotation.rotates_secret()) {
+        let node = MeshNodeId::from_trusted(device.node_id.clone().unwrap_or_default());
+        if let Some(certificate) = query::certificate(reader, org, app, &node)?
+            && !rotation.outdates(&certificate)
+        {
+            waiting.insert(certificate.subject, device);
+        }
+    }
+    let is_selected = |one: &Device| waiting.contains_key(&one.key);
+    for (key, (observed_at, relay)) in relays::search(reader, &roster, is_selected)? {
+        let report = query::link_report(reader, org, app, &relay)?;
+        let has_moved = report.secret_generation == Some(rotation.secret_generation)
+            && report.moved_at.is_some_and(|at| observed_at > at + RELAY_BACKLOG_MS);
+        if let Some(device) = waiting.get_mut(&key).filter(|_| has_moved) {
+            (device.moved, device.via) = (true, Some(relay.to_string()));
+        }
+    }
+    Ok(())
+}
+
 fn uncertified(
     reader: &dyn Reader,
     scope: &FormationRef,
@@ -126,6 +170,7 @@ fn uncertified(
         moved_addresses.extend(peer.addresses.iter().filter(|_| has_moved).cloned());
         if query::node_of_key(reader, org, app, &key)?.is_none()
             && query::revocation(reader, org, app, &key)?.is_none()
+            && current_key(reader, (org, app), &key)? == key
         {
             peers.push((peer, has_moved));
         }

@@ -1,7 +1,7 @@
 //! Publishes the formations' completeness in every node's metrics and `/health`. `/health` is
 //! public, so it gets only counts and limits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use peat_gateway_control::completeness::{CompletenessStatus, FormationCompleteness, GapReason};
@@ -17,6 +17,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a status may be unknown before `/health` is degraded. Every election and every new
 /// formation makes it unknown briefly.
 const UNKNOWN_GRACE: Duration = Duration::from_secs(10);
+/// Maximum number of documents that a formation's problem names.
+const NAMED_DOCUMENTS_MAX: usize = 5;
 
 /// Keeps the service's cache, the metrics and the problem up to date for as long as it is polled.
 pub(super) async fn watch(Context { completeness, registry, problems, .. }: Context) {
@@ -84,7 +86,7 @@ fn tenant_problem(one: &FormationCompleteness, includes_unknown: bool) -> Option
         one.gaps_by_reason.iter().map(|(reason, count)| format!("{}: {count}", label(*reason)));
     let state = match one.status {
         CompletenessStatus::Incomplete => {
-            format!("is incomplete ({})", reasons.collect::<Vec<_>>().join("; "))
+            format!("is incomplete ({}){}", reasons.collect::<Vec<_>>().join("; "), documents(one))
         }
         CompletenessStatus::Unknown if includes_unknown => {
             "has no report from the leader".to_owned()
@@ -107,6 +109,18 @@ fn tenant_problem(one: &FormationCompleteness, includes_unknown: bool) -> Option
     Some(problem.of_tenant(&one.org_id, Some(&one.app_id)))
 }
 
+/// Names the first documents that have a gap.
+fn documents(one: &FormationCompleteness) -> String {
+    let keys: BTreeSet<_> = one.gaps.iter().filter_map(|gap| gap.document.as_deref()).collect();
+    let named: Vec<_> =
+        keys.iter().take(NAMED_DOCUMENTS_MAX).map(|key| format!("{key:?}")).collect();
+    match named.len() {
+        0 => String::new(),
+        count if count < keys.len() => format!(": {} and others", named.join(", ")),
+        _ => format!(": {}", named.join(", ")),
+    }
+}
+
 /// Describes the newest gap with this reason and its remedy. Only for gaps whose text identifies no tenant.
 fn exceeded_limit(all: &[FormationCompleteness], reason: GapReason) -> Option<String> {
     let gaps = all.iter().flat_map(|one| &one.gaps).filter(|gap| gap.reason == reason);
@@ -126,7 +140,9 @@ fn label(reason: GapReason) -> &'static str {
         GapReason::DocumentTooLarge => "documents over 16 MiB or too large to decode",
         GapReason::KeyTooLong => "document keys over 1,024 bytes",
         GapReason::NestingTooDeep => "documents nested over 100 levels",
-        GapReason::DocumentRejected => "documents that are invalid, withheld or can't be stored",
+        GapReason::DocumentRejected => {
+            "documents that are invalid, withheld, stale or can't be stored"
+        }
         GapReason::DocumentQuota => "documents over the quota",
     }
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use peat_gateway_api_types::FormationPresence;
 use peat_gateway_control::devices::roster::{Device, Roster};
+use peat_gateway_control::internal::device_link_report;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::INVALID_CERTIFICATES;
+use peat_gateway_host::internal::{INVALID_CERTIFICATES, kinds};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog, register};
@@ -25,7 +26,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 /// The label of each count.
 const STATES: [&str; 6] = ["connected", "disconnected", "silent", "muted", "retired", "never_seen"];
 
-/// The organization and the formation, their summary, and the formation's silent devices, muted or not.
+/// The organization and the formation, their summary, and the problems of the formation's devices, including muted ones.
 type Sample = ([String; 2], FormationPresence, Vec<TenantProblem>);
 
 /// Keeps the metrics and the problems up to date for as long as it is polled.
@@ -59,7 +60,9 @@ pub(super) async fn watch(Context { registry, problems, handle, devices, .. }: C
         lost_total.set(lost.len() as i64);
         lost.extend(all.iter().filter_map(|(ids, summary, _)| still_lost(ids, summary)));
         problems.report_of_tenants(ProblemKind::FORMATION_LOST, lost);
-        let silent: Vec<_> = all.into_iter().flat_map(|(.., silent)| silent).collect();
+        let (silent, excessive): (Vec<_>, _) = (all.into_iter().flat_map(|(.., found)| found))
+            .partition(|one| one.problem.kind == ProblemKind::SILENT_DEVICES);
+        problems.report_of_tenants(kinds::EXCESS_TRAFFIC, excessive);
         let count = silent.iter().filter(|one| one.problem.details.ending.is_none()).count();
         let notice = format!("{count} overdue; `peat-gateway problems` names them");
         problems.report(ProblemKind::SILENT_DEVICES, (count > 0).then_some(notice));
@@ -95,14 +98,20 @@ fn read(
         let (org, app) = (formation.org_id.to_string(), formation.app_id.to_string());
         let ids = (formation.org_id.clone(), formation.app_id.clone());
         let roster = Roster::read(view, formation, gateway, unix_ms())?;
-        let mut silent = Vec::new();
+        let mut found = Vec::new();
         for device in &roster.devices {
             let subject = || format!("{app}/{}", device.name());
             let mut problem = Problem::new(ProblemKind::SILENT_DEVICES, String::new());
             problem.details.ending = match roster.state(device) {
                 PresenceState::Silent => roster.expectation(device).muted_until.map(|_| "muted"),
                 PresenceState::Retired => Some("retired"),
-                PresenceState::Connected => continue,
+                PresenceState::Connected => {
+                    let since = device_link_report(view, &roster, device)?.excess_since;
+                    let excess = since.map(|since| excess_traffic((&app, device), since));
+                    found
+                        .extend(excess.map(|one| one.about(subject()).of_tenant(&org, Some(&app))));
+                    continue;
+                }
                 _ if roster.expectation(device).interval_ms.is_some() => continue,
                 _ if before.is_empty() || !before.contains(&(org.clone(), subject())) => continue,
                 _ => Some("no longer expected"),
@@ -119,10 +128,10 @@ fn read(
                     .filter(|at| *at <= unix_ms());
                 describe(&mut problem, (&app, device), expired_at);
             }
-            silent.push(problem.about(subject()).of_tenant(&org, Some(&app)));
+            found.push(problem.about(subject()).of_tenant(&org, Some(&app)));
         }
         if !roster.devices.is_empty() {
-            samples.push(([org, app], roster.summary(), silent));
+            samples.push(([org, app], roster.summary(), found));
         }
     }
     Ok(samples)
@@ -149,6 +158,18 @@ fn describe(
         device.name(),
         cause.unwrap_or_default()
     );
+}
+
+fn excess_traffic((app, device): (&str, &Device), since: u64) -> Problem {
+    let name = device.name();
+    let message = format!(
+        "the link of {name} in formation {app} carries far more traffic than its changes explain; look for polling on the \
+         device, or limit the gateway's checks with `peat-gateway formation budget {app} --device {name}`"
+    );
+    let mut problem = Problem::new(kinds::EXCESS_TRAFFIC, message);
+    problem.details.title = Some(format!("The link of {name} carries too much traffic"));
+    problem.details.since = Some(since);
+    problem
 }
 
 fn lost([org, app]: &[String; 2], since: u64) -> TenantProblem {

@@ -87,6 +87,9 @@ pub mod kinds {
         /// Devices wait for an operator's approval. The subject is the formation's ID.
         PENDING_ENROLLMENTS = "pending_enrollments", Cluster, "enrollment:read", "", [],
             "Devices are waiting for approval", "decide with `peat-gateway enrollment approve` or `deny`";
+        /// A link's traffic is far out of proportion to its device's changes. The subject is the formation's ID and the device.
+        EXCESS_TRAFFIC = "excess_traffic", Cluster, "certificate:read", "/devices", [],
+            "A device's link carries too much traffic", "see `peat-gateway device get`";
         /// Devices hold conflicting versions of documents. The subject is the formation's ID.
         DIVERGED_DOCUMENTS = "diverged_documents", Cluster, "formation:read", "/documents?diverged=true", [],
             "Documents are diverged", "choose a version with `peat-gateway document resolve`";
