@@ -75,7 +75,8 @@ impl Target {
             Target::Webhook(receivers) => {
                 for receiver in receivers {
                     receiver.reject(None);
-                    receiver.fail(None);
+                    // If the outage ended right after a retry of the poison, a newer state would overtake it.
+                    receiver.recover_when_idle().await;
                 }
                 return;
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::body::Bytes;
@@ -13,6 +14,9 @@ use serde_json::Value;
 use standardwebhooks::Webhook;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+
+/// Longer than a sink takes between the attempts of one series.
+const IDLE_TIME: Duration = Duration::from_secs(2);
 
 /// A receiver on a free loopback port.
 pub struct Receiver {
@@ -33,6 +37,7 @@ struct ReceiverState {
     reject_pattern: Mutex<Option<String>>,
     /// If set, every request gets this status.
     failure: Mutex<Option<StatusCode>>,
+    failed_at: Mutex<Option<Instant>>,
     /// The number of deliveries after which responses are withheld. `None` responds to all.
     held: watch::Sender<Option<usize>>,
     waiting: AtomicUsize,
@@ -76,6 +81,16 @@ impl Receiver {
     /// Responds to every request with `status`. `None` restores normal operation.
     pub fn fail(&self, status: Option<StatusCode>) {
         *self.state.failure.lock().expect("no panic under the lock") = status;
+    }
+
+    /// Ends a failure between two series of retries.
+    pub async fn recover_when_idle(&self) {
+        super::wait_for("a pause between retries", Duration::from_secs(120), || async {
+            let failed_at = *self.state.failed_at.lock().expect("no panic under the lock");
+            failed_at.filter(|at| at.elapsed() < IDLE_TIME).map_or(Ok(()), Err)
+        })
+        .await;
+        self.fail(None);
     }
 
     /// Returns the events that arrived, with batches unpacked.
@@ -145,6 +160,7 @@ async fn receive(
 ) -> StatusCode {
     drop(seen.paused.read().await);
     if let Some(status) = *seen.failure.lock().expect("no panic under the lock") {
+        *seen.failed_at.lock().expect("no panic under the lock") = Some(Instant::now());
         return status;
     }
     let Some(secret) = seen.secret.lock().expect("no panic under the lock").clone() else {
