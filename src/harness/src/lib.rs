@@ -10,6 +10,7 @@
 //! bring their own HTTP client, because each needs a different one to measure or to record requests.
 
 pub mod certificates;
+pub mod internal;
 pub mod link;
 mod plan;
 pub mod ports;

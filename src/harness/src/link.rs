@@ -5,7 +5,8 @@
 //! ```
 //!
 //! QUIC endpoints tell each other their addresses, and would then bypass a relay. Here they can't, because the device
-//! has only an IPv6 socket and its peers have only IPv4 sockets.
+//! has only an IPv6 socket and its peers have only IPv4 sockets. That also hides their attempts to, which a
+//! [routed link](crate::internal::routed_link) shows.
 
 use std::collections::HashMap;
 use std::io;
@@ -100,8 +101,12 @@ struct Lane {
     bytes: u64,
 }
 
+/// Binds the socket that the device takes for a peer.
+pub(crate) type BindInner = Box<dyn Fn(SocketAddr) -> io::Result<std::net::UdpSocket> + Send>;
+
 struct Relay {
     shape: Shape,
+    bind_inner: BindInner,
     /// The bytes that the link carries before it goes down.
     allowance: u64,
     device: SocketAddr,
@@ -130,6 +135,16 @@ impl ShapedLink {
                 format!("a shaped link needs IPv6 on the loopback interface: {error}"),
             )
         })?;
+        let bind_inner = Box::new(|_| std::net::UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)));
+        Ok(Self::between(shape, (device, bind_inner), outer))
+    }
+
+    /// Starts a link with both of its sides given.
+    pub(crate) fn between(
+        shape: Shape,
+        (device, bind_inner): (SocketAddr, BindInner),
+        outer: Arc<UdpSocket>,
+    ) -> Self {
         let link = Self(Arc::new_cyclic(|this| {
             let mut tasks = JoinSet::new();
             let lanes = [(); 2].map(|()| {
@@ -140,6 +155,7 @@ impl ShapedLink {
             let (inner, random, this) = (HashMap::new(), fastrand::Rng::with_seed(1), this.clone());
             Mutex::new(Relay {
                 shape,
+                bind_inner,
                 allowance: u64::MAX,
                 device,
                 outer,
@@ -154,7 +170,7 @@ impl ShapedLink {
         let outer = Arc::clone(&relay.outer);
         relay.listen(outer, None);
         drop(relay);
-        Ok(link)
+        link
     }
 
     fn relay(&self) -> MutexGuard<'_, Relay> {
@@ -226,7 +242,7 @@ impl Relay {
         if let Some((socket, _)) = self.inner.get(&peer) {
             return Ok(Arc::clone(socket));
         }
-        let socket = bind((Ipv6Addr::LOCALHOST, 0).into())?;
+        let socket = register((self.bind_inner)(peer)?)?;
         self.inner.insert(peer, (Arc::clone(&socket), None));
         self.listen(Arc::clone(&socket), Some(peer));
         Ok(socket)
@@ -295,8 +311,11 @@ async fn deliver(mut packets: mpsc::Receiver<Packet>) {
     }
 }
 
-fn bind(address: SocketAddr) -> io::Result<Arc<UdpSocket>> {
-    let socket = std::net::UdpSocket::bind(address)?;
+pub(crate) fn bind(address: SocketAddr) -> io::Result<Arc<UdpSocket>> {
+    register(std::net::UdpSocket::bind(address)?)
+}
+
+fn register(socket: std::net::UdpSocket) -> io::Result<Arc<UdpSocket>> {
     socket.set_nonblocking(true)?;
     UdpSocket::from_std(socket).map(Arc::new)
 }

@@ -6,6 +6,7 @@
 mod bootstrap;
 mod full_disk;
 mod growth;
+mod idle_traffic;
 mod install;
 mod ip_families;
 mod partitions;

@@ -9,15 +9,6 @@ use crate::support::cli::text;
 use crate::support::runbook::blocks;
 
 impl Site {
-    /// Starts a device whose key is derived from the secret in a file of credentials, as peat-node's is.
-    fn with_credentials(&self, name: &str, file: &str) -> Device {
-        self.device(name, &format!("--credentials {file} --peer peat-gateway@{}", self.mesh))
-    }
-
-    fn export_credentials(&self, file: &str) {
-        self.operator.run(&format!("peat-gateway formation credentials field --org acme > {file}"));
-    }
-
     fn secret_of(&self, name: &str) -> Vec<u8> {
         fs::read(self.operator.folder.join(name).join("formation.secret"))
             .expect("the device's secret")

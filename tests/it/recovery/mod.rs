@@ -1,7 +1,8 @@
 //! A lost site, a lost device and a move, with the runbooks' commands and devices that are separate processes.
 
-#[cfg(feature = "s3")]
 mod bucket;
+#[cfg(feature = "s3")]
+mod device_keys;
 mod lost_device;
 #[cfg(all(feature = "postgres", feature = "s3"))]
 mod lost_site;

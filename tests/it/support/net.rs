@@ -9,9 +9,14 @@
 //! The host's network is untouched, and the namespaces have no external route. A test re-executes
 //! itself inside the client's namespace, so that every socket it opens is in that namespace.
 
-use std::io::Write;
+use std::fs::File;
+use std::io::{self, Write};
+use std::net::{SocketAddr, UdpSocket};
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 /// The variable that is set inside the client's namespace: the network's name and number of nodes.
 const INSIDE: &str = "PEAT_TEST_NETWORK";
@@ -155,6 +160,19 @@ impl Network {
     pub fn enter(&self, node: usize) -> Vec<String> {
         let file = PathBuf::from(NAMESPACES).join(self.namespace(&node.to_string()));
         vec!["nsenter".to_owned(), format!("--net={}", file.display()), "--".to_owned()]
+    }
+
+    /// Returns a function that binds a socket in a node's namespace.
+    pub fn binder(&self, node: usize) -> impl Fn(SocketAddr) -> io::Result<UdpSocket> + use<> {
+        let file = PathBuf::from(NAMESPACES).join(self.namespace(&node.to_string()));
+        move |address| {
+            let namespace = File::open(&file)?;
+            let bind = move || {
+                move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
+                UdpSocket::bind(address)
+            };
+            std::thread::spawn(bind).join().expect("binding doesn't panic")
+        }
     }
 
     /// Starts dropping all traffic from the first node of each pair to the second.

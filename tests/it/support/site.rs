@@ -84,12 +84,26 @@ impl Site {
         self.device(name, &format!("--join-file {name}.join --state {name} {options}"))
     }
 
+    pub fn export_credentials(&self, file: &str) {
+        self.operator.run(&format!("peat-gateway formation credentials field --org acme > {file}"));
+    }
+
+    /// Starts a device whose key is derived from the secret in a file of credentials, as peat-node's is.
+    pub fn with_credentials(&self, name: &str, file: &str) -> Device {
+        self.device(name, &format!("--credentials {file} --peer peat-gateway@{}", self.mesh))
+    }
+
     pub fn device(&self, name: &str, options: &str) -> Device {
+        self.device_in("", name, options)
+    }
+
+    /// Starts a device behind a command such as `nsenter`.
+    pub fn device_in(&self, prefix: &str, name: &str, options: &str) -> Device {
         let log = self.operator.folder.join(format!("{name}.log"));
         let file = File::create(&log).expect("a log file");
-        let mut node = self
-            .operator
-            .shell(&format!("exec peat-gateway mesh-node --name {name} --stdin {options}"));
+        let mut node = self.operator.shell(&format!(
+            "exec {prefix} peat-gateway mesh-node --name {name} --stdin {options}"
+        ));
         node.stdin(Stdio::piped())
             .stdout(file.try_clone().expect("the log file twice"))
             .stderr(file);

@@ -1,6 +1,8 @@
 //! Devices that behave like peat-node, behind slow links that come and go. The tests judge bytes and progress, which
 //! don't depend on how busy the machine is.
 
+mod harm;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -128,10 +130,13 @@ impl Site {
 
     /// Runs `formation VERB field OPTIONS`, and returns its table.
     fn formation(&self, verb: &str, options: &[&str]) -> String {
+        self.command(&[&["formation", verb, "field"], options].concat())
+    }
+
+    fn command(&self, words: &[&str]) -> String {
         let url = self.cluster.nodes[0].url();
-        let command =
-            ["formation", verb, "field", "--org", "acme", "--url", &url, "--output", "table"];
-        let printed = tokio::task::block_in_place(|| cli::run(&[&command, options].concat()));
+        let options = ["--org", "acme", "--url", &url, "--output", "table"];
+        let printed = tokio::task::block_in_place(|| cli::run(&[words, &options].concat()));
         assert_eq!(printed.code, 0, "{printed:?}");
         printed.stdout
     }
@@ -230,6 +235,30 @@ fn documents_on_a_lost_device_stay_outstanding_across_a_failover_until_they_are_
         site.until_status("complete").await;
         let audit = site.api.read("/orgs/acme/audit").await.to_string();
         assert!(audit.contains("dismiss"), "{audit}");
+    });
+}
+
+#[test]
+fn what_a_lost_device_never_delivered_stays_visible_after_its_replacement_and_its_revocation() {
+    run(Shape::radio(512_000, 0.0), async |site| {
+        site.fill("tracks", 1000);
+        site.connect_for(120_000).await;
+        let is_lost =
+            |link: &Value| link["connected"] == false && link["outstanding"].as_u64() > Some(500);
+        site.until_link(is_lost).await;
+        let key = support::device::Device::new("unit-8").public_key();
+        let spare = json!({"node_id": "unit-8", "public_key": key, "tier": "Endpoint"});
+        site.api.create(&format!("{FIELD}/certificates"), &spare).await;
+        site.command(&["device", "replace", "field", "unit-7", "unit-8"]);
+        let path = format!("{FIELD}/devices/unit-8");
+        let is_visible = |device: &Value| device["keys"][0]["undelivered"].as_u64() > Some(500);
+        let device = site.api.read(&path).await;
+        assert!(is_visible(&device) && device["outstanding"].as_u64() > Some(500), "{device}");
+        site.until_status("catching_up").await;
+
+        site.command(&["certificate", "revoke", "unit-7", "--formation", "field", "--yes"]);
+        site.until_status("complete").await;
+        site.until(&path, |device| is_visible(device) && device["outstanding"] == 0).await;
     });
 }
 
