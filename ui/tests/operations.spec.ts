@@ -77,6 +77,13 @@ test('which devices have gone silent', async ({ user, spare, page }) => {
   await user.sees(/^\s*retired\s*$/);
   await user.click('Reinstate');
   await expect(user.button('Retire')).toBeVisible();
+  await user.jump(`${FIELD}/devices/truck`);
+  await user.actByCommand(spare, 'Replaces…', { 'Old device': 'scout' });
+  await expect(user.row('replaced')).toContainText('scout');
+  await user.sees('(its own)');
+  await inspect(user, 'device-keys');
+  await user.act('Unlink…', {});
+  await expect(user.row('replaced')).toHaveCount(0);
   await user.jump('/orgs/acme/journal');
   await expect(user.row('→ silent').first()).toContainText('Presence of scout');
   await inspect(user, 'journal-presence');

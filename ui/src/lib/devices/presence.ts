@@ -187,10 +187,65 @@ export function toggleRetired(formation: InFormation, device: Device): Act {
       await update(formation, device, { retired });
       return {
         message: retired
-          ? `Retired ${name}: no contact is expected until it returns. It isn't revoked.`
+          ? `Retired ${name}: it isn't dialed or expected until it returns. It isn't revoked.`
           : `Reinstated ${name}.`,
         undo: toggleRetired(formation, { ...device, retired }),
       };
+    },
+  };
+}
+
+export function replaceDevice(formation: InFormation, device: Device): Act {
+  const name = subject(formation, device);
+  return {
+    label: 'Replaces…',
+    permission: PERMISSION,
+    scope: formation,
+    dialog: {
+      title: `Let ${name} replace another device`,
+      submit: 'Replace',
+      text: "It inherits the other device's settings and history, and its versions of documents win. Certificates and revocations stay with their keys.",
+      fields: [
+        { name: 'replaces', label: 'Old device', hint: 'A node ID or an endpoint ID.', required: true },
+        {
+          name: 'kept_documents',
+          label: 'Only the key is new: the device has kept its documents',
+          kind: 'check',
+        },
+      ],
+      command: (form) =>
+        commandLine(
+          'device replace',
+          [formation.app_id, form.text('replaces'), device.node_id ?? device.endpoint_id],
+          { org: formation.org_id, 'kept-documents': form.flag('kept_documents') },
+        ),
+    },
+    async run(form) {
+      const replaces = form.text('replaces');
+      await update(formation, device, { replaces, kept_documents: form.flag('kept_documents') });
+      return { message: `${name} has replaced ${withMarks(replaces)}.` };
+    },
+  };
+}
+
+export function unlinkKey(formation: InFormation, device: Device, key: Identity): Act {
+  return {
+    label: 'Unlink…',
+    permission: PERMISSION,
+    scope: formation,
+    dialog: {
+      title: `Unlink ${subject(formation, key)} from ${subject(formation, device)}`,
+      submit: 'Unlink',
+      text: 'The key and its predecessors become a device of their own again.',
+      command: () =>
+        commandLine('device replace', [formation.app_id, key.endpoint_id, device.endpoint_id], {
+          org: formation.org_id,
+          undo: true,
+        }),
+    },
+    async run() {
+      await update(formation, device, { unlink: key.endpoint_id });
+      return { message: `Unlinked ${subject(formation, key)}.` };
     },
   };
 }

@@ -70,7 +70,8 @@
         }}
         source={read('/orgs/{org_id}/formations/{app_id}/devices', params, { ...listQuery(), limit: 25 })}
         key={({ endpoint_id }) => endpoint_id}
-        columns={['Device', 'State', 'Last contact', 'Interval', 'Muted until', '']}
+        columns={['Device', 'State', 'Last contact', 'Interval', 'Muted until', 'Outstanding', '']}
+        numeric={['Outstanding']}
         empty="No devices yet. A device is listed once it has connected or has a certificate."
       >
         {#snippet cells(device)}
@@ -84,6 +85,7 @@
             {#if device.has_own_interval}<small>(own)</small>{/if}
           </td>
           <td><Time at={device.muted_until} only="clock" absent="–" /></td>
+          <td>{amount(device.outstanding ?? 0)}</td>
           <td><ActButton act={(isMuted(device) ? unmute : mute)(params, device)} inRow /></td>
         {/snippet}
       </Table>

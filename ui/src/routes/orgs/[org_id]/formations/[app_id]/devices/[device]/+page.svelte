@@ -7,11 +7,13 @@
   import Id from '$lib/components/Id.svelte';
   import Loaded from '$lib/components/Loaded.svelte';
   import Name from '$lib/components/Name.svelte';
+  import Notice from '$lib/components/Notice.svelte';
   import Part from '$lib/components/Part.svelte';
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import Contacts from '$lib/devices/Contacts.svelte';
+  import Keys from '$lib/devices/Keys.svelte';
   import { certificatePage, certificateState } from '$lib/devices/certificates';
   import {
     deviceName,
@@ -19,6 +21,7 @@
     isMuted,
     mute,
     presenceState,
+    replaceDevice,
     toggleRetired,
     unmute,
   } from '$lib/devices/presence';
@@ -50,12 +53,24 @@
   {#if source.data}
     <ActButton act={expectDevice(params, source.data)} />
     <ActButton act={(isMuted(source.data) ? unmute : mute)(params, source.data)} />
+    <ActButton act={replaceDevice(params, source.data)} />
     <ActButton act={toggleRetired(params, source.data)} />
   {/if}
 </Heading>
 <Loaded {source}>
   {#snippet children(device)}
     {const { link, outstanding_documents: outstanding } = $derived(device)}
+    {const keys = $derived(device.keys ?? [])}
+    {const undelivered = $derived(keys.reduce((sum, key) => sum + key.undelivered, 0))}
+    {const isDismissible = $derived(
+      device.outstanding && keys.some((key) => key.undelivered && !key.connected),
+    )}
+    {#if device.excess_traffic_since}
+      <Notice tone="warn">
+        Since <Time at={device.excess_traffic_since} />, this link has carried far more traffic than the
+        device's changes explain. Look for polling on the device, or give it a budget.
+      </Notice>
+    {/if}
     <div class="panel columns">
       <dl>
         <dt>State</dt>
@@ -101,20 +116,32 @@
           <dt>Traffic</dt>
           <dd>{byteSize(link.received_bytes)} received, {byteSize(link.sent_bytes)} sent</dd>
         {/if}
+        {#if device.hourly_budget_bytes}
+          <dt>Budget</dt>
+          <dd>{byteSize(device.hourly_budget_bytes)} per hour</dd>
+        {/if}
       </dl>
     </div>
+    {#if keys.length > 1}
+      <Part title="Keys" about="Each key has its own certificate and its own revocation.">
+        <Keys formation={params} {device} />
+      </Part>
+    {/if}
     <Part title="Last seven days" about="By the hour. The round-trip time is the highest of each hour.">
       <Contacts contacts={device.contacts} />
     </Part>
     <Part
       title="Outstanding documents"
-      offers={link?.outstanding && !link.connected ? [dismissOutstanding(params, link)] : []}
+      offers={link && isDismissible ? [dismissOutstanding(params, link)] : []}
     >
       <p class="quiet">
-        {link?.outstanding
-          ? `The gateway still needs ${counted(link.outstanding, 'document')} from this device.`
+        {device.outstanding
+          ? `The gateway still needs ${counted(device.outstanding, 'document')} from this device.`
           : 'The gateway knows of no document that it still needs from this device.'}
-        {#if outstanding.length && outstanding.length < (link?.outstanding ?? 0)}
+        {#if undelivered > (device.outstanding ?? 0)}
+          Its revoked keys never delivered {counted(undelivered - (device.outstanding ?? 0), 'document')}.
+        {/if}
+        {#if outstanding.length && outstanding.length < undelivered}
           The list names {amount(outstanding.length)} of them.
         {/if}
       </p>
