@@ -93,11 +93,17 @@ impl<J: Journal> Store<J> {
         heads: &[Hash32],
     ) -> Result<bool, ReadError> {
         let notes = query::document_notes(&*self.journal.view(), (&self.org, &self.app), document)?;
-        Ok(notes.unrefuted.is_some_and(|(current, versions)| {
-            current == event::sorted(&replica.heads())
-                && versions.iter().any(|one| one == heads)
-                && notes.dismissed.iter().all(|one| one != heads)
-        }))
+        let Some((current, versions)) = &notes.unrefuted else { return Ok(false) };
+        // A deletion that isn't committed yet, such as an erasure, is about to end the alternatives.
+        let is_current = match replica.is_deleted() {
+            true => {
+                notes.deletion.as_ref() == replica.deletion()
+                    && self.head(document)?.is_some_and(|head| head.deleted && head.heads == *current)
+            }
+            false => *current == event::sorted(&replica.heads()),
+        };
+        let is_listed = |all: &[Vec<Hash32>]| all.iter().any(|one| one == heads);
+        Ok(is_current && is_listed(versions) && !is_listed(&notes.dismissed))
     }
 
     /// Whether a deletion at this Unix time in ms is no later than one that has been forgotten. A device that still

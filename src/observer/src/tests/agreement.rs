@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use peat_gateway_state::command::PresenceChange;
+use peat_gateway_state::record::DocumentAction;
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
 
@@ -108,6 +109,32 @@ fn alternative_counts_again_when_its_holder_returns_after_days() {
     assert!(!fleet.is_diverged());
     fleet.connect(WRITER);
     assert_eq!(shown(&mut fleet), (Some(1), true));
+}
+
+#[test]
+fn alternative_to_a_deletion_counts_again_after_days_unless_it_was_erased() {
+    for is_erased in [false, true] {
+        let mut fleet = Fleet::new(DEVICES, Transport::Snapshot, Aging::default());
+        fleet.connect(WRITER);
+        ["1", "2"].into_iter().for_each(|value| fleet.recreate(WRITER, value));
+        fleet.disconnect(WRITER);
+        fleet.recreate(WRITER, "3");
+        fleet.copy(WRITER, RELAY);
+        fleet.recreate(WRITER, "4");
+        fleet.connect(WRITER);
+        fleet.delete_locally(WRITER, START_MS + 5);
+        fleet.settle();
+        fleet.connect(RELAY);
+        assert_eq!((shown(&mut fleet), fleet.is_diverged()), ((None, false), true));
+        (0..DEVICES).for_each(|at| fleet.disconnect(at));
+        fleet.pass(Duration::from_hours(25));
+        assert!(!fleet.is_diverged());
+        if is_erased {
+            fleet.request(DocumentAction::Erase);
+        }
+        fleet.connect(RELAY);
+        assert_eq!(shown(&mut fleet), (None, !is_erased));
+    }
 }
 
 #[test]

@@ -201,7 +201,8 @@ impl<'d> OpenDocument<'d> {
         }
         if deletion.is_some() {
             let mut notes = query::document_notes(&work.rows, (self.org, self.app), self.key)?;
-            notes.deletion = deletion;
+            // A deletion ends the alternatives, including those whose holders are absent.
+            (notes.deletion, notes.unrefuted) = (deletion, None);
             work.rows.put_record(Space::EventIndex, self.row.clone(), &notes)?;
         }
         let sequence = self.next_event(work);
