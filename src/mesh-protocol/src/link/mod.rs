@@ -15,6 +15,8 @@
 //! each frame on a stream of their own, and keep the original stream open until that succeeds. A side that
 //! stops reading soon can't send either, and the two deadlock.
 
+mod inbound;
+
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -24,16 +26,13 @@ use bytes::{Bytes, BytesMut};
 use iroh::endpoint::{Connection, ConnectionError, RecvStream, SendStream, WriteError};
 use iroh::{EndpointId, TransportAddr};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
-use tokio::task::JoinSet;
 
-use crate::batch;
 use crate::dialect::Dialect;
-use crate::frame::{
-    Frame, FrameError, FrameHeader, FrameKind, FrameLimits, read_header, read_payload,
-};
-use crate::internal::{RESERVED_BYTES_MIN, Reservation, Reserve};
+use crate::frame::{Frame, FrameError, FrameLimits};
+use crate::internal::{Reservation, Reserve};
 pub use crate::link_stats::LinkStats;
 use crate::link_stats::{Expected, Traffic};
+use inbound::{Inbound, read_all};
 
 /// Maximum number of events queued for the receiver. At the limit, readers block and QUIC applies backpressure.
 pub const INBOUND_EVENTS_MAX: usize = 64;
@@ -345,164 +344,6 @@ impl Readers {
     async fn read(&self, stream: Stream) -> Result<(), SendError> {
         // The channel has capacity for all outbound streams, so this never blocks.
         self.streams.send(stream).await.map_err(|_| SendError::Closed)
-    }
-}
-
-/// The queue and the limits that all stream readers of a link share.
-#[derive(Clone)]
-struct Inbound {
-    limits: FrameLimits,
-    large: Arc<Semaphore>,
-    reserve: Arc<OnceLock<Reserve>>,
-    events: mpsc::Sender<Queued>,
-    traffic: Arc<Traffic>,
-}
-
-/// Reads every stream of a connection until it closes. The number of readers is bounded, by QUIC for the
-/// peer's streams and by permits for outbound streams.
-async fn read_all(
-    connection: Connection,
-    inbound: Inbound,
-    mut own_streams: mpsc::Receiver<Stream>,
-) {
-    let mut readers = JoinSet::new();
-    loop {
-        tokio::select! {
-            accepted = connection.accept_bi() => {
-                let Ok((send, receive)) = accepted else { break };
-                let stream = Stream { send, receive, permit: None };
-                readers.spawn(inbound.clone().read_stream(stream));
-            }
-            Some(stream) = own_streams.recv() => {
-                readers.spawn(inbound.clone().read_stream(stream));
-            }
-            heartbeats = connection.accept_uni() => {
-                let Ok(mut heartbeats) = heartbeats else { break };
-                // The stream was just opened and nothing else holds it, so it can be stopped.
-                drop(heartbeats.stop(0_u32.into()));
-            }
-            Some(_) = readers.join_next() => {}
-        }
-    }
-    // Complete frames are still delivered. The readers then exit, because their streams have failed.
-    drop(inbound);
-    while readers.join_next().await.is_some() {}
-}
-
-/// Why reading a stream stopped.
-enum Ended {
-    /// The stream ended or failed, or the receiver was dropped.
-    Quietly,
-    /// The peer sent an invalid frame.
-    Malformed(FrameError),
-}
-
-impl From<FrameError> for Ended {
-    fn from(error: FrameError) -> Self {
-        match error {
-            // A stream reset or a lost connection isn't a protocol violation by the peer.
-            FrameError::Io(error) => {
-                tracing::debug!(%error, "mesh stream ended early");
-                Self::Quietly
-            }
-            error => Self::Malformed(error),
-        }
-    }
-}
-
-impl Inbound {
-    /// Reads one stream until it ends or fails, or the receiver is dropped.
-    async fn read_stream(self, mut stream: Stream) {
-        let ended = self.read_frames(&mut stream.receive).await;
-        if let Err(Ended::Malformed(error)) = ended {
-            // Delivery fails only if the link's receiver was dropped.
-            drop(self.forward(LinkEvent::Malformed(error), Memory::default()).await);
-        }
-        let Stream { send, receive, permit } = stream;
-        drop((send, receive, permit));
-    }
-
-    async fn read_frames(&self, receive: &mut RecvStream) -> Result<(), Ended> {
-        while let Some(header) = read_header(receive, &self.limits).await? {
-            let mut expected = self.traffic.expect(1);
-            let read = self.read_body(receive, header, &mut expected).await;
-            if matches!(read, Err(Ended::Quietly)) {
-                expected.abandon();
-            }
-            read?;
-        }
-        Ok(())
-    }
-
-    async fn read_body(
-        &self,
-        receive: &mut RecvStream,
-        header: FrameHeader,
-        expected: &mut Expected,
-    ) -> Result<(), Ended> {
-        if header.kind == FrameKind::SyncBatch {
-            return self.read_batch(receive, header.payload_bytes, expected).await;
-        }
-        let (frame, memory) = self.read_frame(receive, header).await?;
-        self.forward(LinkEvent::Frame(frame), memory).await
-    }
-
-    /// Reads a batch entry by entry, because a whole batch may not fit in memory.
-    async fn read_batch(
-        &self,
-        receive: &mut RecvStream,
-        bytes: usize,
-        expected: &mut Expected,
-    ) -> Result<(), Ended> {
-        let entries = batch::read_start(receive, &self.limits).await?;
-        expected.announce_entries(entries.into());
-        let truncated = || FrameError::Truncated { field: "batch" };
-        let mut left = bytes.checked_sub(batch::START_BYTES).ok_or_else(truncated)?;
-        for _ in 0..entries {
-            let header = read_header(receive, &self.limits).await?.ok_or_else(truncated)?;
-            left = left.checked_sub(header.frame_bytes()).ok_or_else(truncated)?;
-            if batch::takes(header.kind) {
-                let (frame, memory) = self.read_frame(receive, header).await?;
-                let event = match entries {
-                    1 => LinkEvent::Frame(frame),
-                    _ => LinkEvent::Listed(frame),
-                };
-                self.forward(event, memory).await?;
-            } else {
-                read_payload(receive, header, &self.limits).await?;
-            }
-            expected.end(1);
-        }
-        if left > 0 { Err(FrameError::Trailing { bytes: left }.into()) } else { Ok(()) }
-    }
-
-    async fn read_frame(
-        &self,
-        receive: &mut RecvStream,
-        header: FrameHeader,
-    ) -> Result<(Frame, Memory), Ended> {
-        let large = if header.payload_bytes > SMALL_PAYLOAD_BYTES_MAX {
-            // The semaphore is never closed, so this waits until it succeeds.
-            Arc::clone(&self.large).acquire_owned().await.ok()
-        } else {
-            None
-        };
-        let reservation =
-            match self.reserve.get().filter(|_| header.payload_bytes >= RESERVED_BYTES_MIN) {
-                Some(reserve) => tokio::select! {
-                    reservation = reserve(header.payload_bytes) => Some(reservation),
-                    () = self.events.closed() => return Err(Ended::Quietly),
-                },
-                None => None,
-            };
-        Ok((read_payload(receive, header, &self.limits).await?, Memory { large, reservation }))
-    }
-
-    async fn forward(&self, event: LinkEvent, memory: Memory) -> Result<(), Ended> {
-        let slot = self.events.reserve().await.map_err(|_| Ended::Quietly)?;
-        self.traffic.events.fetch_add(1, Ordering::Relaxed);
-        slot.send(Queued { event, memory });
-        Ok(())
     }
 }
 
