@@ -98,7 +98,9 @@ impl<J: Journal> Store<J> {
         let is_current = match replica.is_deleted() {
             true => {
                 notes.deletion.as_ref() == replica.deletion()
-                    && self.head(document)?.is_some_and(|head| head.deleted && head.heads == *current)
+                    && self
+                        .head(document)?
+                        .is_some_and(|head| head.deleted && head.heads == *current)
             }
             false => *current == event::sorted(&replica.heads()),
         };
