@@ -10,32 +10,29 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use crate::support::api::Api;
-use crate::support::cli::{self, run, text};
-use crate::support::cluster::{Cluster, command};
+use crate::support::cli::{run, text};
+use crate::support::cluster::Cluster;
 use crate::support::device_fleet::{DeviceFleet, FORMATION};
 use crate::support::load::Load;
-use crate::support::random::seeded_rng;
 use crate::support::webhook::Receiver;
 use crate::support::{self, wait_for};
 
-/// The offset that a restore adds to every counter.
-const SHIFT: u64 = 1_000_000_000;
+/// A restore raises every counter above this.
+const RAISED_MIN: u64 = 1_000_000_000;
 /// Number of changes that the device writes before the backup, and again after the restore.
 const CHANGES: usize = 400;
 const DOCUMENTS: usize = 40;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Subtracts [`SHIFT`] from every document sequence that a restore has raised.
-fn unshift(value: &mut Value) {
+/// Removes every document sequence, and returns the lowest.
+fn take_sequences(value: &mut Value) -> Option<u64> {
     match value {
-        Value::Array(values) => values.iter_mut().for_each(unshift),
-        Value::Object(fields) => fields.iter_mut().for_each(|(name, value)| match value.as_u64() {
-            Some(number) if name == "document_sequence" && number >= SHIFT => {
-                *value = (number - SHIFT).into();
-            }
-            _ => unshift(value),
-        }),
-        _ => {}
+        Value::Array(values) => values.iter_mut().filter_map(take_sequences).min(),
+        Value::Object(fields) => {
+            let own = fields.remove("document_sequence").and_then(|number| number.as_u64());
+            fields.values_mut().filter_map(take_sequences).chain(own).min()
+        }
+        _ => None,
     }
 }
 
@@ -96,7 +93,7 @@ async fn wait_delivered(api: &Api, sinks: &[String], at_least: u64) {
 }
 
 /// Prepares a node that will run on an existing data directory.
-fn one_node_on(data: &Path) -> Cluster {
+pub(crate) fn one_node_on(data: &Path) -> Cluster {
     let data = data.to_owned();
     Cluster::prepare_with(1, move |_, _| data.clone())
 }
@@ -158,11 +155,16 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
         assert_ne!(shown["cluster_id"], old["cluster_id"]);
         assert_eq!(shown["nodes"].as_array().map(Vec::len), Some(1));
         assert_eq!(shown["nodes"][0]["name"], "node-1");
-        assert!(shown["nodes"][0]["applied_index"].as_u64().expect("a number") > SHIFT);
+        assert!(shown["nodes"][0]["applied_index"].as_u64().expect("a number") > RAISED_MIN);
         let mut after = read_all(&api).await;
-        after.values_mut().for_each(unshift);
-        for (path, value) in &before {
-            assert_eq!(after.get(path), Some(value), "{path}");
+        for (path, mut value) in before {
+            // Events keep their numbers, and documents continue from a higher one.
+            if path.contains("/documents") {
+                let (old, new) =
+                    (take_sequences(&mut value), after.get_mut(&path).and_then(take_sequences));
+                assert!(old.is_none() || new > Some(RAISED_MIN), "{path}: {new:?}");
+            }
+            assert_eq!(after.get(&path), Some(&value), "{path}");
         }
         let chain = api.read("/cluster/audit?limit=20").await;
         let entry = chain
@@ -172,8 +174,10 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
             .find(|entry| entry["action"] == "restore_cluster");
         let target = entry.expect("the restore is audited")["target"].to_string();
         assert!(target.contains(old["cluster_id"].as_str().expect("an id")), "{target}");
+        let (_, head) = cursor(&api, &sinks[0]).await;
+        assert!(head > RAISED_MIN);
         for sink in &sinks {
-            assert_eq!(cursor(&api, sink).await, (SHIFT + CHANGES as u64, SHIFT + CHANGES as u64));
+            assert_eq!(cursor(&api, sink).await, (head, head));
         }
 
         // Until an operator releases the restored cluster, nothing is delivered and no device is dialed.
@@ -195,15 +199,15 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
         // Mesh sync and sink delivery resume.
         field.begin_writing();
         field.finish_writing().await;
-        wait_delivered(&api, &sinks, SHIFT + 2 * CHANGES as u64).await;
-        let journal = api.read(&format!("/orgs/acme/journal?after={SHIFT}&limit=1000")).await;
+        wait_delivered(&api, &sinks, head + CHANGES as u64).await;
+        let journal = api.read(&format!("/orgs/acme/journal?after={RAISED_MIN}&limit=1000")).await;
         let sequences: Vec<u64> = journal
             .as_array()
             .expect("a list")
             .iter()
             .map(|event| event["sequence"].as_u64().expect("a number"))
             .collect();
-        let first = SHIFT + CHANGES as u64 + 1;
+        let first = head + 1;
         assert_eq!(sequences, (first..first + CHANGES as u64).collect::<Vec<_>>());
         assert_eq!(receiver.rejected(), Vec::<String>::new(), "bad signatures");
         let events: Vec<Value> = receiver
@@ -220,7 +224,7 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
             .map(|event| event["document_sequence"].as_u64().expect("a number"))
             .collect();
         let per_document = (CHANGES / DOCUMENTS) as u64;
-        assert_eq!(documents.iter().filter(|at| **at > SHIFT).count() as u64, per_document);
+        assert_eq!(documents.iter().filter(|at| **at > RAISED_MIN).count() as u64, per_document);
         assert!(documents.is_sorted(), "{documents:?}");
     });
 }
@@ -400,101 +404,5 @@ fn two_of_three_disks_are_lost_and_the_third_is_recovered_as_a_new_cluster() {
         let log = stale.nodes[0].log_tail();
         assert!(log.contains("must never run again"), "{log}");
         load.stop().await;
-    });
-}
-
-#[test]
-fn a_killed_restore_leaves_no_partial_cluster_and_can_be_rerun() {
-    let _exclusive = support::exclusive();
-    support::runtime().block_on(async {
-        let mut rng = seeded_rng("killed restores");
-        let folder = tempfile::tempdir().expect("a folder");
-        let mut cluster = Cluster::start(1).await;
-        let any = cluster.any();
-        for number in 0..50 {
-            let name = "x".repeat(1_000);
-            let body = json!({ "org_id": format!("org-{number}"), "display_name": name });
-            any.create("/orgs", &body).await;
-        }
-        let file = folder.path().join("a.snapshot");
-        let url = cluster.nodes[0].url();
-        assert_eq!(run(&["snapshot", "save", text(&file), "--url", &url]).code, 0);
-        cluster.nodes[0].kill();
-        let mut interrupted = 0;
-        for round in 0..8 {
-            let data = folder.path().join(format!("restored-{round}"));
-            let mut restoring = command();
-            restoring.args(["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
-            restoring.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null());
-            let mut child = restoring.spawn().expect("the restore starts");
-            // The marker file exists while the restore runs. On a busy machine, a round may miss it.
-            while !data.join("UNFINISHED").exists() && matches!(child.try_wait(), Ok(None)) {
-                std::thread::yield_now();
-            }
-            std::thread::sleep(Duration::from_micros(round * rng.u64(0..10_000)));
-            child.kill().expect("it can be killed");
-            let ended = child.wait().expect("the restore exits");
-            assert!(matches!(ended.code(), None | Some(0)), "round {round}: {ended}");
-            if data.join("UNFINISHED").exists() {
-                interrupted += 1;
-                let mut node = one_node_on(&data);
-                node.start_all();
-                let status = node.nodes[0].wait_exit(TIMEOUT).await;
-                assert_eq!(status.code(), Some(1));
-                let log = node.nodes[0].log_tail();
-                assert!(log.contains("run `peat-gateway snapshot restore` on it again"), "{log}");
-            }
-            if data.join("UNFINISHED").exists() || !data.join("FORMAT").exists() {
-                let again = run(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
-                assert_eq!(again.code, 0, "round {round}: {again:?}");
-            }
-            let mut node = one_node_on(&data);
-            node.start_all();
-            node.wait_ready().await;
-            let api = node.any();
-            let orgs = wait_for("orgs", TIMEOUT, || api.get_json("/orgs?limit=1000")).await;
-            assert_eq!(orgs.as_array().map(Vec::len), Some(50));
-        }
-        println!("{interrupted} of 8 restores were interrupted");
-        assert!(interrupted > 0, "no restore was interrupted");
-    });
-}
-
-#[test]
-fn the_commands_reject_unusable_input_and_change_nothing() {
-    let _exclusive = support::exclusive();
-    support::runtime().block_on(async {
-        let folder = tempfile::tempdir().expect("a folder");
-        let cluster = Cluster::start(1).await;
-        let url = cluster.nodes[0].url();
-        let file = folder.path().join("a.snapshot");
-        let mut save = command();
-        save.args(["snapshot", "save", text(&file), "--url", &url, "--token", "wrong"]);
-        assert!(cli::finish(save).failed(5).contains("unauthenticated"));
-        assert!(!file.exists());
-        assert_eq!(run(&["snapshot", "save", text(&file), "--url", "http://127.0.0.1:9"]).code, 6);
-        let nowhere = folder.path().join("none/a.snapshot");
-        let stderr = run(&["snapshot", "save", text(&nowhere), "--url", &url]).failed(1);
-        assert!(stderr.contains("could not write"), "{stderr}");
-        assert_eq!(run(&["snapshot", "save", text(&file), "--url", &url]).code, 0);
-        assert!(run(&["snapshot", "inspect", text(&file)]).stdout.contains("audit_head"));
-
-        let mut bytes = std::fs::read(&file).expect("the snapshot");
-        let middle = (128 << 10) + 100;
-        bytes[middle] ^= 1;
-        let corrupt = folder.path().join("damaged.snapshot");
-        std::fs::write(&corrupt, &bytes).expect("a file");
-        assert!(run(&["snapshot", "inspect", text(&corrupt)]).failed(4).contains("corrupt"));
-        let data = folder.path().join("data");
-        let restore = |file: &Path, data: &Path| {
-            run(&["snapshot", "restore", text(file), "--data-dir", text(data)])
-        };
-        assert!(restore(&corrupt, &data).failed(4).contains("corrupt"));
-        assert!(!data.exists(), "a rejected restore creates nothing");
-        let used = restore(&file, &cluster.nodes[0].data).failed(4);
-        assert!(used.contains("another process is using it"), "{used}");
-        let none = run(&["cluster", "recover", "--data-dir", text(&data)]).failed(4);
-        assert!(none.contains("data directory") && none.contains("does not exist"), "{none}");
-        assert_eq!(run(&["snapshot", "restore", text(&file)]).code, 2);
     });
 }

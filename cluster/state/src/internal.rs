@@ -2,6 +2,7 @@
 
 pub use crate::command::formation_settings::ChangeFormationSettings;
 pub use crate::command::maintenance::{ChangeClock, ClockJump, ContinueDeletion};
+pub use crate::command::recovery::{ChangeRecovery, RecordUptime};
 pub use crate::description::{
     Approval, Audit, AuditName, Change, Description, Effect, OPERATION_DETAIL, Operation,
     Permission, Proposer, RESOURCE_NAME_DETAIL, Request, Target, audit_name, describe, quoted,
@@ -10,11 +11,23 @@ pub use crate::description::{
 pub use crate::keys::kinds::row_kind;
 pub use crate::query::device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use crate::query::formation_settings::formation_settings;
-pub use crate::query::maintenance::{clock_jump, deleting_organizations, is_being_deleted};
+pub use crate::query::maintenance::{
+    clock_jump, deleting_organizations, is_being_deleted, limits_versions, uptime,
+};
+pub use crate::query::recovery::{
+    erased_document, lacks_record, recovery_destinations, recovery_records,
+};
+pub use crate::query::restore::{
+    all_formations, awaits_confirmation, cursor_lag, is_held, reopened_rotations, restore_state,
+    unconfirmed_certificates,
+};
 pub use crate::record::device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
+pub use crate::record::erased::{ErasedDocument, ErasureTerms};
 pub use crate::record::pending_deletion::PendingDeletion;
 pub use crate::record::presence::PRESENCE_ACTOR;
+pub use crate::record::recovery::{RecoveryFact, RecoveryLog, RecoveryRecord, RestoreState};
 pub use crate::record::response::{with_response, without_response};
+pub use crate::record::uptime::Uptime;
 
 /// The cluster version since which a sink can have the option `deletion_reasons`.
 pub const DELETION_REASONS_FROM: u16 = 10;
@@ -35,10 +48,29 @@ pub const CLOCK_JUMPS_FROM: u16 = 10;
 /// The cluster version since which a device's keys are linked, and its link and its versions are recorded in more detail.
 pub const DEVICE_KEYS_FROM: u16 = 10;
 
+/// The cluster version since which an erasure is applied at once, and leaves a permanent record.
+pub const ERASURE_RECORDS_FROM: u16 = 10;
+
+/// The cluster version since which nodes keep a recovery log, and a restore reuses no sequence of a lost organization or
+/// document, withholds rotated secrets, and can block its release.
+pub const RECOVERY_LOG_FROM: u16 = 10;
+
+/// The cluster version since which the leader stores when it has observed a formation.
+pub const UPTIME_FROM: u16 = 10;
+
+/// The cluster version since which a size limit can cover kept versions, a trim can pass the gap that a restore leaves in
+/// a document's sequences, and a deleted organization's audit chain has a retention.
+pub const RETENTION_FROM: u16 = 10;
+
 /// The code of a rejection because a deletion is still in progress.
 pub const DELETION_IN_PROGRESS: &str = crate::outcome::code::DELETION_IN_PROGRESS;
 
 /// Returns the size of the rows that were deleted in an overlay together with their organization or formation.
 pub fn released_bytes(overlay: &crate::apply::Overlay<'_>) -> u64 {
     overlay.released_bytes
+}
+
+/// Returns a number that a restore raises `number` to, or beyond.
+pub const fn raised_at_least(number: u64) -> u64 {
+    crate::apply::restore::raised_at_least(number)
 }

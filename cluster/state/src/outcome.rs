@@ -268,6 +268,8 @@ pub mod code {
         QUOTA_EXCEEDED = "quota_exceeded";
         /// An encrypted secret isn't bound to the next record version.
         RECORD_VERSION_CONFLICT = "record_version_conflict";
+        /// A restored cluster may have undone a revocation, a rotation or an erasure.
+        RELEASE_BLOCKED in crate = "release_blocked";
         /// The key has no pending enrollment request.
         REQUEST_NOT_FOUND = "request_not_found";
         /// The request conflicts with a rotation of the formation's credentials.

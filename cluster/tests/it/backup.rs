@@ -123,7 +123,7 @@ async fn restored_node_leads_a_new_cluster_with_all_data_and_a_higher_index_and_
     let data_dir = folder.path().join("new");
     let new = restored(&file, &data_dir);
     assert_eq!(Some(new.from_cluster), inspection.cluster_id);
-    assert_eq!(new.index, inspection.applied_index + RAISE);
+    assert!(new.index >= inspection.applied_index + RAISE);
     assert_eq!(new.rows, inspection.rows);
 
     let mut node = start(&data_dir).await;
@@ -180,7 +180,7 @@ async fn a_snapshot_of_a_restored_cluster_is_restored_again() {
     assert_eq!(origin.state_hash, inspection.state_hash);
     let second = restored(&second_file, &folder.path().join("second"));
     assert_eq!(second.from_cluster, first.cluster_id);
-    assert!(second.index > first.index + RAISE);
+    assert!(second.index > second_inspection.applied_index + 1_000_000);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,15 +1,16 @@
 //! Routes for cluster status and settings.
 
 use axum::extract::State;
+use peat_gateway_api_types::query::ReleaseQuery;
 use peat_gateway_api_types::{ClusterView, ReleaseEffect, SettingsPatch, SettingsView};
-use peat_gateway_control::internal::change_clock;
+use peat_gateway_control::internal::{change_clock, force_release};
 use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::internal::ChangeClock;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Body, Empty, ReadRequest, WriteRequest};
+use super::request::{Body, Empty, ReadRequest, WriteRequest, WriteRequestWithQuery};
 use super::response::{ApiResponse, HandlerResult};
 use crate::convert::cluster::cluster_view;
 
@@ -67,12 +68,15 @@ async fn preview_release(
 
 /// Allows a restored cluster to deliver events and observe meshes. A restored cluster waits for this
 /// request because its backup lacks later revocations and deliveries. The request is idempotent.
-#[utoipa::path(post, path = "/cluster/release", tag = "cluster", responses((status = 204)))]
+#[utoipa::path(post, path = "/cluster/release", tag = "cluster", params(ReleaseQuery), responses((status = 204)))]
 async fn release_cluster(
     State(api): State<Api>,
-    request: WriteRequest<Empty>,
+    WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, ReleaseQuery>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.restore.release(&request.call).await?))
+    Ok(ApiResponse::no_content(match query.force {
+        Some(true) => force_release(&api.service.restore, &request.call).await?,
+        _ => api.service.restore.release(&request.call).await?,
+    }))
 }
 
 /// Returns the cluster-wide settings.

@@ -2,18 +2,20 @@
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
-use peat_gateway_api_types::query::{PageQuery, ScopeQuery};
+use peat_gateway_api_types::query::{ErasureQuery, PageQuery, ScopeQuery};
 use peat_gateway_api_types::{
     ApplicationKeyBody, ApplicationKeyView, DocumentStatus, DocumentTotalsView, PoliciesBody,
     PoliciesView, Resolution, SinkDecoding,
 };
-use peat_gateway_control::Reply;
+use peat_gateway_control::{Reply, internal};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
 use super::paging::Paging;
-use super::request::{Body, Empty, Ids, OptionalBody, ReadRequest, WriteRequest};
+use super::request::{
+    Body, Empty, Ids, OptionalBody, ReadRequest, WriteRequest, WriteRequestWithQuery,
+};
 use super::response::{ApiResponse, HandlerResult};
 use super::scope::{paged, parse_scope};
 
@@ -105,23 +107,28 @@ async fn get_document_status(
 }
 
 /// Deletes a document, and removes its content from the state, the history, the journal and the dead letters. Sinks
-/// receive a deletion. It has finished when the document's status no longer has `erasing`. Devices and earlier backups
-/// keep their copies.
+/// receive a deletion. No read returns the content from then on, and it is gone when the document's status no longer has
+/// `erasing`. The formation may have been deleted. Devices and earlier backups keep their copies, which the gateway withholds.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/erase",
     tag = "documents",
+    params(ErasureQuery),
     responses((status = 202, body = DocumentStatus))
 )]
 async fn erase_document(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    request: WriteRequest<Empty>,
+    WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, ErasureQuery>,
 ) -> HandlerResult<DocumentStatus> {
-    Ok(accepted(api.service.documents.erase(&request.call, (&org, &app), &key).await?))
+    let (document, allows_unknown) = (((&*org, &*app), &*key), query.unknown == Some(true));
+    Ok(accepted(
+        internal::erase_document(&api.service, &request.call, document, allows_unknown).await?,
+    ))
 }
 
-/// Ends a document's divergence in favor of one version. Devices that keep another then count as lagging.
+/// Ends a document's divergence in favor of one version. Devices that keep another then count as lagging. Choosing a
+/// version that is withheld after an erasure also requires `organization:change-retention`.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/resolve",

@@ -1,7 +1,8 @@
 //! Routes for rotating a formation's credentials, and for its renewal grace.
 
 use axum::extract::State;
-use peat_gateway_api_types::{RenewalGrace, RotationBody, RotationView};
+use peat_gateway_api_types::{ConfirmationBody, RenewalGrace, RotationBody, RotationView};
+use peat_gateway_control::internal;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -13,6 +14,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(get_rotation, start_rotation))
         .routes(routes!(finish_rotation))
+        .routes(routes!(confirm_devices))
         .routes(routes!(get_renewal_grace, set_renewal_grace))
 }
 
@@ -63,6 +65,30 @@ async fn finish_rotation(
     request: WriteRequest<Empty>,
 ) -> HandlerResult<RotationView> {
     let reply = api.service.formations.finish_rotation(&request.call, (&org, &app)).await?;
+    Ok(ApiResponse::of(reply, |view| view))
+}
+
+/// Confirms that devices weren't lost. A restored cluster withholds a rotated secret from every key that it knows only from
+/// before the restore, because its revocation may be missing. The request is idempotent.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/rotation/confirm",
+    tag = "formations",
+    request_body = ConfirmationBody,
+    responses((status = 200, body = RotationView))
+)]
+async fn confirm_devices(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    request: WriteRequest<Body<ConfirmationBody>>,
+) -> HandlerResult<RotationView> {
+    let reply = internal::confirm_devices(
+        &api.service.formations,
+        &request.call,
+        (&org, &app),
+        request.body.0,
+    )
+    .await?;
     Ok(ApiResponse::of(reply, |view| view))
 }
 

@@ -16,6 +16,7 @@ mod compat;
 mod fetch;
 mod metrics;
 mod save;
+mod side_files;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use peat_gateway_cluster::Handle;
 use peat_gateway_config::{BucketUrl, Config};
 use peat_gateway_keys::Keyring;
 use peat_gateway_metrics::{catalog, register};
+use peat_gateway_state::internal::is_held;
 use peat_gateway_state::query;
 use prometheus::Registry;
 use tokio::task::JoinHandle;
@@ -41,6 +43,14 @@ pub use save::WriteSnapshot;
 use save::{Job, Saved, newest};
 pub use status::{BackupControl, BackupFailure, BackupFile, BackupStatus};
 
+/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
+pub mod internal {
+    pub use super::side_files::SideFiles;
+}
+
+/// Why a held cluster saves no snapshots.
+const HELD: &str = "this cluster was restored, and may be a rehearsal, so it saves no backups until `cluster release`; \
+                    use `snapshot save` for a copy of its state";
 /// Delay before a failed snapshot is retried, unless the interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Polling interval while waiting for the node to become ready.
@@ -119,6 +129,14 @@ impl Schedule {
     async fn run(self) {
         let (mut last_saved, mut is_listed) = (None, false);
         while let Some(cluster_id) = self.wait_ready().await {
+            // Among the real cluster's backups, those of a rehearsal would make a restore ambiguous.
+            if matches!(is_held(&self.handle.local_view()), Ok(true)) {
+                if self.control.is_requested() {
+                    self.control.finished(self.control.requests(), Some(&HELD.to_owned()));
+                }
+                self.shutdown.run_until_cancelled(tokio::time::sleep(READY_DELAY)).await;
+                continue;
+            }
             if !std::mem::replace(&mut is_listed, true) {
                 self.list_bucket(cluster_id).await;
             }

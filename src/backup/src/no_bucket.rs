@@ -7,6 +7,7 @@ use peat_gateway_keys::Keyring;
 
 use super::BackupFile;
 use super::save::{Job, Saved};
+use super::side_files::Listed;
 
 fn unsupported() -> io::Error {
     io::Error::other("a bucket requires a build with the feature s3")
@@ -24,5 +25,17 @@ pub(super) fn open<T>(
     _: &BucketUrl,
     _: impl FnOnce(&str, &mut dyn Read) -> io::Result<T>,
 ) -> io::Result<T> {
+    Err(unsupported())
+}
+
+pub(super) fn list_files(_: &BucketUrl) -> io::Result<Vec<Listed>> {
+    Err(unsupported())
+}
+
+pub(super) fn read_file(_: &BucketUrl, _: &str) -> io::Result<Vec<u8>> {
+    Err(unsupported())
+}
+
+pub(super) fn write_file(_: &BucketUrl, _: &str, _: &[u8]) -> io::Result<()> {
     Err(unsupported())
 }

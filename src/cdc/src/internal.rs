@@ -1,6 +1,30 @@
 //! Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
+use peat_gateway_state::query::JournaledEvent;
+use peat_gateway_state::record::{Cursor, Opening};
+use peat_gateway_state::{ReadError, Reader};
+
+use crate::sinks::Settings;
 pub use crate::sinks::reachability::reaches_destination;
+
+/// Describes the destination that delivery resumes with.
+pub fn opening(settings: &Settings, cursor: &Cursor) -> Opening {
+    crate::coverage::opening(settings, cursor)
+}
+
+/// Returns a document as a backfill sends it.
+///
+/// # Errors
+/// The state can't be read.
+pub fn snapshot(
+    view: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+    key: &DocumentKey,
+) -> Result<Option<JournaledEvent>, ReadError> {
+    crate::content::document(view, org, app, key)
+}
 
 /// Like [`crate::run`], and charges undelivered events to a memory budget.
 pub async fn run_within(

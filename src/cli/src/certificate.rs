@@ -5,8 +5,8 @@ use peat_gateway_api_types::query::{
     AffectedDevicesQuery, DevicesQuery, ExpiringQuery, ScopeQuery,
 };
 use peat_gateway_api_types::{
-    Access, CertificateBody, CertificateView, DeviceView, RegistrationBody, RevocationBody,
-    RevocationView, RevokedView,
+    Access, CertificateBody, CertificateView, ConfirmationBody, DeviceView, RegistrationBody,
+    RevocationBody, RevocationView, RevokedView,
 };
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
@@ -16,7 +16,7 @@ use super::confirm::Confirm;
 use super::fields::columns;
 use super::grant::Grant;
 use super::output::Column;
-use super::{Connection, Context, Failure, amount};
+use super::{Connection, Context, Failure, amount, rotation};
 
 /// Arguments of `certificate`.
 #[derive(Args, Debug)]
@@ -100,6 +100,15 @@ enum Verb {
         #[command(flatten)]
         confirm: Confirm,
     },
+    /// After a restore, confirm that devices weren't lost, so that they get a rotated secret
+    Confirm {
+        /// The devices' node IDs
+        #[arg(required_unless_present = "all")]
+        nodes: Vec<String>,
+        /// Every device that `formation rotation` lists as unconfirmed; revoke the lost ones first
+        #[arg(long, conflicts_with = "nodes")]
+        all: bool,
+    },
     /// List revoked keys
     Revocations,
 }
@@ -161,6 +170,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Revocations => {
             return context.list(requests::list_revocations(org, app), REVOCATION_COLUMNS).await;
+        }
+        Verb::Confirm { nodes, all } => {
+            let mut body = ConfirmationBody::default();
+            (body.node_ids, body.all) = (nodes, all);
+            let status = context.client.send(requests::confirm_devices(org, app, &body)).await?;
+            return rotation::print(&context, status.json());
         }
         Verb::Get { node } => requests::get_certificate(org, app, node),
         Verb::Issue { node, public_key, grant } => {

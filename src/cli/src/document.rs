@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::{
     AsOfQuery, DocumentChangesQuery, DocumentDecodingQuery, DocumentFilterQuery, DocumentForm,
-    DocumentOrder, DocumentOrderQuery, DocumentQuery, PageQuery,
+    DocumentOrder, DocumentOrderQuery, DocumentQuery, ErasureQuery, PageQuery,
 };
 use peat_gateway_api_types::{
     CollectionCount, DocumentChange, DocumentCounts, DocumentField, DocumentStatus, DocumentView,
@@ -78,11 +78,17 @@ enum Verb {
         /// Comma-separated heads of the version to keep, as `document get` lists them [default: the current version]
         #[arg(long, value_name = "HASHES", value_delimiter = ',')]
         heads: Option<Vec<String>>,
+        /// Publish the newest version that is withheld since the document's erasure, and accept its successors
+        #[arg(long, conflicts_with = "heads")]
+        withheld: bool,
     },
     /// Remove a document's content from every node, and send a deletion to the sinks
     Erase {
         #[command(flatten)]
         target: Target,
+        /// Accept a key of which the gateway has no trace, so that a copy on a device is never published
+        #[arg(long)]
+        unknown: bool,
         /// Don't ask for confirmation
         #[arg(short, long)]
         yes: bool,
@@ -182,6 +188,7 @@ const STATUS_COLUMNS: &[Column] = columns! { DocumentStatus:
     ("DIVERGED", diverged),
     ("ERASING", erasing),
     ("RESOLVING", resolving),
+    ("ERASED", erased_at),
 };
 /// How long `erase` and `resolve` wait for the leader, and how often they poll.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -236,9 +243,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 client.send(requests::get_document_status(org, app, document)).await?.json(),
             )
         }
-        Verb::Resolve { target, heads } => {
+        Verb::Resolve { target, heads, withheld } => {
             let ((app, document), mut body) = (target.ids()?, Resolution::default());
             body.heads = heads;
+            if withheld {
+                let mut status =
+                    client.call(requests::get_document_status(org, &app, &document)).await?;
+                let missing =
+                    || Failure::new(Exit::Refused, format!("no version of {document} is withheld"));
+                body.heads = Some(status.withheld.pop().ok_or_else(missing)?);
+            }
             let status =
                 client.call(requests::resolve_document(org, &app, &document, &body)).await?;
             context.record(
@@ -246,14 +260,24 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 &json!(wait(&context, (org, &app, &document), status).await?),
             )
         }
-        Verb::Erase { target, yes } => {
+        Verb::Erase { target, unknown, yes } => {
             let (app, document) = target.ids()?;
             eprintln!(
                 "This permanently removes the content and the history of {document}, and deletes it from the sinks."
             );
             confirm::ask(yes)?;
-            let status = client.call(requests::erase_document(org, &app, &document)).await?;
+            let mut query = ErasureQuery::default();
+            query.unknown = unknown.then_some(true);
+            let status =
+                client.call(requests::erase_document(org, &app, &document).query(&query)).await?;
             let status = wait(&context, (org, &app, &document), status).await?;
+            // Before cluster version 10, only the leader's observer carries out an erasure.
+            if status.erasing && status.erased_at.is_none() {
+                return Err(Failure::new(
+                    Exit::Refused,
+                    "the erasure is accepted, but the content is still readable",
+                ));
+            }
             eprintln!("{ERASURE_NOTE}");
             context.record(STATUS_COLUMNS, &json!(status))
         }

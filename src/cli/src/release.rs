@@ -4,6 +4,7 @@ use clap::Args;
 use peat_gateway_api_types::ReleaseEffect;
 use peat_gateway_api_types::derived_names::sink_name;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
+use peat_gateway_api_types::query::ReleaseQuery;
 use peat_gateway_client::{Error, requests};
 
 use super::output::{self, Format};
@@ -15,6 +16,9 @@ pub(super) struct Arguments {
     /// Only show what a release does to each destination
     #[arg(long)]
     dry_run: bool,
+    /// Release although the recovery log is missing, or the backup has a rotation in progress. This is audited
+    #[arg(long)]
+    force: bool,
     /// Don't ask before releasing
     #[arg(long, short)]
     yes: bool,
@@ -39,7 +43,9 @@ pub(super) async fn run(context: &Context, arguments: Arguments) -> Result<(), F
         eprint!("{text}");
         confirm::ask(arguments.yes)?;
     }
-    context.execute(requests::release_cluster()).await
+    let mut query = ReleaseQuery::default();
+    query.force = arguments.force.then_some(true);
+    context.execute(requests::release_cluster().query(&query)).await
 }
 
 fn describe(sink: &ReleaseEffect) -> String {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{
     RenewalGrace, RotatingDevice, RotationBody, RotationView, SecretText,
 };
@@ -148,8 +149,21 @@ pub(super) async fn show(context: &Context, org: &str, app: &str) -> Result<(), 
     print(context, &context.client.send(requests::get_rotation(org, app)).await?.into_json())
 }
 
-fn print(context: &Context, status: &Value) -> Result<(), Failure> {
+pub(super) fn print(context: &Context, status: &Value) -> Result<(), Failure> {
     context.print_record(SUMMARY, status)?;
+    let devices = field!(RotationView: devices).items(status).iter();
+    let unconfirmed =
+        devices.filter(|device| field!(RotatingDevice: unconfirmed).json(device) == true);
+    let names: Vec<_> = unconfirmed
+        .filter_map(|device| field!(RotatingDevice: node_id).decode(device).flatten())
+        .collect();
+    if !names.is_empty() {
+        eprintln!(
+            "\nThe cluster was restored, so the secret is withheld from these unconfirmed devices: {}\n\
+             Revoke those that are lost, and pass the others to `peat-gateway certificate confirm`.",
+            replace_invisible(&names.join(", "))
+        );
+    }
     match (context.format, field!(RotationView: devices).items(status)) {
         (Format::Json, _) | (_, []) => Ok(()),
         (_, devices) => {

@@ -186,6 +186,7 @@ operations! {
     get_rotation(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/rotation" => RotationView;
     start_rotation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/rotation" body RotationBody => RotationView;
     finish_rotation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/rotation/finish" => RotationView;
+    confirm_devices(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/rotation/confirm" body ConfirmationBody => RotationView;
     get_renewal_grace(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/renewal-grace" => RenewalGrace;
     set_renewal_grace(org_id, app_id): PUT "/orgs/{org_id}/formations/{app_id}/renewal-grace" body RenewalGrace => RenewalGrace;
     get_formation_settings(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/settings" => FormationSettings;

@@ -40,10 +40,17 @@ impl BucketUrl {
             ));
         }
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
+        // A script appends a backup's name to the configured URL, whether or not that has a query.
+        let (query, name) = match query.rsplit_once('/') {
+            Some((query, name)) if name.starts_with("peat-") && name.ends_with(".enc") => {
+                (query, name)
+            }
+            _ => (query, ""),
+        };
         if place.contains('@') {
             return Err("the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".into());
         }
-        let mut segments = place.split('/').filter(|segment| !segment.is_empty());
+        let mut segments = place.split('/').chain([name]).filter(|segment| !segment.is_empty());
         let is_plain = |name: &str| {
             !matches!(name, "" | "." | "..")
                 && name.chars().all(|one| one.is_ascii_alphanumeric() || "-_.=".contains(one))
@@ -108,6 +115,12 @@ mod tests {
         let url = parse("s3://b?region=EU-west-1&endpoint=http://store:9000/").unwrap().unwrap();
         assert_eq!(url.region.as_deref(), Some("eu-west-1"));
         assert_eq!((url.path.as_str(), url.endpoint.as_deref()), ("", Some("http://store:9000")));
+        for query in ["region=eu-west-1", "endpoint=http://store:9000"] {
+            assert_eq!(
+                parse(&format!("s3://b/x?{query}/peat-1.enc")),
+                parse(&format!("s3://b/x/peat-1.enc?{query}"))
+            );
+        }
         for wrong in [
             "gs://b/canary",
             "file:///canary",

@@ -1,11 +1,11 @@
-//! The leader's task that finishes erasures and applies the retention of audit chains, both in bounded steps.
+//! The leader's task that applies the retention of audit chains, in bounded steps.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::internal::retention_time;
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::{ContinueErasure, Extension, TrimAudit};
+use peat_gateway_state::command::{Extension, TrimAudit};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 
@@ -30,26 +30,19 @@ pub async fn run(work: LeaderWork) {
             Ok(true) => started.elapsed(),
             Ok(false) => INTERVAL,
             Err(error) => {
-                tracing::warn!(%error, "failed to continue an erasure or to trim the audit log; retrying");
+                tracing::warn!(%error, "failed to trim the audit log; retrying");
                 INTERVAL * 5
             }
         };
     }
 }
 
-/// Does one step for each organization and chain that needs one. Returns whether more may be left.
+/// Does one step for each chain that needs one. Returns whether more may be left.
 async fn step(
     work: &LeaderWork,
     trimmed: &mut BTreeMap<Option<OrgId>, Instant>,
 ) -> Result<bool, Failure> {
-    let (erasing, retentions) = work
-        .read(|view| Ok((query::erasing_organizations(view)?, query::audit_retentions(view)?)))
-        .await?;
-    let mut has_more = !erasing.is_empty();
-    for org in erasing {
-        work.propose(Extension::ContinueErasure(ContinueErasure::new(work.fence, org)).into())
-            .await?;
-    }
+    let (retentions, mut has_more) = (work.read(query::audit_retentions).await?, false);
     let previous = std::mem::take(trimmed);
     for (chain, age_ms) in retentions {
         let interval = Duration::from_millis(age_ms / TRIMS_PER_AGE).min(TRIM_INTERVAL_MAX);

@@ -1,10 +1,13 @@
-//! The leader's task that removes the rows of deleted organizations and formations, in bounded steps.
+//! The leader's task that removes the rows of deleted organizations and formations, and the content of erased documents, in
+//! bounded steps. It also runs while a restored cluster is held.
 
 use std::time::{Duration, Instant};
 
 use peat_gateway_leader::LeaderWork;
-use peat_gateway_state::command::Extension;
-use peat_gateway_state::internal::{ContinueDeletion, deleting_organizations};
+use peat_gateway_state::command::{ConfirmStop, ContinueErasure, Extension, Fence};
+use peat_gateway_state::internal::{ContinueDeletion, deleting_organizations, is_held};
+use peat_gateway_state::record::RelocationPhase;
+use peat_gateway_state::{ReadError, Reader, query};
 
 /// Time between two searches for work.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -17,24 +20,41 @@ pub async fn finish_deletions(work: LeaderWork) {
     while work.shutdown.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
         let started = Instant::now();
         let step = async {
-            let deleting = work.read(deleting_organizations).await?;
-            for org_id in deleting.iter().cloned() {
-                work.propose(
-                    Extension::ContinueDeletion(ContinueDeletion { fence: work.fence, org_id })
-                        .into(),
-                )
-                .await?;
+            let fence = work.fence;
+            let steps = work.read(move |view| next_steps(view, fence)).await?;
+            for step in steps.iter().cloned() {
+                work.propose(step.into()).await?;
             }
-            Ok::<_, Failure>(!deleting.is_empty())
+            Ok::<_, Failure>(!steps.is_empty())
         };
         pause = match work.shutdown.run_until_cancelled(step).await {
             // Every node applies each step, so the task is busy at most half of the time.
             Some(Ok(true)) => started.elapsed(),
             Some(Err(error)) => {
-                tracing::warn!(%error, "failed to continue a deletion; retrying");
+                tracing::warn!(%error, "failed to continue a deletion or an erasure; retrying");
                 INTERVAL
             }
             _ => INTERVAL,
         };
     }
+}
+
+fn next_steps(view: &dyn Reader, fence: Fence) -> Result<Vec<Extension>, ReadError> {
+    let deleting = deleting_organizations(view)?.into_iter();
+    let mut steps = Vec::from_iter(
+        deleting.map(|org_id| Extension::ContinueDeletion(ContinueDeletion { fence, org_id })),
+    );
+    let erasing = query::erasing_organizations(view)?.into_iter();
+    steps.extend(erasing.map(|org| Extension::ContinueErasure(ContinueErasure::new(fence, org))));
+    if is_held(view)? {
+        // Delivery confirms that it has stopped for a move, but it hasn't started here.
+        let stopping = query::relocations(view)?
+            .into_iter()
+            .filter(|one| one.phase == RelocationPhase::Stopping);
+        steps.extend(
+            stopping
+                .map(|one| Extension::ConfirmStop(ConfirmStop::new(fence, one.org_id, one.index))),
+        );
+    }
+    Ok(steps)
 }

@@ -163,7 +163,7 @@ fn read_flows(reader: &dyn Reader) -> Result<Flows, Error> {
                 name: sink.name,
                 acknowledged: cursor.acknowledged,
                 delivered: cursor.delivered,
-                behind: cursor.lag(flow.head),
+                behind: peat_gateway_state::internal::cursor_lag(reader, &org, &cursor)?,
                 dead_letters: cursor.letters.map_or(0, |count| count.letters),
                 warnings: warnings.map_or(0, |warnings| warnings.len() as u64),
             };

@@ -7,9 +7,14 @@ pub use crate::audit::forwarding_update::update as update_audit_forwarding;
 pub use crate::clock::change_clock;
 pub use crate::deletions::finish_deletions;
 pub use crate::devices::view::link_report as device_link_report;
+pub use crate::documents::erasure::erase_document;
+pub use crate::documents::version_fields::{Content, DELETED};
+pub use crate::formations::confirmation::confirm_devices;
 pub use crate::formations::settings::{
     get as formation_settings, update as update_formation_settings,
 };
 pub use crate::problems::{
     Entry as ProblemEntry, of_node as problems_of_node, shared as shared_problems,
 };
+pub use crate::recovery_log::RecoveryLog;
+pub use crate::restored::force_release;

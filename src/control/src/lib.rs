@@ -51,6 +51,7 @@ pub mod organizations;
 pub mod port_range;
 pub mod presence;
 mod problems;
+mod recovery_log;
 pub mod removal;
 pub mod restored;
 pub mod rewrap;

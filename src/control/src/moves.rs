@@ -5,6 +5,7 @@ use std::sync::Arc;
 use peat_gateway_api_types::{MoveState, MoveView};
 use peat_gateway_state::command::{Extension, MoveOrganization, MoveStep};
 use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::internal::restore_state;
 use peat_gateway_state::record::{Relocation, RelocationPhase};
 use peat_gateway_state::rejection::{Message, StoredRejection};
 use peat_gateway_state::{ReadError, Reader, query};
@@ -56,6 +57,12 @@ impl Moves {
         authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
         authorize(&call.caller, Operation::DeleteOrganization, Resource::Platform)?;
         let (org, is_handover) = (org_id(org)?, matches!(step, MoveStep::HandOver { .. }));
+        // The target would start without what the log has, and wouldn't say so.
+        if matches!(step, MoveStep::Begin)
+            && restore_state(self.store.read_local().await?.reader())?.awaits_log
+        {
+            return Err(StoredRejection::from(Message::RecoveryLogMissing).render().into());
+        }
         let command = Extension::MoveOrganization(MoveOrganization::new(org.clone(), step));
         let index = self.store.propose(call, command.into()).await?.index;
         let (mut value, release_code) = view(&self.store.read_since(index).await?, &org)?;

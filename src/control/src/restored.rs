@@ -6,9 +6,13 @@
 
 use peat_gateway_api_types::ReleaseEffect;
 use peat_gateway_cdc::sinks::{Kind as _, Settings};
-use peat_gateway_state::command::{RELEASE_FROM, UpdateSettings};
+use peat_gateway_state::command::{Extension, RELEASE_FROM, UpdateSettings};
 use peat_gateway_state::ids::{AppId, OrgId};
-use peat_gateway_state::record::{ClusterOrigin, EnrollmentPolicy, Sink};
+use peat_gateway_state::internal::{
+    ChangeRecovery, all_formations, is_held, reopened_rotations, restore_state,
+    unconfirmed_certificates,
+};
+use peat_gateway_state::record::{ClusterOrigin, EnrollmentPolicy, Formation, Sink};
 use peat_gateway_state::{Command, Reader, VERSION, query};
 
 use super::access::{Operation, Resource, authorize};
@@ -19,15 +23,19 @@ use super::{Call, Error, Reply, Snapshot};
 /// Maximum number of formations listed by name.
 const NAMED_MAX: usize = 10;
 
-/// What any backup lacks. `docs/operations/lost-site.md` has the same list.
-const ALWAYS_UNKNOWN: [&str; 7] = [
+/// What a backup lacks unless a recovery log has it.
+const UNKNOWN_WITHOUT_LOG: [&str; 2] = [
     "whether a formation was rotated after the backup: its old credentials work again, and devices that have \
      moved can't connect; rotate it again with --shared-key-file",
+    "which documents were erased after the backup: erase them again",
+];
+
+/// What any backup lacks. `docs/operations/lost-site.md` has the same list.
+const ALWAYS_UNKNOWN: [&str; 5] = [
     "which roles and admission rules were withdrawn, and which identity providers were changed, after the backup",
     "whom SCIM has deactivated or removed from a group after the backup: issue a new SCIM token, and restart \
      provisioning at the provider",
     "which CRLs were imported: no backup contains them, so import them again",
-    "which documents were erased after the backup: erase them again",
     "the audit entries after the backup, which only a forwarded copy has",
     "which organizations, formations and settings were changed, moved or deleted after the backup",
 ];
@@ -85,7 +93,7 @@ impl Restore {
     /// Allows a restored cluster to deliver events and observe meshes. Idempotent.
     ///
     /// # Errors
-    /// `upgrade_held_back` if a member's build is too old to support the release.
+    /// `upgrade_held_back` if a member's build is too old to support the release, or `release_blocked`.
     pub async fn release(&self, call: &Call) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
         let is_held = is_held(self.store.read_local().await?.reader())?;
@@ -100,8 +108,27 @@ impl Restore {
     }
 }
 
-fn is_held(reader: &dyn Reader) -> Result<bool, Error> {
-    Ok(query::origin(reader)?.is_some_and(|origin| origin.is_held == Some(true)))
+/// Releases a cluster even if its recovery log is missing, or its backup has a rotation in progress.
+///
+/// # Errors
+/// As [`Restore::release`].
+pub async fn force_release(restore: &Restore, call: &Call) -> Result<Reply<()>, Error> {
+    authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
+    let snapshot = restore.store.read_linearizable(0).await?;
+    let (reader, state) = (snapshot.reader(), restore_state(snapshot.reader())?);
+    let is_blocked = is_held(reader)?
+        && (state.awaits_log
+            || state.checks_rotations && !reopened_rotations(reader, &state)?.is_empty());
+    drop(snapshot);
+    if is_blocked {
+        // The key is for the release, which would otherwise look like a retry of this.
+        let call = Call { idempotency: None, ..call.clone() };
+        restore
+            .store
+            .propose(&call, Extension::ChangeRecovery(ChangeRecovery::Override).into())
+            .await?;
+    }
+    restore.release(call).await
 }
 
 fn effect(sink: Sink) -> ReleaseEffect {
@@ -134,39 +161,47 @@ fn effect(sink: Sink) -> ReleaseEffect {
 fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
     let reader = snapshot.reader();
     let sinks = query::all_sinks(reader)?.iter().filter(|sink| sink.enabled).count();
-    let mut certificates = 0_u64;
-    let mut open = Vec::new();
-    let mut after: Option<OrgId> = None;
-    loop {
-        let organizations = query::organizations(reader, after.as_ref(), 100)?;
-        let Some(last) = organizations.last() else { break };
-        after = Some(last.org_id.clone());
-        for organization in &organizations {
-            let org = &organization.org_id;
-            for formation in query::formations(reader, org, None::<&AppId>, usize::MAX)? {
-                let counters = query::enrollment_counters(reader, org, &formation.app_id)?;
-                certificates += u64::from(counters.certificates);
-                if formation.enrollment_policy == EnrollmentPolicy::Open {
-                    open.push(format!("{org}/{}", formation.app_id));
-                }
-            }
+    let (mut certificates, mut open, mut unconfirmed) = (0_u64, Vec::new(), Vec::new());
+    for Formation { org_id: org, app_id: app, enrollment_policy, .. } in all_formations(reader)? {
+        certificates += u64::from(query::enrollment_counters(reader, &org, &app)?.certificates);
+        if !unconfirmed_certificates(reader, (&org, &app))?.is_empty() {
+            unconfirmed.push((org.clone(), app.clone()));
         }
+        open.extend((enrollment_policy == EnrollmentPolicy::Open).then_some((org, app)));
     }
-    let mut unknown = Vec::new();
-    if certificates > 0 {
+    let (state, mut unknown) = (restore_state(reader)?, Vec::new());
+    if state.awaits_log {
+        unknown.push(
+            "what the recovery log has: it hasn't been replayed, and `problems` says why"
+                .to_owned(),
+        );
+    }
+    if let Some(names) = named(&reopened_rotations(reader, &state)?) {
         unknown.push(format!(
+            "whether these rotations, which the backup has in progress, were finished: {names}; their old credentials work \
+             again until `formation rotate --finish`"
+        ));
+    }
+    if state.replayed_to.is_some() {
+        unknown.push(
+            "what was revoked, rotated or erased in the old cluster's last seconds, or while it couldn't reach its backups: the \
+             recovery log had the rest, and the audit log lists it"
+                .to_owned(),
+        );
+    } else {
+        unknown.extend((certificates > 0).then(|| format!(
             "which certificates (of {certificates}) were revoked after the backup: revocations are relearned from \
              the devices that hold them, so revoke those that you know of again now"
+        )));
+        unknown.extend(UNKNOWN_WITHOUT_LOG.map(str::to_owned));
+    }
+    if let Some(names) = named(&unconfirmed) {
+        unknown.push(format!(
+            "whether any device of these formations was lost: {names}; none gets the rotated secret until `certificate confirm`"
         ));
     }
-    if !open.is_empty() {
-        let more = open.len().saturating_sub(NAMED_MAX);
-        open.truncate(NAMED_MAX);
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        unknown.push(format!(
-            "whether these formations, which have open enrollment, were closed after the backup: {}{more}",
-            open.join(", ")
-        ));
+    if let Some(names) = named(&open) {
+        unknown.push(format!("whether these formations, which have open enrollment, were closed after the backup: {names}"));
     }
     if sinks > 0 {
         unknown.push(format!(
@@ -176,4 +211,18 @@ fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
     }
     unknown.extend(ALWAYS_UNKNOWN.map(str::to_owned));
     Ok(unknown)
+}
+
+/// Returns the names of the first formations; `None` if there are none.
+fn named(formations: &[(OrgId, AppId)]) -> Option<String> {
+    let names = formations
+        .iter()
+        .take(NAMED_MAX)
+        .map(|(org, app)| format!("{org}/{app}"))
+        .collect::<Vec<_>>()
+        .join(", ");
+    match formations.len().saturating_sub(NAMED_MAX) {
+        0 => (!names.is_empty()).then_some(names),
+        more => Some(format!("{names} and {more} more")),
+    }
 }

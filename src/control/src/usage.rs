@@ -4,6 +4,8 @@ pub use peat_gateway_api_types::Usage;
 use peat_gateway_api_types::{FormationSummary, FormationUsage, QuotaUse, Status};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::internal::cursor_lag;
+use peat_gateway_state::record::Cursor;
 use peat_gateway_state::record::{Due, Formation, FormationStatus, OrganizationQuotas, Peer};
 use peat_gateway_state::{Reader, Space, keys, query};
 
@@ -188,12 +190,12 @@ fn undelivered_bytes(reader: &dyn Reader, org: &OrgId, journal_bytes: u64) -> Re
     let (bounds, mut lag) = (query::journal_bounds(reader, org)?, 0);
     for sink in query::sinks(reader, org, None, usize::MAX)?.into_iter().filter(|sink| sink.enabled)
     {
-        lag = query::cursor(reader, org, &sink.sink_id)?
-            .unwrap_or_default()
-            .lag(bounds.last)
-            .max(lag);
+        let cursor = query::cursor(reader, org, &sink.sink_id)?.unwrap_or_default();
+        lag = lag.max(cursor_lag(reader, org, &cursor)?);
     }
-    let events = bounds.last.saturating_sub(bounds.trimmed).max(1);
+    let events =
+        cursor_lag(reader, org, &Cursor { acknowledged: bounds.trimmed, ..Cursor::default() })?
+            .max(1);
     Ok((u128::from(journal_bytes) * u128::from(lag.min(events)) / u128::from(events)) as u64)
 }
 

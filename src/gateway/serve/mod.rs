@@ -38,6 +38,7 @@ use peat_gateway_cluster::{
 };
 use peat_gateway_config::{self as config, Config, Secret};
 use peat_gateway_control::Service;
+use peat_gateway_control::internal::RecoveryLog;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{self as keys, KekFileError, KeyError, Keyring};
 use peat_gateway_leader::LeaderWork;
@@ -194,7 +195,14 @@ where
     let flow_history = AbortOnDropHandle::new(tokio::spawn(flow_history));
     let reload = Reload::new(&config, &handle, &api_settings);
     background.spawn(reload.run(Duration::from_millis(config.gateway.reload_check_ms)));
-    let mut http = tokio::spawn(server.serve(listener));
+    let recovery_log = RecoveryLog::new(&service, config.backup.dir.clone());
+    let (recovery_problems, stopping) = (problems.clone(), http_shutdown.clone());
+    let mut http = tokio::spawn(async move {
+        // A restored cluster must not serve what was revoked or erased after its backup.
+        stopping.run_until_cancelled(Box::pin(recovery_log.catch_up(&recovery_problems))).await;
+        let _writing = AbortOnDropHandle::new(tokio::spawn(recovery_log.run(recovery_problems)));
+        server.serve(listener).await;
+    });
     http::announce_ui(&config);
     let key_check = initialize::watch_key_check(&handle, &keyring, &problems);
     let held_problems = problems.clone();

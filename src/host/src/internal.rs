@@ -7,6 +7,8 @@ use tokio::task::{JoinError, JoinHandle};
 pub use crate::delivery_memory::{Charged, DeliveryMemory, Turn};
 pub use crate::problems::details::{Details, INVALID_CERTIFICATES, nodes_down, since};
 pub use crate::problems::kind::{Guide, all_kinds, kind_named, kinds};
+#[cfg(feature = "test-support")]
+pub use crate::virtual_clock::VirtualClock;
 
 type Output = Box<dyn Any + Send>;
 

@@ -21,3 +21,5 @@ pub mod problems;
 pub mod saved_text;
 pub mod secret;
 pub mod signals;
+#[cfg(feature = "test-support")]
+mod virtual_clock;

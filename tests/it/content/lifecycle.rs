@@ -101,6 +101,106 @@ fn document_expires_when_the_last_device_has_dropped_it() {
 }
 
 #[test]
+fn unheld_document_returns_with_its_device() {
+    with_gateway(async |fixture| {
+        let (keys, device) =
+            (["orders:o", "tracks:t"], fixture.device("a", &[&fixture.gateway]).await);
+        for key in keys {
+            put(&device, key, "x");
+            fixture.wait_content(key, &json!({"v": "x"})).await;
+        }
+        device.stop().await;
+        fixture.ok("formation policy set field * --expire-unheld --absence 2s --yes");
+        for key in keys {
+            fixture.wait_deleted(key, "unheld").await;
+        }
+        let _device = fixture.device("a", &[&fixture.gateway]).await;
+        for key in keys {
+            fixture.wait_content(key, &json!({"v": "x"})).await;
+        }
+    });
+}
+
+#[test]
+fn version_that_may_precede_an_erasure_is_withheld_until_an_operator_decides() {
+    with_gateway(async |fixture| {
+        let (keys, away) = (["orders:o", "tracks:t"], fixture.device("a", &[]).await);
+        for key in keys {
+            put(&away, key, "SECRET");
+            assert_eq!(
+                fixture.run(&format!("document erase field {key} --yes")).code,
+                3,
+                "it may be a typo"
+            );
+            fixture.ok(&format!("document erase field {key} --unknown --yes"));
+        }
+        away.stop().await;
+        let _device = fixture.device("a", &[&fixture.gateway]).await;
+        for key in keys {
+            fixture.wait_text("/completeness", key).await;
+            assert_eq!(fixture.check(key, &Value::Null, true).await, Ok(()));
+            assert!(!fixture.document(key).await.unwrap().to_string().contains("SECRET"));
+        }
+        assert!(!fixture.sink_lines().concat().contains("SECRET"));
+        fixture.ok("document resolve field orders:o --withheld");
+        fixture.ok("document resolve field tracks:t");
+        fixture.wait_content("orders:o", &json!({"v": "SECRET"})).await;
+        fixture.wait_content("tracks:t", &Value::Null).await;
+        fixture.wait_text("/completeness", r#""complete""#).await;
+
+        fixture.ok("formation delete field --yes");
+        fixture.ok("document erase field orders:o --yes");
+        assert!(
+            !fixture.cluster.any().get("/orgs/acme/journal").await.unwrap().body.contains("SECRET")
+        );
+    });
+}
+
+#[test]
+fn size_limit_counts_kept_versions_and_deletes_the_oldest() {
+    with_gateway(async |fixture| {
+        fixture.ok("formation policy set field tracks --keep-versions 7d");
+        let (device, value) = (fixture.device("a", &[&fixture.gateway]).await, |number| {
+            format!("{number}{}", "x".repeat(8000))
+        });
+        for number in 0..20 {
+            put(&device, "tracks:t", &value(number));
+            fixture.wait_content("tracks:t", &json!({"v": value(number)})).await;
+        }
+        for (limit, bytes, versions) in
+            [("1MiB", 150_000..1 << 20, 20..21), ("64KiB", 32_000..64 << 10, 4..10)]
+        {
+            let url = fixture.cluster.nodes[0].url();
+            let line = format!("org set-retention acme --max-bytes {limit} --yes --url {url}");
+            assert_eq!(cli::run(&line.split(' ').collect::<Vec<_>>()).code, 0);
+            wait_for("the usage", TIMEOUT, || async {
+                let usage =
+                    fixture.cluster.any().get_json("/orgs/acme/history").await?["usage"].clone();
+                if bytes.contains(&usage["bytes"].as_u64().unwrap_or(0))
+                    && usage["over_limit"] == false
+                {
+                    Ok(())
+                } else {
+                    Err(usage.to_string())
+                }
+            })
+            .await;
+            let kept = fixture
+                .cluster
+                .any()
+                .read(&format!("{FORMATION}/documents/tracks:t/versions"))
+                .await;
+            let kept = kept.as_array().unwrap();
+            assert!(
+                versions.contains(&kept.len()) && kept[1]["content"]["v"] == value(18),
+                "{} versions",
+                kept.len()
+            );
+        }
+    });
+}
+
+#[test]
 fn soft_deletions_and_ignored_collections_follow_their_policies() {
     with_gateway(async |fixture| {
         let device = fixture.device("a", &[&fixture.gateway]).await;

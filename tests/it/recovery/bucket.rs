@@ -38,7 +38,7 @@ fn backups_are_encrypted_and_retained_and_only_an_intact_one_restores() {
         let mut stored: Vec<_> =
             fs::read_dir(&copy).unwrap().map(|one| one.unwrap().file_name()).collect();
         stored.sort();
-        assert_eq!(stored, ["notes.txt", &names[1], &names[0]]);
+        assert_eq!(stored, [".recovery", "notes.txt", &names[1], &names[0]]);
         let newest = copy.join(&names[0]);
         let mut bytes = fs::read(&newest).unwrap();
         assert!(bytes.starts_with(b"PBAK") && !bytes.windows(6).any(|part| part == b"canary"));

@@ -11,6 +11,8 @@ mod moving;
 mod new_site;
 #[cfg(feature = "aws-kms")]
 mod replica_key;
+mod responses;
+mod restore_command;
 mod returning;
 
 use crate::support::site::{Device, Site, TIMEOUT, run};

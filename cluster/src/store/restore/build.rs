@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use openraft::Membership;
 use openraft::impls::leader_id_std::LeaderId;
-use peat_gateway_state::apply::restore::{Facts, Restoration, raise};
+use peat_gateway_state::apply::restore::{Facts, Restoration};
 use peat_gateway_state::apply::{Overlay, transit};
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::Hash32;
@@ -112,7 +112,7 @@ pub(crate) fn build(
     fs::create_dir(&tables).map_err(StoreError::file("create", &tables))?;
     let mut hash = StateHash::default();
     let (mut rows, mut carried) = (0, None);
-    let revokes_tokens = plan.facts.backup.is_some_and(|backup| !backup.keeps_tokens);
+    let mut restoration = Restoration::new(plan.facts.clone());
     load_rows(&database, &columns, 0, &tables, |add| {
         fill(&mut |family, key, value| {
             let unknown = || StoreError::Snapshot("a row has an unknown key space".to_owned());
@@ -121,7 +121,7 @@ pub(crate) fn build(
             carried = carried.take().or_else(|| transit::announced(space, own_key, value));
             let value = match carried {
                 Some(_) => value.into(),
-                None => raise(space, value, revokes_tokens).map_err(unreadable)?,
+                None => restoration.convert(space, own_key, value).map_err(unreadable)?,
             };
             hash.add(space, own_key, &value);
             rows += 1;
@@ -131,7 +131,6 @@ pub(crate) fn build(
     fs::remove_dir_all(&tables).map_err(StoreError::file("remove", &tables))?;
     let Plan { facts, node_id, .. } = plan;
     let (cluster_id, term) = (facts.cluster_id, facts.term);
-    let mut restoration = Restoration::new(facts.clone());
     let index = restoration.index();
     finish_rows(&database, &mut hash, |overlay| match carried.take() {
         Some(carried) => transit::arrive(overlay, carried, &facts, index).map(|()| false),

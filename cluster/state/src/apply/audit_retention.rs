@@ -5,6 +5,7 @@ use super::audit::{DONE, NewEntry, append_detailed};
 use super::work::{ApplyContext, Decided, reject};
 use crate::audit::chain_target;
 use crate::command::{AUDIT_AGE_MS_MIN, Actor, SetAuditRetention, TrimAudit};
+use crate::internal::RETENTION_FROM;
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
 use crate::query::{self, AuditFault};
@@ -16,7 +17,11 @@ use crate::space::Space;
 const TRIMMED_ENTRIES_MAX: u64 = 4096;
 
 pub(super) fn set(work: &mut ApplyContext<'_>, command: &SetAuditRetention) -> Decided {
-    if let Some(org) = &command.org_id {
+    // The chain of a deleted organization remains.
+    if let Some(org) = &command.org_id
+        && !(work.has_version(RETENTION_FROM)?
+            && query::audit_head(&work.rows, Some(org))?.number > 0)
+    {
         work.parent_organization(org)?;
     }
     let key = OwnedRow::AuditRetention.key(command.org_id.as_ref());

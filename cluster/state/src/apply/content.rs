@@ -2,13 +2,14 @@
 
 use super::documents::lifecycle;
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use super::{journal, sink_row};
+use super::{erased, journal, sink_row};
 use crate::command::{ChangeDocument, SetApplicationKey, SetPolicies, SetSinkDecoding};
 use crate::ids::Hash32;
+use crate::internal::{ERASURE_RECORDS_FROM, RecordUptime};
 use crate::outcome::Outcome;
 use crate::record::{
-    ALTERNATIVES_MAX, CollectionPolicies, DOCUMENT_REQUESTS_MAX, Document, DocumentAction,
-    Formation, FormationStatus, POLICIES_MAX, Sink,
+    ALTERNATIVES_MAX, CollectionPolicies, CollectionPolicy, DOCUMENT_REQUESTS_MAX, Document,
+    DocumentAction, Formation, FormationStatus, POLICIES_MAX, Sink,
 };
 use crate::rejection::Message;
 use crate::space::Space;
@@ -27,16 +28,37 @@ pub(super) fn set_policies(work: &mut ApplyContext<'_>, command: SetPolicies) ->
         expected_revision,
         query::collection_policies(&work.rows, &org_id, &app_id)?.revision,
     )?;
+    if !policies.iter().any(CollectionPolicy::counts_time) {
+        // The leader stops updating the record, so it would later count all that time as an outage.
+        work.rows.delete(Space::Peer, keys::recovery::uptime((&org_id, &app_id)))?;
+    }
     let policies =
         CollectionPolicies { policies, revision: work.entry.index, changed_at: work.entry.now };
     work.rows.put_record(Space::Peer, keys::collection_policies(&org_id, &app_id), &policies)?;
     wake_observer(work, formation)
 }
 
+pub(super) fn record_uptime(work: &mut ApplyContext<'_>, command: &RecordUptime) -> Decided {
+    let RecordUptime { org_id, app_id, uptime, .. } = command;
+    let policies = query::collection_policies(&work.rows, org_id, app_id)?.policies;
+    if policies.iter().any(CollectionPolicy::counts_time) {
+        work.rows.put_record(Space::Peer, keys::recovery::uptime((org_id, app_id)), uptime)?;
+    }
+    Ok(Outcome::Done)
+}
+
 /// Queues a request for the leader, whose copy of the document may be ahead of the state.
 pub(super) fn change_document(work: &mut ApplyContext<'_>, command: ChangeDocument) -> Decided {
-    let formation = work.parent_formation(&command.org_id, &command.app_id)?;
-    let ChangeDocument { org_id, app_id, document, action } = &command;
+    let ChangeDocument { org_id, app_id, document, action, terms } = &command;
+    if *action == DocumentAction::Erase && work.has_version(ERASURE_RECORDS_FROM)? {
+        return erased::request(
+            work,
+            (org_id, app_id),
+            document,
+            terms.clone().unwrap_or_default(),
+        );
+    }
+    let formation = work.parent_formation(org_id, app_id)?;
     let record = query::document(&work.rows, org_id, app_id, document)?;
     let record = found(record, || Message::DocumentNotFound { document: echo(document.as_str()) })?;
     let mut requests = query::document_requests(&work.rows, org_id, app_id)?;
@@ -56,6 +78,9 @@ pub(super) fn change_document(work: &mut ApplyContext<'_>, command: ChangeDocume
                 matches!(requests.pending.get(document), Some((DocumentAction::Erase, _)));
             if record.divergence.is_none() || is_erased {
                 return Ok(Outcome::Done);
+            }
+            if heads.is_some() {
+                erased::accept(work, (org_id, app_id), document)?;
             }
             DocumentAction::Resolve(heads)
         }
@@ -99,7 +124,7 @@ fn dismiss_others(
 }
 
 /// Gives a formation a new revision, which is what an idle observation waits for.
-fn wake_observer(work: &mut ApplyContext<'_>, formation: Formation) -> Decided {
+pub(super) fn wake_observer(work: &mut ApplyContext<'_>, formation: Formation) -> Decided {
     let formation =
         Formation { revision: work.entry.index, changed: work.last_change()?, ..formation };
     super::formation::write(work, formation)?;

@@ -2,14 +2,15 @@
 //! latest when another formation takes the same ID.
 
 use super::work::{ApplyContext, Decided};
-use super::{deletion_steps, version};
+use super::{deletion_steps, erasure, version};
 use crate::codec::{self, take_text};
 use crate::command::COVERAGE_FROM;
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, OrgId};
 use crate::keys::KeyRange;
 use crate::record::{
-    DeletionReason, Document, EventKind, EventRun, Images, JournalRow, Provenance, RunEvent,
+    DeletionReason, Document, Erasure, EventKind, EventRun, Images, JournalRow, Provenance,
+    RunEvent,
 };
 use crate::space::Space;
 use crate::{keys, query};
@@ -83,8 +84,38 @@ pub(super) fn send_deletions(
     }
     let deleted =
         work.rows.delete_range(Space::EventIndex, &range, &|so_far| so_far.rows < rows_max)?;
+    append_deletions(work, (org, app), DeletionReason::FormationDeleted, &leftovers)?;
+    Ok(deleted.last_key.filter(|_| deleted.rows == rows_max))
+}
+
+/// Removes the journaled content of a deleted formation's document. Sinks that still have the document get its deletion.
+pub(super) fn erase(
+    work: &mut ApplyContext<'_>,
+    (org, app): (&OrgId, &AppId),
+    document: &DocumentKey,
+) -> Decided<()> {
+    if !query::has_organization(&work.rows, org)? {
+        return Ok(());
+    }
+    let (key, sequence) =
+        (keys::leftover(org, app, document), query::counters(&work.rows, org)?.journal_last + 1);
+    if let Some(last) = work.rows.record(Space::EventIndex, &key)? {
+        work.rows.delete(Space::EventIndex, key)?;
+        append_deletions(work, (org, app), DeletionReason::Erased, &[(document.clone(), last)])?;
+    }
+    let (app_id, document) = (app.clone(), document.clone());
+    erasure::begin(work, org, vec![Erasure { app_id, document, sequence, done_through: 0 }])
+}
+
+/// Journals a deletion of each document, after the document sequence that comes with it.
+fn append_deletions(
+    work: &mut ApplyContext<'_>,
+    (org, app): (&OrgId, &AppId),
+    reason: DeletionReason,
+    leftovers: &[(DocumentKey, u64)],
+) -> Decided<()> {
     let mut counters = query::counters(&work.rows, org)?;
-    let actor = DeletionReason::FormationDeleted.actor();
+    let actor = reason.actor();
     let event = RunEvent {
         change_hash: sha256([actor.as_bytes(), &work.entry.index.to_be_bytes()]),
         patches: b"[]".to_vec(),
@@ -111,5 +142,5 @@ pub(super) fn send_deletions(
     }
     work.rows.put_record(Space::OrganizationCounters, keys::organization(org), &counters)?;
     work.effects.journal = true;
-    Ok(deleted.last_key.filter(|_| deleted.rows == rows_max))
+    Ok(())
 }

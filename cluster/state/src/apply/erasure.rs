@@ -7,14 +7,11 @@ use super::documents::{OpenDocument, past};
 use super::work::{ApplyContext, Decided};
 use super::{dead_letters, sink_history, sink_row, version};
 use crate::command::ContinueErasure;
-use crate::hash::sha256;
 use crate::ids::OrgId;
-use crate::internal::DESCRIPTIONS_FROM;
+use crate::internal::{DESCRIPTIONS_FROM, ERASURE_RECORDS_FROM};
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
-use crate::record::{
-    DeletionReason, Erasure, EventKind, EventRun, Images, JournalRow, Provenance, RunEvent,
-};
+use crate::record::{Erasure, JournalRow};
 use crate::space::{Reader as _, Space};
 use crate::{codec, query};
 
@@ -26,8 +23,17 @@ const STEP_BYTES_MAX: usize = 4 << 20;
 /// Queues the erasures of documents whose deletions have just been journaled.
 pub(super) fn begin(work: &mut ApplyContext<'_>, org: &OrgId, new: Vec<Erasure>) -> Decided<()> {
     let mut erasures = query::erasures(&work.rows, org)?;
-    erasures.extend(new);
-    step(work, org, erasures)
+    erasures.extend(new.iter().cloned());
+    step(work, org, erasures)?;
+    if work.has_version(ERASURE_RECORDS_FROM)? {
+        // Reads hide what the later steps remove, but dead letters and workers have copies of their own.
+        let mut left = query::erasures(&work.rows, org)?;
+        left.retain(|one| new.iter().any(|begun| begun.sequence == one.sequence));
+        if !left.is_empty() {
+            clear_sinks(work, org, &left)?;
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn continue_erasure(work: &mut ApplyContext<'_>, command: &ContinueErasure) -> Decided {
@@ -89,17 +95,7 @@ fn rewrite_journal(
     })?;
     for (key, stored) in rows {
         let mut row: JournalRow = query::decode(Space::Journal, &stored)?;
-        let (mut sequence, mut is_changed) = (row.first_sequence, false);
-        for run in &mut row.runs {
-            // A run has one kind and one actor, so it lies wholly before or after an erasure's own deletion.
-            if erasures.iter().any(|one| {
-                sequence < one.sequence && one.document == run.document && one.app_id == run.app_id
-            }) {
-                is_changed |= blank(run);
-            }
-            sequence += run.events.len() as u64;
-        }
-        if is_changed {
+        if row.erase(erasures) {
             let rewritten = codec::encode(&row);
             counters.journal_bytes = (counters.journal_bytes + rewritten.len() as u64)
                 .saturating_sub(stored.len() as u64);
@@ -108,24 +104,6 @@ fn rewrite_journal(
     }
     work.rows.put_record(Space::OrganizationCounters, keys::organization(org), &counters)?;
     Ok(through)
-}
-
-/// Turns a run's events into deletions without content. Returns `false` if an earlier erasure has done so.
-fn blank(run: &mut EventRun) -> bool {
-    let (actor, provenance) = (DeletionReason::Erased.actor(), Some(Provenance::default()));
-    if (run.kind, &run.actor, &run.provenance) == (EventKind::Tombstone, &actor, &provenance) {
-        return false;
-    }
-    for (sequence, event) in (run.document_sequence..).zip(&mut run.events) {
-        *event = RunEvent {
-            change_hash: sha256([actor.as_bytes(), &sequence.to_be_bytes(), &event.change_hash.0]),
-            patches: b"[]".to_vec(),
-            wrapping: None,
-            images: Some(Images::default()),
-        };
-    }
-    (run.kind, run.actor, run.provenance) = (EventKind::Tombstone, actor, provenance);
-    true
 }
 
 /// Deletes change rows that were too many for the deletion's own command. Returns whether none is left.

@@ -12,12 +12,13 @@ use crate::command::{
 };
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, OrgId};
+use crate::internal::RETENTION_FROM;
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{EventKind, Floor, StoredChange, event_id};
 use crate::rejection::Message;
-use crate::space::Space;
+use crate::space::{Reader as _, Space};
 
 /// Stores the leader's measurement.
 pub(super) fn report_usage(work: &mut ApplyContext<'_>, command: &ReportHistoryUsage) -> Decided {
@@ -68,7 +69,7 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, command: TrimHistory) -> Decided
                 && remainder.is_some() == (sequence < base_sequence)
                 // Lowering the base's sequence would expose the rows of a replaced history.
                 && (remainder.is_none() || open.record.replaced_bytes.is_none())
-                && sequence.saturating_sub(base_sequence) <= HISTORY_ROWS_MAX as u64;
+                && is_one_step(work, (&org_id, &app_id, &document), (base_sequence, sequence))?;
             if !fits || heads.is_empty() || !open.has_changes(work, &heads)? {
                 return stale(&document);
             }
@@ -92,6 +93,24 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, command: TrimHistory) -> Decided
     open.record.floor = Some(floor);
     open.close(work)?;
     Ok(Outcome::Done)
+}
+
+/// Whether a trim from one document sequence to another deletes few enough rows. A restore leaves a gap without any.
+fn is_one_step(
+    work: &ApplyContext<'_>,
+    (org, app, document): (&OrgId, &AppId, &DocumentKey),
+    (from, to): (u64, u64),
+) -> Decided<bool> {
+    if to.saturating_sub(from) <= HISTORY_ROWS_MAX as u64 {
+        return Ok(true);
+    }
+    let (head, mut rows) = (keys::document(org, app, document), 0);
+    let [start, end] = [from, to].map(|sequence| keys::document_change(&head, sequence + 1));
+    work.rows.scan(Space::DocumentChange, &start, &end, false, &mut |_, _| {
+        rows += 1;
+        rows <= HISTORY_ROWS_MAX
+    })?;
+    Ok(rows <= HISTORY_ROWS_MAX && work.has_version(RETENTION_FROM)?)
 }
 
 /// Deletes index rows at or below the floor.

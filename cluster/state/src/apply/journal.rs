@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::documents::lifecycle::{self, Status};
 use super::documents::{Extension, OpenDocument, past};
 use super::work::{ApplyContext, Decided, reject};
-use super::{erasure, relocation, staging, version};
+use super::{erased, erasure, relocation, staging, version};
 use crate::codec;
 use crate::command::{
     AppendChanges, DELIVERY_FROM, DIVERGENCE_FROM, DocumentBatch, EventBody, NewEvent,
@@ -18,13 +18,14 @@ use crate::command::{
 };
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
+use crate::internal::{ERASURE_RECORDS_FROM, ErasedDocument};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
-    Arrival, CollectionPolicies, Deletion, DeletionReason, Erasure, EventKind, EventRun, Formation,
-    FormationStatus, Images, JournalRow, Organization, Provenance, RunEvent, StoredChange,
-    event_id,
+    Arrival, CollectionPolicies, Deletion, DeletionReason, DocumentRequests, Erasure, EventKind,
+    EventRun, Formation, FormationStatus, Images, JournalRow, Organization, Provenance, RunEvent,
+    StoredChange, event_id,
 };
 use crate::rejection::Message;
 use crate::space::Space;
@@ -52,11 +53,19 @@ struct NamedFormation {
     has_deletions: bool,
     /// Read when the first event with images needs them.
     policies: Option<CollectionPolicies>,
+    /// Empty for the erasure that a request applies itself.
+    requests: DocumentRequests,
 }
 
 impl From<Formation> for NamedFormation {
     fn from(formation: Formation) -> Self {
-        Self { formation, changed: false, has_deletions: false, policies: None }
+        Self {
+            formation,
+            changed: false,
+            has_deletions: false,
+            policies: None,
+            requests: DocumentRequests::default(),
+        }
     }
 }
 
@@ -66,7 +75,7 @@ pub(super) fn append(work: &mut ApplyContext<'_>, command: AppendChanges) -> Dec
     append_batches(work, &org_id, None, batches)
 }
 
-/// Erases a document of a suspended formation, which no leader has a copy of.
+/// Erases a document without the observer. Before cluster version 10, that takes a suspended formation.
 pub(super) fn append_erasure(
     work: &mut ApplyContext<'_>,
     formation: Formation,
@@ -81,15 +90,16 @@ pub(super) fn append_erasure(
     Ok(Outcome::Done)
 }
 
-/// Journals events. Their formations must be active, except for `suspended`.
+/// Journals events. Their formations must be active, except for `erasing`.
 fn append_batches(
     work: &mut ApplyContext<'_>,
     org: &OrgId,
-    suspended: Option<Formation>,
+    erasing: Option<Formation>,
     batches: Vec<DocumentBatch>,
 ) -> Decided {
     let organization = work.parent_organization(org)?;
-    let formations = suspended.into_iter().map(|one| (one.app_id.clone(), one.into())).collect();
+    let is_from_observer = erasing.is_none();
+    let formations = erasing.into_iter().map(|one| (one.app_id.clone(), one.into())).collect();
     let version = version::current(&work.rows)?;
     let newest = match version >= DELIVERY_FROM {
         true => Some(query::counters(&work.rows, org)?.journal_last),
@@ -120,7 +130,12 @@ fn append_batches(
         }
     }
     let erasures = std::mem::take(&mut batch.erasures);
-    let outcome = write_row(work, &batch.organization, batch.runs, batch.known)?;
+    if is_from_observer && !batch.runs.is_empty() {
+        relocation::check_running(work, org)?;
+    }
+    // An erasure is small and frees space, so not even a full journal delays it.
+    let is_forced = version >= ERASURE_RECORDS_FROM && batch.runs.len() == erasures.len();
+    let outcome = write_row(work, &batch.organization, (batch.runs, batch.known), is_forced)?;
     if !erasures.is_empty() {
         erasure::begin(work, org, erasures)?;
     }
@@ -138,10 +153,13 @@ fn append_document(
     staging::check_document_key(&document)?;
     if !batch.formations.contains_key(&app_id) {
         let formation = active_formation(work, org, &app_id)?;
-        batch.formations.insert(app_id.clone(), formation.into());
+        let requests = query::document_requests(&work.rows, org, &app_id)?;
+        batch.formations.insert(app_id.clone(), NamedFormation { requests, ..formation.into() });
     }
+    let events = without_outdated(work, batch, ((org, &app_id), &document), events)?;
     let mut runs: Vec<EventRun> = Vec::new();
     let mut open = OpenDocument::open(work, org, &app_id, &document)?;
+    open.continue_predecessors(work)?;
     let before = if open.existed { Status::of(&open.record) } else { Status::default() };
     let (has_provenance, erasures) = (batch.version >= DIVERGENCE_FROM, batch.erasures.len());
     if let Some(sender) = sender {
@@ -151,15 +169,13 @@ fn append_document(
     let received_from =
         sender.map(|key| query::device_name(&work.rows, org, &app_id, &key)).transpose()?;
     for event in events {
-        let event = match event {
-            SequencedEvent::Inline(event) => event,
-            SequencedEvent::Staged { id, parts } => {
-                let bytes = staging::take(work, (org, &app_id, &document), &id, parts)?;
-                staged_event(work, id, &bytes)?
-            }
-        };
+        let event = unstaged(work, (org, &app_id, &document), event)?;
         let deletion = event.deletion();
         let reason = deletion.as_ref().map(|deletion| deletion.reason);
+        if reason == Some(DeletionReason::Erased) && batch.version >= ERASURE_RECORDS_FROM {
+            let record = ErasedDocument { erased_at: work.entry.now, ..ErasedDocument::default() };
+            erased::remember(work, (org, &app_id), &document, record)?;
+        }
         let is_about_deletion =
             open.record.deleted && matches!(event.body, EventBody::Versions { .. });
         let kind = if is_about_deletion { EventKind::Tombstone } else { event.kind() };
@@ -250,6 +266,43 @@ fn append_document(
     count_document(work, batch, &app_id, [!existed, after.is_live && !before.is_live, is_deletion])
 }
 
+/// Drops the events that the observer made of a document before it learned of its erasure. Its own deletion ends them.
+fn without_outdated(
+    work: &mut ApplyContext<'_>,
+    batch: &mut Batch,
+    (owner, document): ((&OrgId, &AppId), &DocumentKey),
+    events: Vec<SequencedEvent>,
+) -> Decided<Vec<SequencedEvent>> {
+    let Some(named) = batch.formations.get_mut(owner.1) else { return Ok(events) };
+    if !erased::awaits_observer(work, (owner, &named.requests), document)? {
+        return Ok(events);
+    }
+    let mut events = events.into_iter();
+    for event in events.by_ref() {
+        let deletion = unstaged(work, (owner.0, owner.1, document), event)?.deletion();
+        if deletion.is_some_and(|deletion| deletion.reason == DeletionReason::Erased) {
+            named.requests.pending.remove(document);
+            lifecycle::finish_request(work, owner, document, true)?;
+            break;
+        }
+    }
+    Ok(events.collect())
+}
+
+fn unstaged(
+    work: &mut ApplyContext<'_>,
+    document: (&OrgId, &AppId, &DocumentKey),
+    event: SequencedEvent,
+) -> Decided<NewEvent> {
+    match event {
+        SequencedEvent::Inline(event) => Ok(event),
+        SequencedEvent::Staged { id, parts } => {
+            let bytes = staging::take(work, document, &id, parts)?;
+            staged_event(work, id, &bytes)
+        }
+    }
+}
+
 /// Whether a document's policy keeps its superseded versions.
 fn keeps_versions(
     work: &ApplyContext<'_>,
@@ -308,25 +361,24 @@ fn active_formation(work: &ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decide
     }
 }
 
-/// Writes the journal row and assigns the events their sequences.
+/// Writes the journal row and assigns the events their sequences. With `is_forced`, it may exceed the quota.
 pub(super) fn write_row(
     work: &mut ApplyContext<'_>,
     organization: &Organization,
-    runs: Vec<EventRun>,
-    known: u32,
+    (runs, known): (Vec<EventRun>, u32),
+    is_forced: bool,
 ) -> Decided {
     let org = &organization.org_id;
     if runs.is_empty() {
         return Ok(Outcome::Appended { first: 0, last: 0, known });
     }
-    relocation::check_running(work, org)?;
     let mut counters = query::counters(&work.rows, org)?;
     let first = counters.journal_last + 1;
     let last = counters.journal_last + runs.iter().map(|run| run.events.len() as u64).sum::<u64>();
     let row = codec::encode(&JournalRow { first_sequence: first, unused: [], runs });
     let bytes_max = organization.quotas.max_journal_bytes;
     let bytes = counters.journal_bytes.saturating_add(row.len() as u64);
-    if bytes > bytes_max {
+    if bytes > bytes_max && !is_forced {
         return reject(Message::JournalFull {
             org: org.clone(),
             used: counters.journal_bytes,

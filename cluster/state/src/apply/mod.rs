@@ -31,6 +31,7 @@ mod device_keys;
 mod documents;
 mod enrollment;
 mod epoch;
+mod erased;
 mod erasure;
 mod evidence;
 mod fence;
@@ -50,6 +51,7 @@ mod overlay;
 mod peers;
 mod presence;
 mod raise;
+mod recovery;
 mod rejections;
 mod relocation;
 mod repair;
@@ -413,6 +415,8 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
             Extension::ContinueDeletion(command) => {
                 deletion_steps::continue_deletion(work, &command.org_id)
             }
+            Extension::ChangeRecovery(command) => recovery::change(work, command),
+            Extension::RecordUptime(command) => content::record_uptime(work, &command),
             Extension::ConfirmStop(command) => relocation::confirm_stop(work, &command),
             Extension::TrimAudit(command) => audit_retention::trim(work, actor, &command),
         },

@@ -8,6 +8,7 @@ use crate::command::{
     CreateOrganization, DeleteOrganization, QuotaChanges, SetHistoryRetention, UpdateOrganization,
 };
 use crate::ids::{DISPLAY_NAME_BYTES_MAX, OrgId, check_name};
+use crate::internal::{RECOVERY_LOG_FROM, RETENTION_FROM, restore_state};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
@@ -41,7 +42,16 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateOrganization) -
     }
     // The record of a predecessor that was handed over to another cluster.
     work.rows.delete(Space::Cluster, keys::OwnedRow::Relocation.key(Some(&org_id)))?;
-    let counters = query::counters(&work.rows, &org_id)?;
+    // A predecessor's retention would remove the new organization's entries too.
+    work.rows.delete(Space::Cluster, keys::OwnedRow::AuditRetention.key(Some(&org_id)))?;
+    let mut counters = query::counters(&work.rows, &org_id)?;
+    if work.has_version(RECOVERY_LOG_FROM)? {
+        // The cluster that this one was restored from may have had the organization.
+        let floor = restore_state(&work.rows)?.floor;
+        if counters.journal_last < floor {
+            (counters.journal_last, counters.journal_trimmed) = (floor, floor);
+        }
+    }
     let key = keys::organization(&org_id);
     work.rows.put_record(Space::OrganizationCounters, key, &counters)?;
     let organization = Organization {
@@ -85,6 +95,18 @@ pub(super) fn set_retention(work: &mut ApplyContext<'_>, command: &SetHistoryRet
     if let Some(bytes) = retention.bytes.filter(|bytes| *bytes < HISTORY_BYTES_MIN) {
         return reject(Message::HistoryBytesTooFew { bytes });
     }
+    let (key, before) =
+        (keys::OwnedRow::VersionLimit.key(Some(&command.org_id)), organization.history_retention);
+    match (retention.bytes, before.and_then(|before| before.bytes)) {
+        (None, _) => work.rows.delete(Space::Cluster, key)?,
+        // A limit from before the upgrade didn't cover kept versions, so only a stricter one may delete them.
+        (Some(new), old)
+            if old.is_none_or(|old| new < old) && work.has_version(RETENTION_FROM)? =>
+        {
+            work.rows.put(Space::Cluster, key, Vec::new())?;
+        }
+        _ => {}
+    }
     organization.history_retention = Some(retention).filter(|r| *r != HistoryRetention::default());
     organization.revision = work.entry.index;
     organization.changed = work.last_change()?;
@@ -94,7 +116,7 @@ pub(super) fn set_retention(work: &mut ApplyContext<'_>, command: &SetHistoryRet
 /// Deletes an organization and its contents.
 ///
 /// The organization's counters row is kept with its usage reset, because an organization re-created with
-/// the same ID must not reuse sequences that consumers have seen. Its audit chain is kept too.
+/// the same ID must not reuse sequences that consumers have seen. Its audit chain is kept too, with its retention.
 pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteOrganization) -> Decided {
     let org = &command.org_id;
     let OrganizationRow { organization, audit_head } = existing(work, org)?;
@@ -108,11 +130,14 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteOrganization) 
     deletion_steps::begin(work, org, None)?;
     for row in [
         keys::OwnedRow::Erasures,
-        keys::OwnedRow::AuditRetention,
+        keys::OwnedRow::VersionLimit,
         keys::OwnedRow::RestoredHead,
         keys::OwnedRow::Successors,
     ] {
         work.rows.delete(Space::Cluster, row.key(Some(org)))?;
+    }
+    if !work.has_version(RETENTION_FROM)? {
+        work.rows.delete(Space::Cluster, keys::OwnedRow::AuditRetention.key(Some(org)))?;
     }
     work.rows.delete_range(Space::Cluster, &keys::notifier_range(Some(org)), &|_| true)?;
     work.rows.delete(Space::Organization, keys::organization(org))?;

@@ -103,7 +103,10 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportPresence) -> De
         // Unlike a change, a transition can't wait in the mesh, so a full journal must not hold it back.
         let mut organization = work.parent_organization(&org)?;
         organization.quotas.max_journal_bytes = u64::MAX;
-        journal::write_row(work, &organization, runs, 0)?;
+        if !runs.is_empty() {
+            super::relocation::check_running(work, &org)?;
+        }
+        journal::write_row(work, &organization, (runs, 0), false)?;
     }
     Ok(Outcome::Done)
 }

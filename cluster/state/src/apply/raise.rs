@@ -5,6 +5,7 @@ use super::{audit, documents, formation, settings, slots};
 use crate::command::{
     ACCESS_FROM, Actor, COVERAGE_FROM, DELIVERY_FROM, POLICIES_FROM, RECOVERY_FROM, RaiseVersion,
 };
+use crate::internal::ERASURE_RECORDS_FROM;
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
@@ -40,6 +41,9 @@ pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseV
     }
     if passed.contains(&RECOVERY_FROM) {
         super::access::trust_all_directories(work)?;
+    }
+    if passed.contains(&ERASURE_RECORDS_FROM) {
+        super::erased::remember_all(work)?;
     }
     settings::write(work, &ClusterSettings { version: command.version, ..settings })?;
     let target = format!("version/{}", command.version);

@@ -1,19 +1,20 @@
 //! Restore: the rows of one cluster become the initial state of another.
 //!
 //! ```text
-//!   rows of the old cluster ──raise, one by one──► rows ──Restoration::step, until done──► new cluster
-//!     a snapshot, or a             counters,                cursors, page by page; then settings,
-//!     surviving disk               documents                origin and the audit entry
+//!   rows of the old cluster ──convert, one by one──► rows ──Restoration::step, until done──► new cluster
+//!     a snapshot, or a             counters,                  cursors and certificates, page by page;
+//!     surviving disk               documents                  then settings, origin and the audit entry
 //! ```
 //!
 //! The old cluster's writes after the backup are lost, but sinks may have received their events and clients
-//! may have seen their indexes, so those numbers must never be reused. The log index, every epoch and
-//! revision, every organization's `sequence` and every document's `document_sequence` therefore continue
-//! [`RAISE`] higher. Journal rows keep their sequences, under which they may already have been delivered.
-//! Idempotency records are kept, because the backup contains their effects. The seal domain is kept, so
-//! that secrets decrypt with the same key.
+//! may have seen their indexes, so those numbers must never be reused, not even by another restore of the same
+//! backup. The log index, every epoch and revision, every organization's `sequence` and every document's
+//! `document_sequence` therefore continue from the time of the restore in microseconds, which no cluster outruns.
+//! Journal rows keep their sequences, under which they may already have been delivered. Idempotency records are kept,
+//! because the backup contains their effects. The seal domain is kept, so that secrets decrypt with the same key.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use super::audit::{self, NewEntry};
 use super::overlay::Overlay;
@@ -21,19 +22,29 @@ use super::work::Entry;
 use crate::codec::{self, take_text};
 use crate::command::Actor;
 use crate::ids::{Hash32, OrgId};
+use crate::internal::{
+    RECOVERY_LOG_FROM, RestoreState, is_held, recovery_destinations, reopened_rotations,
+    restore_state,
+};
 use crate::keys;
 use crate::query;
 use crate::record::{
-    ApiToken, AuditAction, ClusterKey, ClusterOrigin, Cursor, Directory, Document, EnrollmentToken,
-    OrganizationCounters,
+    ApiToken, AuditAction, Certificate, ClusterKey, ClusterOrigin, Cursor, Directory, Document,
+    EnrollmentToken, OrganizationCounters,
 };
 use crate::space::{ReadError, Reader, Space};
 
-/// The amount that a restore adds to the log index and all sequences. It exceeds what a cluster writes
+/// The amount that a restore adds to a number that is ahead of its clock. It exceeds what a cluster writes
 /// between a backup and its loss.
 pub const RAISE: u64 = 1_000_000_000;
-/// Number of cursors processed per step.
-const CURSORS_PER_STEP: usize = 1_024;
+/// Numbers from this one on continue from the time of a restore, in microseconds.
+const TIME_BASED_MIN: u64 = 1_000_000_000_000_000;
+/// The highest time that a restore continues from, whatever its clock says. JSON numbers are exact up to 2⁵³.
+const TIME_BASED_MAX: u64 = 8_000_000_000_000_000;
+/// Number of cursors or certificates processed per step.
+const ROWS_PER_STEP: usize = 1_024;
+/// Maximum number of lost periods that are remembered. Beyond it, the two oldest become one.
+const LOST_PERIODS_MAX: usize = 16;
 
 /// The new cluster's identity and origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,23 +88,43 @@ pub struct Backup {
     pub is_released: bool,
 }
 
-/// Returns the value of a log index or sequence after a restore.
+/// Returns the value of a log index or sequence after a restore whose clock is behind it.
 ///
 /// Returns `None` on overflow, which takes eighteen billion restores.
 pub fn raised(number: u64) -> Option<u64> {
     number.checked_add(RAISE)
 }
 
-/// Converts a row of the old cluster. Every row must be converted, in any order, before the first
-/// [`Restoration::step`]. If `ends_tokens` is set, enrollment tokens are revoked and API tokens are expired
+/// Returns a number that a restore raises `number` to, or beyond. Restores may follow each other within seconds, so
+/// one that is already based on time advances by less than [`RAISE`].
+pub(crate) const fn raised_at_least(number: u64) -> u64 {
+    number.saturating_add(if number < TIME_BASED_MIN { RAISE } else { 1_000_000 })
+}
+
+fn raised_to(number: u64, floor: u64) -> Option<u64> {
+    if floor >= raised_at_least(number) { Some(floor) } else { raised(number) }
+}
+
+/// Like [`Restoration::convert`], but always adds [`RAISE`], so two restores of one backup continue from the same
+/// numbers. If `ends_tokens` is set, enrollment tokens are revoked and API tokens are expired
 /// until they are rotated.
 ///
 /// # Errors
 /// The row can't be decoded as its key space's record type.
 pub fn raise(space: Space, value: &[u8], ends_tokens: bool) -> Result<Cow<'_, [u8]>, ReadError> {
+    convert(space, value, ends_tokens, 0)
+}
+
+fn convert(
+    space: Space,
+    value: &[u8],
+    ends_tokens: bool,
+    floor: u64,
+) -> Result<Cow<'_, [u8]>, ReadError> {
     let corrupt = |error: codec::DecodeError| query::corrupt(space, error);
     let next = |number| {
-        raised(number).ok_or_else(|| query::corrupt(space, "a sequence number would overflow"))
+        raised_to(number, floor)
+            .ok_or_else(|| query::corrupt(space, "a sequence number would overflow"))
     };
     Ok(Cow::Owned(match space {
         Space::OrganizationCounters => {
@@ -132,19 +163,53 @@ pub fn raise(space: Space, value: &[u8], ends_tokens: bool) -> Result<Cow<'_, [u
 #[derive(Debug)]
 pub struct Restoration {
     facts: Facts,
-    /// The key of the last cursor processed.
-    after: Vec<u8>,
+    /// The keys of the last cursor and the last certificate that were processed.
+    after: (Vec<u8>, Vec<u8>),
+    /// Each organization's last sequence in the old cluster.
+    heads: BTreeMap<OrgId, u64>,
 }
 
 impl Restoration {
     /// Starts a restoration that has seen no rows yet.
     pub fn new(facts: Facts) -> Self {
-        Self { facts, after: Vec::new() }
+        Self { facts, after: Default::default(), heads: BTreeMap::new() }
+    }
+
+    fn floor(&self) -> u64 {
+        self.facts.time_ms.saturating_mul(1000).min(TIME_BASED_MAX)
     }
 
     /// The log index of the new cluster's initial state. All of its entries have higher indexes.
     pub fn index(&self) -> u64 {
-        raised(self.facts.from_index).unwrap_or(u64::MAX)
+        raised_to(self.facts.from_index, self.floor()).unwrap_or(u64::MAX)
+    }
+
+    /// Converts a row of the old cluster. Every row must be converted, in any order, before the first
+    /// [`Restoration::step`].
+    ///
+    /// # Errors
+    /// The row can't be decoded as its key space's record type.
+    pub fn convert<'v>(
+        &mut self,
+        space: Space,
+        key: &[u8],
+        value: &'v [u8],
+    ) -> Result<Cow<'v, [u8]>, ReadError> {
+        if space == Space::OrganizationCounters {
+            let counters: OrganizationCounters = query::decode(space, value)?;
+            self.heads.extend(keys::organization_id(key).map(|org| (org, counters.journal_last)));
+        }
+        convert(
+            space,
+            value,
+            self.facts.backup.is_some_and(|backup| !backup.keeps_tokens),
+            self.floor(),
+        )
+    }
+
+    /// Returns an organization's last sequence in the old cluster, given the one in the new cluster.
+    fn head(&self, org: &OrgId, last: u64) -> u64 {
+        self.heads.get(org).copied().unwrap_or_else(|| last.saturating_sub(RAISE))
     }
 
     /// Runs the next step on an overlay over the current rows, and returns whether more steps are
@@ -153,7 +218,7 @@ impl Restoration {
     /// # Errors
     /// The rows can't be read.
     pub fn step(&mut self, overlay: &mut Overlay<'_>) -> Result<bool, ReadError> {
-        if self.raise_cursors(overlay)? {
+        if self.raise_cursors(overlay)? || self.mark_unconfirmed(overlay)? {
             return Ok(true);
         }
         self.finish(overlay)?;
@@ -163,29 +228,76 @@ impl Restoration {
     /// Moves fully caught-up cursors to the raised end of the journal. Lagging cursors skip the gap when
     /// they reach it.
     fn raise_cursors(&mut self, overlay: &mut Overlay<'_>) -> Result<bool, ReadError> {
-        let (start, end) = keys::after(keys::full_range(), &self.after);
-        let mut page: Vec<(Vec<u8>, Cursor)> = Vec::new();
-        query::scan_records(overlay, Space::Cursor, &(start, end), false, &mut |key, cursor| {
-            page.push((key.to_vec(), cursor));
-            page.len() < CURSORS_PER_STEP
-        })?;
-        let more = page.len() == CURSORS_PER_STEP;
-        if let Some((last, _)) = page.last() {
-            self.after.clone_from(last);
-        }
+        let page = next_page::<Cursor>(overlay, Space::Cursor, &mut self.after.0)?;
+        let more = page.len() == ROWS_PER_STEP;
         for (key, mut cursor) in page {
             let (org, _) = take_text(&key).ok_or_else(|| ReadError::Decode {
                 space: Space::Cursor.name(),
                 reason: "its key has no organization ID".to_owned(),
             })?;
-            let last = query::counters(overlay, &OrgId::from_trusted(org))?.journal_last;
-            if raised(cursor.acknowledged).is_some_and(|acknowledged| acknowledged >= last) {
+            let org = OrgId::from_trusted(org);
+            let last = query::counters(overlay, &org)?.journal_last;
+            if cursor.acknowledged >= self.head(&org, last) {
                 cursor.acknowledged = last;
                 cursor.ahead.clear();
                 overlay.put_record(Space::Cursor, key, &cursor)?;
             }
         }
         Ok(more)
+    }
+
+    /// Whether the state is a backup of a version that keeps responses to incidents from being undone.
+    fn is_guarded(&self, overlay: &Overlay<'_>) -> Result<bool, ReadError> {
+        Ok(self.facts.backup.is_some() && super::version::current(overlay)? >= RECOVERY_LOG_FROM)
+    }
+
+    /// Records which secret each certified key was entitled to. Any of them may have been revoked after the backup.
+    fn mark_unconfirmed(&mut self, overlay: &mut Overlay<'_>) -> Result<bool, ReadError> {
+        if !self.is_guarded(overlay)? {
+            return Ok(false);
+        }
+        let page = next_page::<Certificate>(overlay, Space::Certificate, &mut self.after.1)?;
+        for (_, certificate) in page.iter().filter(|(_, one)| one.revoked_at.is_none()) {
+            let Certificate { org_id, app_id, subject, .. } = certificate;
+            let rotation = query::rotation(overlay, org_id, app_id)?;
+            let entitled =
+                if rotation.outdates(certificate) { 0 } else { rotation.secret_generation };
+            overlay.put_new(
+                Space::Peer,
+                keys::recovery::unconfirmed((org_id, app_id), subject),
+                codec::encode(&entitled),
+            )?;
+        }
+        Ok(page.len() == ROWS_PER_STEP)
+    }
+
+    /// Records what the new cluster has to catch up on, and returns whether it is held.
+    fn record_state(&self, overlay: &mut Overlay<'_>, lost: (u64, u64)) -> Result<bool, ReadError> {
+        let mut state = restore_state(overlay)?;
+        // A surviving disk loses nothing, and changes nothing about an earlier restore.
+        let mut is_held = is_held(overlay)?;
+        if let Some(backup) = self.facts.backup {
+            let is_guarded = self.is_guarded(overlay)?;
+            state.lost.push(lost);
+            if state.lost.len() > LOST_PERIODS_MAX {
+                let (from, _) = state.lost.remove(0);
+                state.lost.iter_mut().take(1).for_each(|next| next.0 = from);
+            }
+            state = RestoreState {
+                index: self.index(),
+                awaits_log: is_guarded && !recovery_destinations(overlay)?.is_empty(),
+                checks_rotations: is_guarded,
+                replayed_to: None,
+                releases: backup.is_released,
+                ..state
+            };
+            is_held = !backup.is_released
+                || state.awaits_log
+                || is_guarded && !reopened_rotations(overlay, &state)?.is_empty();
+        }
+        state.floor = raised_to(state.floor, self.floor()).unwrap_or(u64::MAX);
+        overlay.put_record(Space::Cluster, keys::OwnedRow::RestoreState.key(None), &state)?;
+        Ok(is_held)
     }
 
     fn finish(&self, overlay: &mut Overlay<'_>) -> Result<(), ReadError> {
@@ -201,7 +313,7 @@ impl Restoration {
         for space in [Space::Session, Space::SessionSecret, Space::Approval] {
             overlay.delete_range(space, &keys::full_range(), &|_| true)?;
         }
-        record_heads(overlay)?;
+        self.record_heads(overlay)?;
         let as_of = query::clock(overlay)?.now;
         let now = as_of.max(facts.time_ms);
         let before = query::origin(overlay)?;
@@ -212,7 +324,7 @@ impl Restoration {
             generation: before.map_or(0, |origin| origin.generation).saturating_add(1),
             restored_at: now,
             as_of: Some(as_of),
-            is_held: Some(facts.backup.is_some_and(|backup| !backup.is_released)),
+            is_held: Some(self.record_state(overlay, (as_of, now))?),
         };
         overlay.put_record(Space::Cluster, keys::cluster(ClusterKey::Origin), &origin)?;
         let entry = Entry { index: self.index(), term: facts.term, now, stamp: facts.time_ms };
@@ -226,33 +338,43 @@ impl Restoration {
         };
         audit::append(overlay, &entry, None, new)
     }
-}
 
-/// Records where each organization's sequence stood, by which a sink recognizes what the old cluster wrote later.
-fn record_heads(overlay: &mut Overlay<'_>) -> Result<(), ReadError> {
-    let mut heads = Vec::new();
-    let mut keep = |key: &[u8], counters: OrganizationCounters| {
-        let head = counters.journal_last.saturating_sub(RAISE);
-        heads.extend(keys::organization_id(key).map(|org| (org, head)));
-        true
-    };
-    query::scan_records(
-        overlay,
-        Space::OrganizationCounters,
-        &keys::full_range(),
-        false,
-        &mut keep,
-    )?;
-    for (org, head) in heads {
-        if query::has_organization(overlay, &org)? {
+    /// Records where each organization's sequence stood, by which a sink recognizes what the old cluster wrote later.
+    fn record_heads(&self, overlay: &mut Overlay<'_>) -> Result<(), ReadError> {
+        for organization in query::organizations(overlay, None, usize::MAX)? {
+            let org = &organization.org_id;
+            let head = self.head(org, query::counters(overlay, org)?.journal_last);
             overlay.put_record(
                 Space::Cluster,
-                keys::OwnedRow::RestoredHead.key(Some(&org)),
+                keys::OwnedRow::RestoredHead.key(Some(org)),
                 &head,
             )?;
         }
+        Ok(())
     }
-    Ok(())
+}
+
+/// Returns the next rows of a key space, and advances `after` past them.
+fn next_page<T: for<'b> minicbor::Decode<'b, ()>>(
+    overlay: &Overlay<'_>,
+    space: Space,
+    after: &mut Vec<u8>,
+) -> Result<Vec<(Vec<u8>, T)>, ReadError> {
+    let mut page = Vec::new();
+    query::scan_records(
+        overlay,
+        space,
+        &keys::after(keys::full_range(), after),
+        false,
+        &mut |key, row| {
+            page.push((key.to_vec(), row));
+            page.len() < ROWS_PER_STEP
+        },
+    )?;
+    if let Some((last, _)) = page.last() {
+        after.clone_from(last);
+    }
+    Ok(page)
 }
 
 /// A callback that receives a row's key space, key and value.

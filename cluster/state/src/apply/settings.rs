@@ -1,12 +1,12 @@
 //! Applies the commands that write the cluster's settings.
 
-use super::audit;
 use super::work::{ApplyContext, Decided, reject};
+use super::{audit, recovery};
 use crate::command::{Actor, IDEMPOTENCY_RETENTION_MS, InitializeCluster, UpdateSettings};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{AuditAction, ClusterKey, ClusterOrigin, ClusterSettings};
+use crate::record::{AuditAction, ClusterKey, ClusterSettings};
 use crate::rejection::Message;
 use crate::space::Space;
 
@@ -42,11 +42,8 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: &UpdateSettings) -> D
     if command.upgrade.is_some() {
         settings.upgrade = command.upgrade;
     }
-    if command.releases_restored == Some(true)
-        && let Some(origin) = query::origin(&work.rows)?
-    {
-        let released = ClusterOrigin { is_held: Some(false), ..origin };
-        work.rows.put_record(Space::Cluster, keys::cluster(ClusterKey::Origin), &released)?;
+    if command.releases_restored == Some(true) {
+        recovery::release(work)?;
     }
     write(work, &settings)?;
     Ok(Outcome::Done)

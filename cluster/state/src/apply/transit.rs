@@ -10,6 +10,7 @@ use super::restore::{Facts, Visit};
 use super::work::Entry;
 use crate::codec::{self, take_text};
 use crate::ids::OrgId;
+use crate::internal::{RestoreState, restore_state};
 use crate::keys::{self, KeyRange, OwnedRow};
 use crate::query;
 use crate::record::{
@@ -131,7 +132,7 @@ fn is_carried(space: Space, org: &OrgId, key: &[u8], value: &[u8]) -> Result<boo
     let corrupt = |error| query::corrupt(space, error);
     Ok(match space {
         Space::Cluster
-            if [OwnedRow::ClockJump, OwnedRow::PurgedCredentials]
+            if [OwnedRow::ClockJump, OwnedRow::PurgedCredentials, OwnedRow::RestoreState]
                 .iter()
                 .any(|row| row.key(None) == key) =>
         {
@@ -193,6 +194,8 @@ pub fn arrive(
         now: query::clock(overlay)?.now.max(facts.time_ms),
         stamp: facts.time_ms,
     };
+    let state = RestoreState { arrived_at: entry.now, ..restore_state(overlay)? };
+    overlay.put_record(Space::Cluster, OwnedRow::RestoreState.key(None), &state)?;
     let target = &format!("organization/{org} of {}", facts.describe());
     let new = NewEntry {
         actor: &facts.actor,

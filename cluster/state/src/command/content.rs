@@ -4,6 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::Fence;
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
+use crate::record::erased::ErasureTerms;
 use crate::record::{CollectionPolicy, Decoding, DocumentAction, SealedSecret};
 
 /// Replaces a formation's collection policies. Rejected with: `formation_not_found`, `revision_mismatch`,
@@ -53,6 +54,9 @@ pub struct ChangeDocument {
     /// What to do.
     #[n(3)]
     pub action: DocumentAction,
+    /// Only for an erasure. Requires cluster version 10.
+    #[n(4)]
+    pub terms: Option<ErasureTerms>,
 }
 
 impl ChangeDocument {
@@ -62,7 +66,7 @@ impl ChangeDocument {
         document: DocumentKey,
         action: DocumentAction,
     ) -> Self {
-        Self { org_id, app_id, document, action }
+        Self { org_id, app_id, document, action, terms: None }
     }
 }
 
@@ -146,6 +150,10 @@ pub struct TrimPastVersions {
     /// The documents, in the order in which they are trimmed.
     #[n(3)]
     pub documents: Vec<DocumentKey>,
+    /// Also deletes the versions that were superseded before this Unix time in ms, if the organization's size limit covers
+    /// them. Requires cluster version 10.
+    #[n(4)]
+    pub before: Option<u64>,
 }
 
 impl TrimPastVersions {
@@ -155,6 +163,6 @@ impl TrimPastVersions {
         (org_id, app_id): (OrgId, AppId),
         documents: Vec<DocumentKey>,
     ) -> Self {
-        Self { fence, org_id, app_id, documents }
+        Self { fence, org_id, app_id, documents, before: None }
     }
 }

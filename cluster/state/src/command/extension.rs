@@ -4,16 +4,18 @@ use minicbor::{Decode, Encode};
 
 use super::formation_settings::ChangeFormationSettings;
 use super::maintenance::{ChangeClock, ContinueDeletion};
+use super::recovery::{ChangeRecovery, RecordUptime};
 use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM, PRESENCE_FROM, RECOVERY_FROM};
 use super::{
     ChangeCoverage, ChangeDirectory, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust,
     Command, ConfirmStop, ContinueErasure, MoveOrganization, NotifierUpdate, Relearn,
     ReportCoverage, ReportLinks, ReportNotifier, ReportPresence, SendDeletions, SetApplicationKey,
     SetAuditRetention, SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
+    TrustChange,
 };
 use crate::internal::{
-    CLOCK_JUMPS_FROM, DELETION_STEPS_FROM, DEVICE_KEYS_FROM, FORMATION_SETTINGS_FROM,
-    PROBLEM_ENDINGS_FROM,
+    CLOCK_JUMPS_FROM, DELETION_STEPS_FROM, DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM,
+    FORMATION_SETTINGS_FROM, PROBLEM_ENDINGS_FROM, RECOVERY_LOG_FROM, RETENTION_FROM, UPTIME_FROM,
 };
 
 /// The content of [`Command::Extension`].
@@ -54,6 +56,8 @@ pub enum Extension {
     ChangeFormationSettings(#[n(0)] ChangeFormationSettings),
     #[n(23)]
     ChangeClock(#[n(0)] ChangeClock),
+    #[n(25)]
+    ChangeRecovery(#[n(0)] ChangeRecovery),
     // Leader-only commands.
     #[n(1)]
     ReportLinks(#[n(0)] ReportLinks),
@@ -73,12 +77,21 @@ pub enum Extension {
     ConfirmStop(#[n(0)] ConfirmStop),
     #[n(24)]
     ContinueDeletion(#[n(0)] ContinueDeletion),
+    #[n(26)]
+    RecordUptime(#[n(0)] RecordUptime),
 }
 
 impl Extension {
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
             Self::ChangeClock(_) => CLOCK_JUMPS_FROM,
+            Self::ChangeRecovery(_)
+            | Self::ChangeTrust(ChangeTrust { change: TrustChange::Confirm(_), .. }) => {
+                RECOVERY_LOG_FROM
+            }
+            Self::ChangeDocument(ChangeDocument { terms: Some(_), .. }) => ERASURE_RECORDS_FROM,
+            Self::RecordUptime(_) => UPTIME_FROM,
+            Self::TrimPastVersions(TrimPastVersions { before: Some(_), .. }) => RETENTION_FROM,
             Self::ChangePresence(change) if change.changes_keys() => DEVICE_KEYS_FROM,
             Self::ContinueDeletion(_) => DELETION_STEPS_FROM,
             Self::ChangeFormationSettings(_) => FORMATION_SETTINGS_FROM,

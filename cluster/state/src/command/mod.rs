@@ -31,6 +31,7 @@ mod notification;
 mod organization;
 mod origin;
 mod presence;
+pub(crate) mod recovery;
 mod relearn;
 mod relocation;
 mod rotation;

@@ -44,6 +44,10 @@ pub enum TrustChange {
     /// Sets how long after its expiration a certificate can be renewed, in ms.
     #[n(2)]
     SetRenewalGrace(#[n(0)] u64),
+    /// Lets these keys, which a restored cluster knows only from before its restore, have a rotated secret. Since cluster
+    /// version 10.
+    #[n(3)]
+    Confirm(#[n(0)] Vec<PublicKey>),
 }
 
 /// The new credentials of a formation.

@@ -14,8 +14,10 @@ use crate::command::{
     ChangeTrust, CoverageChange, DirectoryChange, Extension, LinkChange, MoveStep, Relearned,
     RotationStart, TrustChange,
 };
-use crate::internal::ChangeClock as Clock;
-use crate::record::{AuditAction as Action, DocumentAction};
+use crate::internal::{
+    ChangeClock as Clock, ChangeRecovery as Recovery, RecoveryFact, RecoveryRecord,
+};
+use crate::record::{AuditAction as Action, DocumentAction, Revocation};
 use crate::rejection::truncated;
 
 pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
@@ -183,6 +185,8 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
                 ),
             }
         }
+        ChangeRecovery(c) => change_recovery(c),
+        RecordUptime(c) => leader(Coordinates, c.fence),
         ContinueDeletion(c) => leader(FreesSpace, c.fence),
         ReportLinks(c) => leader(Coordinates, c.fence),
         ContinueErasure(c) => leader(DestroysData, c.fence),
@@ -192,6 +196,41 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
         ReportNotifier(c) => leader(Coordinates, c.fence),
         TrimPastVersions(c) => leader(DestroysData, c.fence),
         ConfirmStop(c) => leader(Coordinates, c.fence),
+    }
+}
+
+fn change_recovery(command: &Recovery) -> Description<'_> {
+    let audit = |name| (Named(Action::UpdateSettings, name), Target::new(None, "recovery_log"));
+    match command {
+        Recovery::AddDestination(_) => {
+            client(Coordinates, (Skipped, Target::new(None, "recovery_log")), Credential, Never)
+        }
+        Recovery::Replay(record) => {
+            let RecoveryRecord { org_id: org, app_id: app, fact, .. } = &**record;
+            let (action, target) = match fact {
+                RecoveryFact::Rotation(..) => {
+                    (Action::UpdateFormation, Target::formation(org, app))
+                }
+                RecoveryFact::Reissue(one) => {
+                    (Action::IssueCertificate, Target::certificate(org, app, &one.node_id))
+                }
+                RecoveryFact::Revocation(Revocation { node_id, .. })
+                | RecoveryFact::RevokedNode(node_id) => {
+                    (Action::RevokeCertificate, Target::certificate(org, app, node_id))
+                }
+                RecoveryFact::Erasure(key, _) => (
+                    Action::UpdateFormation,
+                    Target::in_formation("document", org, app, key.as_str()),
+                ),
+            };
+            client(EndsAccess, (Named(action, Name::ReplayRecord), target), Credential, Never)
+        }
+        Recovery::FinishReplay(_) => {
+            client(Coordinates, audit(Name::FinishReplay), Credential, Never)
+        }
+        Recovery::Override => {
+            client(Coordinates, audit(Name::ForceRelease), Role(Operation::ReleaseCluster), Never)
+        }
     }
 }
 
@@ -218,6 +257,10 @@ fn change_trust(
                 Role(Operation::ExportCredentials),
                 approval,
             )
+        }
+        // This grants no more than issuing the devices new certificates would.
+        TrustChange::Confirm(_) => {
+            client(Grows, audit(Name::ConfirmDevices), Role(Operation::IssueCertificate), Never)
         }
         TrustChange::SetRenewalGrace(_) => {
             client(Grows, audit(Name::SetRenewalGrace), Role(Operation::UpdateFormation), Never)

@@ -14,6 +14,7 @@ mod documents;
 pub(crate) mod kinds;
 mod notification;
 mod presence;
+pub(crate) mod recovery;
 mod rotation;
 
 use crate::codec::{Key, take_text};
@@ -63,6 +64,14 @@ pub enum OwnedRow {
     ClockJump,
     /// The cluster's latest expiry time of a used credential that was purged.
     PurgedCredentials,
+    /// The prefix of the records of an organization's erased documents. They outlive the organization.
+    ErasedDocuments,
+    /// Present if the organization's size limit for history also covers its kept versions.
+    VersionLimit,
+    /// What the cluster has to catch up on after its latest restore.
+    RestoreState,
+    /// The directories and buckets in which the cluster's nodes keep the recovery log.
+    RecoveryDestinations,
 }
 
 impl OwnedRow {
@@ -93,6 +102,10 @@ impl OwnedRow {
             Self::Deletions => "deletions",
             Self::ClockJump => "clock_jump",
             Self::PurgedCredentials => "purged_credentials",
+            Self::ErasedDocuments => "erased_documents",
+            Self::VersionLimit => "version_limit",
+            Self::RestoreState => "restore_state",
+            Self::RecoveryDestinations => "recovery_destinations",
         })
     }
 }

@@ -87,7 +87,10 @@ pub fn journal_events(
     let (mut bytes, bound_from) = (0usize, bound_ids_from(reader)?);
     // Rows are keyed by their last sequence, so the first row at or above `from` contains it.
     let range = (keys::journal(org, from), keys::organization_range(org).1);
-    scan_records(reader, Space::Journal, &range, false, &mut |_, row: JournalRow| {
+    let erasures = super::erasures(reader, org)?;
+    scan_records(reader, Space::Journal, &range, false, &mut |_, mut row: JournalRow| {
+        // An erasure that hasn't reached this row yet will write exactly the same.
+        row.erase(&erasures);
         for (sequence, mut event) in row.into_events(org, from) {
             bytes = bytes.saturating_add(event.content_bytes());
             if found.len() >= events_max || (bytes > bytes_max && !found.is_empty()) {

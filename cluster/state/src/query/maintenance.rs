@@ -4,6 +4,7 @@ use super::{record, relocation, scan_records};
 use crate::ids::{AppId, OrgId};
 use crate::internal::{ClockJump, PendingDeletion};
 use crate::keys::OwnedRow;
+use crate::record::uptime::Uptime;
 use crate::space::{ReadError, Reader, Space};
 
 pub(crate) fn pending_deletions(
@@ -47,4 +48,17 @@ pub fn deleting_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadErr
 /// Returns the jump of the clock that no operator has confirmed or undone yet.
 pub fn clock_jump(reader: &dyn Reader) -> Result<Option<ClockJump>, ReadError> {
     record(reader, Space::Cluster, &OwnedRow::ClockJump.key(None))
+}
+
+/// Returns when a formation was observed; `None` unless a policy has needed that.
+pub fn uptime(
+    reader: &dyn Reader,
+    formation: (&OrgId, &AppId),
+) -> Result<Option<Uptime>, ReadError> {
+    record(reader, Space::Peer, &crate::keys::recovery::uptime(formation))
+}
+
+/// Whether an organization's size limit for history also covers its kept versions.
+pub fn limits_versions(reader: &dyn Reader, org: &OrgId) -> Result<bool, ReadError> {
+    reader.has(Space::Cluster, &OwnedRow::VersionLimit.key(Some(org)))
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 
-use super::{EventKind, JournalEvent};
+use super::{EventKind, EventRun, Images, JournalEvent, JournalRow, Provenance, RunEvent};
+use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, Hash32};
 
 /// Maximum number of a formation's requests that wait for the leader, and of an organization's unfinished erasures.
@@ -189,4 +190,39 @@ pub struct Erasure {
     /// The journal has no content of the document up to this sequence.
     #[n(3)]
     pub done_through: u64,
+}
+
+impl JournalRow {
+    /// Removes the content that these erasures cover. Returns whether there was any.
+    pub(crate) fn erase(&mut self, erasures: &[Erasure]) -> bool {
+        let (mut sequence, mut is_changed) = (self.first_sequence, false);
+        for run in &mut self.runs {
+            // A run has one kind and one actor, so it lies wholly before or after an erasure's own deletion.
+            if erasures.iter().any(|one| {
+                sequence < one.sequence && one.document == run.document && one.app_id == run.app_id
+            }) {
+                is_changed |= blank(run);
+            }
+            sequence += run.events.len() as u64;
+        }
+        is_changed
+    }
+}
+
+/// Turns a run's events into deletions without content. Returns `false` if an earlier erasure has done so.
+fn blank(run: &mut EventRun) -> bool {
+    let (actor, provenance) = (DeletionReason::Erased.actor(), Some(Provenance::default()));
+    if (run.kind, &run.actor, &run.provenance) == (EventKind::Tombstone, &actor, &provenance) {
+        return false;
+    }
+    for (sequence, event) in (run.document_sequence..).zip(&mut run.events) {
+        *event = RunEvent {
+            change_hash: sha256([actor.as_bytes(), &sequence.to_be_bytes(), &event.change_hash.0]),
+            patches: b"[]".to_vec(),
+            wrapping: None,
+            images: Some(Images::default()),
+        };
+    }
+    (run.kind, run.actor, run.provenance) = (EventKind::Tombstone, actor, provenance);
+    true
 }

@@ -60,6 +60,11 @@ impl CollectionPolicy {
         rest.ends_with(last)
     }
 
+    /// Whether documents are deleted after some time, for which the gateway's downtime doesn't count.
+    pub fn counts_time(&self) -> bool {
+        self.expire_after_ms.is_some() || self.expire_unheld
+    }
+
     /// Whether the gateway deletes documents that devices still hold.
     pub fn removes_documents(&self) -> bool {
         let Self {

@@ -268,6 +268,8 @@ messages! {
     // The keys of a device.
     277 DeviceReplacesItself => Invalid, INVALID_SETTINGS;
     278 KeyNotLinkedByOperator { 0 key: PublicKey } => NotFound, NOT_FOUND;
+    279 RecoveryLogMissing => Conflict, RELEASE_BLOCKED;
+    280 RotationReopened { 0 org: OrgId, 1 app: AppId } => Conflict, RELEASE_BLOCKED;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

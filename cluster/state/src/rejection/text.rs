@@ -361,6 +361,10 @@ pub(super) fn render(message: &Message) -> String {
             "the release code is mistyped, or is for another move or cluster; `org move hand-over` on the source shows it";
         AuditAgeTooShort { age_ms } =>
             "audit entries must be kept for at least {} ms, not {age_ms}", crate::command::AUDIT_AGE_MS_MIN;
+        RecoveryLogMissing => "the recovery log hasn't been replayed, so this cluster may have lost revocations, rotations \
+             and erasures; `problems` says why. If the log is gone, repeat those changes, and release with --force";
+        RotationReopened { org, app } => "the backup has a rotation of {org}/{app} in progress, so its old credentials work \
+             again; finish it with `formation rotate --finish`, or release with --force if it was never finished";
         DeletionInProgress { name } => "the previous '{name}' is still being deleted; try again in a moment";
         ClockNotAhead => "the cluster's clock isn't ahead of the leader's; correct the time on the nodes first";
         ClockWasCorrected =>

@@ -63,3 +63,17 @@ fn altered_entry_is_kept_as_evidence() {
     assert_eq!(trim_after(&mut cluster, 100_000), 2);
     assert!(matches!(verdict(&cluster), AuditVerdict::Broken { number: 3, .. }));
 }
+
+#[test]
+fn chain_of_a_deleted_organization_is_trimmed_but_a_successor_inherits_no_retention() {
+    for is_set_before in [true, false] {
+        let (mut cluster, mut commands) =
+            (Cluster::with_acme(), [retain(60_000), make::delete_organization("acme")]);
+        commands.rotate_left(usize::from(!is_set_before));
+        commands.into_iter().for_each(|command| drop(cluster.done(command)));
+        assert!(trim_after(&mut cluster, 100_000) >= 4);
+        assert!(matches!(verdict(&cluster), AuditVerdict::Intact(_)));
+        cluster.done(make::create_organization("acme"));
+        assert_eq!(query::audit_retention(&cluster.rows, Some(&org("acme"))).unwrap(), None);
+    }
+}

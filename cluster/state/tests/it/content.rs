@@ -1,6 +1,7 @@
 //! Documents that end: the quota of live documents, the bound on remembered deletions, and erasure.
 
 use peat_gateway_state::command::*;
+use peat_gateway_state::internal::{ErasureTerms, erased_document};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::*;
 use peat_gateway_state::space::Space;
@@ -116,6 +117,14 @@ fn erasure_takes_several_steps_in_a_long_journal_and_spares_later_writes() {
         query::document_requests(&cluster.rows, &org("acme"), &app("alpha")).unwrap().pending
     };
     assert_eq!(pending(&cluster).len(), 1);
+    let journal = query::journal_events(&cluster.rows, &org("acme"), 0, 100, usize::MAX).unwrap();
+    assert!(
+        !journal
+            .iter()
+            .any(|one| one.event.document == doc("a") && one.event.kind != EventKind::Tombstone)
+    );
+    // The observer made this event before it saw the request.
+    cluster.done(append(&cluster, "a", vec![make::snapshot("in flight", b"SECRET")]));
     cluster.done(append(&cluster, "a", vec![make::deletion("e", DeletionReason::Erased)]));
     cluster.done(append(&cluster, "a", vec![make::snapshot("new", b"x")]));
     assert!(pending(&cluster).is_empty() && has_secret(&cluster));
@@ -144,6 +153,42 @@ fn document_of_a_suspended_formation_is_erased_without_the_leader() {
     assert_eq!(cluster.rejected(request("b", DocumentAction::Erase)), code::DOCUMENT_NOT_FOUND);
     cluster.done(request("a", DocumentAction::Erase));
     assert_eq!((has_secret(&cluster), totals(&cluster)), (false, (0, 1)));
+}
+
+#[test]
+fn record_of_an_erasure_survives_the_upgrade_the_bound_on_deletions_and_its_owners() {
+    let mut cluster = with_quota(9, 1);
+    let is_recorded = |cluster: &Cluster, org_id, key| {
+        erased_document(&cluster.rows, (&org(org_id), &app("alpha")), &doc(key)).unwrap().is_some()
+    };
+    cluster.done(append(
+        &cluster,
+        "old",
+        vec![make::change("1", &[]), make::deletion("e", DeletionReason::Erased)],
+    ));
+    cluster.done(Command::RaiseVersion(RaiseVersion { fence: cluster.fence(), version: 10 }));
+    cluster.done(make::delete_sink("acme", "S1"));
+    churn(&mut cluster, 0..DocumentTotals::deleted_max(1) + 500);
+    assert_eq!(
+        query::document(&cluster.rows, &org("acme"), &app("alpha"), &doc("old")).unwrap(),
+        None
+    );
+
+    cluster.done(make::create_organization("other"));
+    let mut unknown =
+        ChangeDocument::new((org("other"), app("alpha")), doc("typo"), DocumentAction::Erase);
+    assert_eq!(
+        cluster.rejected(Extension::ChangeDocument(unknown.clone()).into()),
+        code::FORMATION_NOT_FOUND
+    );
+    unknown.terms = Some(ErasureTerms { allows_unknown: true, last_version: None });
+    cluster.done(Extension::ChangeDocument(unknown).into());
+    cluster.done(make::delete_organization("other"));
+    assert!(is_recorded(&cluster, "acme", "old") && is_recorded(&cluster, "other", "typo"));
+
+    crate::relocation::stop(&mut cluster);
+    let target = crate::relocation::arrive(&cluster, [9; 16]);
+    assert!(is_recorded(&target, "acme", "old") && !is_recorded(&target, "other", "typo"));
 }
 
 #[test]

@@ -292,6 +292,8 @@ const COVERED_ELSEWHERE: &[&str] = &[
     code::INVALID_MOVE_CODE,
     code::MOVE_CONFLICT,
     code::ORGANIZATION_MOVING,
+    // restore.rs
+    "release_blocked",
     // sealing.rs
     code::STALE_REWRAP,
     // callers.rs, enrollment/admission_rules.rs and versions.rs

@@ -2,9 +2,13 @@
 
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::apply::restore::{Backup, Facts, RAISE, Restoration, each_row, raise};
-use peat_gateway_state::command::{ClaimEpoch, Fence, Idempotency, UpdateSettings};
+use peat_gateway_state::command::{
+    ChangeTrust, ClaimEpoch, Extension, Fence, Idempotency, RotationStart, TrustChange,
+    UpdateSettings,
+};
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::NodeId;
+use peat_gateway_state::internal::{ChangeRecovery, cursor_lag, is_held};
 use peat_gateway_state::query::{self, AuditVerdict};
 use peat_gateway_state::record::*;
 use peat_gateway_state::space::{ReadError, Space};
@@ -39,14 +43,16 @@ struct Restored {
 
 fn restore(rows: &Rows, facts: Facts) -> Restored {
     let mut restored = Rows::default();
+    let mut restoration = Restoration::new(facts);
     each_row::<ReadError>(rows, &mut |space, key, value| {
-        restored.0.insert((space, key.to_vec()), raise(space, value, true)?.into_owned());
+        restored
+            .0
+            .insert((space, key.to_vec()), restoration.convert(space, key, value)?.into_owned());
         Ok(())
     })
     .expect("rows are read");
     assert_eq!(restored.0.len(), rows.0.len());
     let mut hash = restored.hash();
-    let mut restoration = Restoration::new(facts);
     let index = restoration.index();
     let mut steps = 0;
     loop {
@@ -262,12 +268,93 @@ fn a_restored_backup_waits_for_its_release_and_its_tokens_admit_nobody() {
     assert!(!is_revoked(&old.rows));
     let mut new = restore(&old.rows, facts(old.log.len() as u64));
     assert!(is_revoked(&new.rows));
-    let is_held = |rows: &Rows| query::origin(rows).expect("readable").expect("an origin").is_held;
-    assert_eq!(is_held(&new.rows), Some(true));
+    let held = |rows: &Rows| query::origin(rows).expect("readable").expect("an origin").is_held;
+    assert_eq!(held(&new.rows), Some(true));
     let release = UpdateSettings { releases_restored: Some(true), ..UpdateSettings::default() };
     new.done(Command::UpdateSettings(release));
-    assert_eq!(is_held(&new.rows), Some(false));
+    assert_eq!(held(&new.rows), Some(false));
     // A recovery from a surviving disk isn't held, unlike a restore from a backup.
     let newest = Facts { backup: None, ..facts(old.log.len() as u64) };
-    assert_eq!(is_held(&restore(&old.rows, newest).rows), Some(false));
+    assert_eq!(held(&restore(&old.rows, newest).rows), Some(false));
+}
+
+#[test]
+fn two_restores_of_one_backup_share_no_sequence_and_the_gap_is_no_lag() {
+    let (old, mut last) = (with_events(), (0, 0, 0));
+    for seconds in [0, 2] {
+        let mut new =
+            restore(&old.rows, Facts { time_ms: 1_800_000_000_000 + seconds * 1000, ..facts(12) });
+        let cursor = query::cursor(&new.rows, &org("acme"), &sink_id("S2")).unwrap().unwrap();
+        assert_eq!(cursor_lag(&new.rows, &org("acme"), &cursor).unwrap(), 2);
+        // The lost cluster may have had this document and this organization.
+        new.done(make::create_organization("later"));
+        let fence = new.claim();
+        new.done(make::append(
+            fence,
+            "acme",
+            vec![make::batch("alpha", "later", vec![make::change("l1", &[])])],
+        ));
+        let event =
+            query::journal_events(&new.rows, &org("acme"), 3, 1, 1 << 20).unwrap().remove(0);
+        let next = (
+            event.sequence,
+            event.event.document_sequence,
+            query::journal_bounds(&new.rows, &org("later")).unwrap().last,
+        );
+        for (number, earlier) in [(next.0, last.0), (next.1, last.1), (next.2, last.2)] {
+            assert!((earlier + 1_000_000..1 << 53).contains(&number), "{next:?} after {last:?}");
+        }
+        last = next;
+    }
+}
+
+#[test]
+fn release_waits_for_the_recovery_log_and_for_open_rotations_except_in_backups_of_version_9() {
+    let release = || {
+        Command::UpdateSettings(UpdateSettings {
+            releases_restored: Some(true),
+            ..UpdateSettings::default()
+        })
+    };
+    let recovery = |change| Command::from(Extension::ChangeRecovery(change));
+    let trust = |change| {
+        Command::from(Extension::ChangeTrust(ChangeTrust::new((org("acme"), app("alpha")), change)))
+    };
+    let mut start = RotationStart::new(make::sealed(2));
+    start.previous_genesis = Some(make::sealed(2));
+    let (rotate, log) = (
+        trust(TrustChange::StartRotation(start.into())),
+        recovery(ChangeRecovery::AddDestination("/b".into())),
+    );
+    for (version, before, remedy) in [
+        (10, &log, Some(recovery(ChangeRecovery::FinishReplay(1)))),
+        (10, &log, Some(recovery(ChangeRecovery::Override))),
+        (10, &rotate, Some(trust(TrustChange::FinishRotation(2)))),
+        (10, &rotate, Some(recovery(ChangeRecovery::Override))),
+        (9, &rotate, None),
+    ] {
+        let mut old = Cluster::with_acme_at(version);
+        old.done(before.clone());
+        let backup = Some(Backup { is_released: true, ..Backup::default() });
+        assert_eq!(
+            is_held(&restore(&old.rows, Facts { backup, ..facts(12) }).rows).unwrap(),
+            remedy.is_some()
+        );
+        let mut new = restore(&old.rows, facts(12));
+        if let Some(remedy) = remedy {
+            let outcome = new.send(&Envelope::new(make::actor("admin"), release())).outcome;
+            assert!(
+                matches!(&outcome, Outcome::Refused(why) if why.code == "release_blocked"),
+                "{outcome:?}"
+            );
+            assert!(
+                is_held(&restore(&new.rows, Facts { backup: None, ..facts(new.index) }).rows)
+                    .unwrap(),
+                "a surviving disk"
+            );
+            new.done(remedy);
+        }
+        new.done(release());
+        assert!(!is_held(&new.rows).unwrap());
+    }
 }

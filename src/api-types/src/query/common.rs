@@ -95,3 +95,14 @@ pub struct DryRunQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dry_run: Option<bool>,
 }
+
+/// Options of a restored cluster's release.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct ReleaseQuery {
+    /// Releases the cluster although its recovery log hasn't been replayed, or its backup has a rotation in progress. This
+    /// is audited as `force_release`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub force: Option<bool>,
+}

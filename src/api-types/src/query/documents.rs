@@ -128,6 +128,17 @@ pub struct ContentQuery {
     pub sort: Option<String>,
 }
 
+/// Options of an erasure.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct ErasureQuery {
+    /// Accepts a key of which the gateway has no trace, so that a copy on a device is never published. A cluster that was
+    /// restored in the last 90 days always does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unknown: Option<bool>,
+}
+
 /// Selects a time in the past.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]

@@ -56,7 +56,8 @@ pub struct DocumentVersion {
     pub current: bool,
     /// The devices that hold this version: the node ID of each one's certificate, or else its key.
     pub held_by: Vec<String>,
-    /// The version's content as JSON; null for a version that is not current and exceeds 64 KiB.
+    /// The version's content as JSON; null for a version that is not current and exceeds 64 KiB, or that is withheld
+    /// after an erasure.
     #[schema(value_type = Object, nullable, required)]
     pub content: Option<Box<RawValue>>,
 }

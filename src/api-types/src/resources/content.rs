@@ -210,6 +210,12 @@ pub struct DocumentStatus {
     pub erasing: bool,
     /// Whether a resolution has yet to take effect. One that chooses another version waits for a device that holds it.
     pub resolving: bool,
+    /// Unix time in ms of the latest erasure; null if there was none. No read returns the erased content from then on.
+    #[serde(default)]
+    pub erased_at: Option<u64>,
+    /// The heads of the versions that devices hold, and whose content is withheld because they may precede the erasure.
+    #[serde(default)]
+    pub withheld: Vec<Vec<String>>,
 }
 
 /// The version with which a divergence ends.

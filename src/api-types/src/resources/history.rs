@@ -13,7 +13,7 @@ pub struct HistoryRetentionBody {
     /// time that a device is offline. If absent, age is unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_age_ms: Option<u64>,
-    /// The maximum size of all documents with their history, in bytes; at least 64 KiB. If absent, size is
+    /// The maximum size of all documents with their history and kept versions, in bytes; at least 64 KiB. If absent, size is
     /// unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_bytes: Option<u64>,
@@ -52,7 +52,7 @@ pub struct HistoryView {
 /// How much storage an organization's documents and their history use on each node, before compression.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct HistoryUsageView {
-    /// The size of the documents, their history, checkpoints and indexes, which `max_bytes` limits.
+    /// The size of the documents, their history, kept versions, checkpoints and indexes, which `max_bytes` limits.
     pub bytes: u64,
     /// The part of `bytes` that is the index of change hashes.
     pub index_bytes: u64,

@@ -49,6 +49,9 @@ pub struct RotationView {
     pub moved: u64,
     /// The number of devices that don't have them yet.
     pub waiting: u64,
+    /// The number of devices that are `unconfirmed`.
+    #[serde(default)]
+    pub unconfirmed: u64,
     /// At most 5,000 devices, those that are waiting first. Revoked devices aren't included. Empty if the caller lacks
     /// permission to read certificates.
     pub devices: Vec<RotatingDevice>,
@@ -71,6 +74,23 @@ pub struct RotatingDevice {
     /// The endpoint ID of the relay through which the device is known to have moved; null if it has connected itself.
     #[serde(default)]
     pub via: Option<String>,
+    /// Whether the secret is withheld from the device until an operator confirms it. The cluster was restored, and the
+    /// device may have been revoked after the backup.
+    #[serde(default)]
+    pub unconfirmed: bool,
+}
+
+/// The devices that may have a rotated secret after a restore. It has either `node_ids` or `all`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ConfirmationBody {
+    /// The node IDs in the devices' certificates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub node_ids: Vec<String>,
+    /// Confirms every device that is `unconfirmed`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub all: bool,
 }
 
 /// How a formation treats devices that return after their certificate has expired.

@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::BackupFile;
 use super::fetch::{ENCRYPTED_EXTENSION, decrypt};
 use super::save::{Job, OwnFiles, Saved};
+use super::side_files::Listed;
 use client::Client;
 
 /// Returns the job's node's snapshots, oldest first. Blocks.
@@ -145,4 +146,28 @@ fn newest(objects: &[ObjectMeta]) -> io::Result<String> {
             )))
         }
     }
+}
+
+pub(super) fn list_files(url: &BucketUrl) -> io::Result<Vec<Listed>> {
+    let describe = |object: ObjectMeta| {
+        Some((
+            object.location.filename()?.to_owned(),
+            object.last_modified.timestamp_millis().unsigned_abs(),
+        ))
+    };
+    Ok(Client::new(url, CancellationToken::new())?
+        .list()?
+        .into_iter()
+        .filter_map(describe)
+        .collect())
+}
+
+pub(super) fn read_file(url: &BucketUrl, name: &str) -> io::Result<Vec<u8>> {
+    let mut content = Vec::new();
+    Client::new(url, CancellationToken::new())?.download(name)?.read_to_end(&mut content)?;
+    Ok(content)
+}
+
+pub(super) fn write_file(url: &BucketUrl, name: &str, content: &[u8]) -> io::Result<()> {
+    Client::new(url, CancellationToken::new())?.upload(name, |to| to.write_all(content))
 }

@@ -151,7 +151,9 @@ fn next_steps(data_dir: &Path, backup: Option<Backup>) -> String {
     );
     let Some(backup) = backup else { return start };
     let delivery = match backup.is_released {
-        true => "Delivery and mesh observation start as soon as the node does.",
+        true => {
+            "Delivery and mesh observation start as soon as the node has replayed the recovery log, if there is one.\nIf that fails, or a rotation is open, `cluster status` says so."
+        }
         false => {
             "Delivery and mesh observation are paused until `cluster release`, and `cluster status` lists what \
              to check first."

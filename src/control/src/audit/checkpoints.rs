@@ -27,8 +27,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Signs audit chains.
 #[derive(Clone)]
 pub struct Checkpoints {
-    store: Store,
-    keyring: Keyring,
+    pub(crate) store: Store,
+    pub(crate) keyring: Keyring,
 }
 
 impl Checkpoints {
@@ -94,31 +94,49 @@ impl Checkpoints {
             Ok(chains)
         });
         for chain in unsigned.await?.value.into_iter().chain([None]) {
-            let command = self.checkpoint(chain.as_ref()).await?;
-            self.store.propose_envelope(&Envelope::new(self.store.node_actor(), command)).await?;
+            self.sign(chain.as_ref()).await?;
         }
         Ok(())
+    }
+
+    /// Returns the cluster's signing key; `None` before its first checkpoint.
+    pub(crate) async fn signing_key(&self) -> Result<Option<SigningKey>, Error> {
+        let snapshot = self.store.read_local().await?;
+        let Some(sealed) = query::audit_key(snapshot.reader())? else { return Ok(None) };
+        let binding = key_binding(seal_domain(&snapshot)?);
+        drop(snapshot);
+        let seed = self.keyring.open(&binding, &sealed.envelope).await?;
+        Ok(Some(SigningKey::from_bytes(seed.as_slice().try_into().map_err(Error::internal)?)))
+    }
+
+    /// Signs a chain as this node.
+    pub(crate) async fn sign(&self, chain: Option<&OrgId>) -> Result<(), Error> {
+        let command = self.checkpoint(chain).await?;
+        self.store
+            .propose_envelope(&Envelope::new(self.store.node_actor(), command))
+            .await
+            .map(drop)
     }
 
     /// Signs a chain's head. The cluster's first checkpoint generates the signing key.
     async fn checkpoint(&self, chain: Option<&OrgId>) -> Result<Command, Error> {
         let snapshot = self.store.read_local().await?;
         let head = query::audit_head(snapshot.reader(), chain)?;
-        let sealed = query::audit_key(snapshot.reader())?;
-        let (seal_domain, kind) = (seal_domain(&snapshot)?, SecretKind::AuditKey);
+        let binding = key_binding(seal_domain(&snapshot)?);
         drop(snapshot);
-        let binding =
-            Binding { seal_domain, org: "", kind, record: keys::AUDIT_SECRET, version: 1 };
-        let (seed, new_key) = match sealed {
-            Some(sealed) => (self.keyring.open(&binding, &sealed.envelope).await?, None),
+        let (key, new_key) = match self.signing_key().await? {
+            Some(key) => (key, None),
             None => {
-                let mut seed = Zeroizing::new(vec![0; ed25519_dalek::SECRET_KEY_LENGTH]);
-                getrandom::fill(&mut seed).map_err(|error| Error::internal(error.to_string()))?;
-                let envelope = self.keyring.seal(&binding, &seed).await?;
-                (seed, Some(SealedSecret { envelope, record_version: binding.version }))
+                let mut seed = Zeroizing::new([0; ed25519_dalek::SECRET_KEY_LENGTH]);
+                getrandom::fill(seed.as_mut_slice())
+                    .map_err(|error| Error::internal(error.to_string()))?;
+                let envelope = self.keyring.seal(&binding, seed.as_slice()).await?;
+                (
+                    SigningKey::from_bytes(&seed),
+                    Some(SealedSecret { envelope, record_version: binding.version }),
+                )
             }
         };
-        let key = SigningKey::from_bytes(seed.as_slice().try_into().map_err(Error::internal)?);
         let signed_at = unix_ms();
         let signature =
             key.sign(Checkpoint::statement(chain_name(chain), head, signed_at).as_bytes());
@@ -130,6 +148,16 @@ impl Checkpoints {
             signature: hex::encode(signature.to_bytes()),
         };
         Ok(Command::SignAudit(SignAudit { org_id: chain.cloned(), checkpoint, new_key }))
+    }
+}
+
+fn key_binding(seal_domain: [u8; 16]) -> Binding<'static> {
+    Binding {
+        seal_domain,
+        org: "",
+        kind: SecretKind::AuditKey,
+        record: keys::AUDIT_SECRET,
+        version: 1,
     }
 }
 

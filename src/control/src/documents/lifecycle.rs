@@ -3,7 +3,8 @@
 use peat_gateway_api_types::{DocumentStatus, DocumentTotalsView, PoliciesBody, PoliciesView};
 use peat_gateway_state::command::{ChangeDocument, Extension, SetPolicies};
 use peat_gateway_state::ids::{DocumentKey, Hash32};
-use peat_gateway_state::record::{DocumentAction, Formation};
+use peat_gateway_state::internal::erased_document;
+use peat_gateway_state::record::{DeletionReason, DocumentAction, Formation};
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::Documents;
@@ -80,7 +81,7 @@ impl Documents {
         })
     }
 
-    /// Starts to erase a document.
+    /// Erases a document.
     ///
     /// # Errors
     /// `not_found`, `quota_exceeded`, `version_not_enabled`, and `approval_required` under the two-person rule.
@@ -90,8 +91,7 @@ impl Documents {
         (org, app): (&str, &str),
         key: &str,
     ) -> Result<Reply<DocumentStatus>, Error> {
-        authorize(&call.caller, Operation::ChangeRetention, Resource::Formation(org, app))?;
-        self.request(call, FormationRef::parse(org, app)?, key, DocumentAction::Erase).await
+        self.erase_with(call, (org, app), key, false).await
     }
 
     /// Ends a document's divergence in favor of the version with these heads, or of the current one.
@@ -113,21 +113,33 @@ impl Documents {
             };
             hex::decode_to_slice(text.trim(), &mut hash.0).map(|()| hash).map_err(invalid)
         };
-        let heads = heads.map(|heads| heads.iter().map(parse).collect()).transpose()?;
-        self.request(call, FormationRef::parse(org, app)?, key, DocumentAction::Resolve(heads))
-            .await
+        let heads: Option<Vec<Hash32>> =
+            heads.map(|heads| heads.iter().map(parse).collect()).transpose()?;
+        let (scope, key) = (FormationRef::parse(org, app)?, document_key(key)?);
+        if let Some(heads) = &heads
+            && withheld(self.store.read_linearizable(0).await?.reader(), &scope, &key)?
+                .iter()
+                .any(|one| same_heads(one, heads))
+        {
+            // This may undo an erasure.
+            authorize(&call.caller, Operation::ChangeRetention, Resource::Formation(org, app))?;
+        }
+        self.request(
+            call,
+            ChangeDocument::new((scope.org, scope.app), key, DocumentAction::Resolve(heads)),
+        )
+        .await
     }
 
-    async fn request(
+    pub(super) async fn request(
         &self,
         call: &Call,
-        scope: FormationRef,
-        key: &str,
-        action: DocumentAction,
+        command: ChangeDocument,
     ) -> Result<Reply<DocumentStatus>, Error> {
-        let key = document_key(key)?;
-        let command =
-            ChangeDocument::new((scope.org.clone(), scope.app.clone()), key.clone(), action);
+        let (scope, key) = (
+            FormationRef::new(command.org_id.clone(), command.app_id.clone()),
+            command.document.clone(),
+        );
         let index =
             self.store.propose(call, Extension::ChangeDocument(command).into()).await?.index;
         Ok(Reply {
@@ -189,23 +201,52 @@ pub(super) fn document_key(key: &str) -> Result<DocumentKey, Error> {
     DocumentKey::parse(key).map_err(|_| Error::not_found("document", key))
 }
 
-fn status(
+fn same_heads(one: &[Hash32], other: &[Hash32]) -> bool {
+    one.len() == other.len() && one.iter().all(|head| other.contains(head))
+}
+
+/// Returns the heads of the versions that are withheld because they may precede the document's erasure.
+fn withheld(
     reader: &dyn Reader,
     FormationRef { org, app, .. }: &FormationRef,
     key: &DocumentKey,
+) -> Result<Vec<Vec<Hash32>>, Error> {
+    let is_erased = erased_document(reader, (org, app), key)?.is_some();
+    let divergence = query::document(reader, org, app, key)?
+        .and_then(|head| head.divergence)
+        .filter(|_| is_erased);
+    let alternatives = divergence.into_iter().flat_map(|one| one.alternatives);
+    Ok(alternatives.filter(|one| one.content.is_none()).map(|one| one.heads).collect())
+}
+
+fn status(
+    reader: &dyn Reader,
+    scope: &FormationRef,
+    key: &DocumentKey,
 ) -> Result<DocumentStatus, Error> {
-    let head = query::document(reader, org, app, key)?
-        .ok_or_else(|| Error::not_found("document", key.as_str()))?;
-    let deletion =
-        query::document_notes(reader, (org, app), key)?.deletion.filter(|_| head.deleted);
-    let request =
-        query::document_requests(reader, org, app)?.pending.remove(key).map(|(action, _)| action);
+    let FormationRef { org, app, .. } = scope;
+    let (head, erased) =
+        (query::document(reader, org, app, key)?, erased_document(reader, (org, app), key)?);
+    if head.is_none() && erased.is_none() {
+        return Err(Error::not_found("document", key.as_str()));
+    }
+    let reason =
+        query::document_notes(reader, (org, app), key)?.deletion.map(|deletion| deletion.reason);
+    let reason = reason.or_else(|| erased.as_ref().map(|_| DeletionReason::Erased));
+    let request = query::document_requests(reader, org, app)?.pending.remove(key);
+    // Since cluster version 10, the request of an erasure only informs the observer.
+    let is_applied = |index| erased.as_ref().is_some_and(|erased| erased.index >= index);
     let is_rewriting =
         query::erasures(reader, org)?.iter().any(|one| one.app_id == *app && one.document == *key);
     let mut status = DocumentStatus::default();
-    (status.deleted, status.diverged) = (head.deleted, head.divergence.is_some());
-    status.reason = deletion.map(|deletion| deletion.reason.word().to_owned());
-    status.erasing = is_rewriting || request == Some(DocumentAction::Erase);
-    status.resolving = matches!(request, Some(DocumentAction::Resolve(_)));
+    status.deleted = head.as_ref().is_none_or(|head| head.deleted);
+    status.diverged = head.is_some_and(|head| head.divergence.is_some());
+    status.reason = reason.filter(|_| status.deleted).map(|reason| reason.word().to_owned());
+    status.erasing = is_rewriting
+        || matches!(request, Some((DocumentAction::Erase, index)) if !is_applied(index));
+    status.resolving = matches!(request, Some((DocumentAction::Resolve(_), _)));
+    status.erased_at = erased.map(|erased| erased.erased_at);
+    let hexadecimal = |heads: Vec<Hash32>| heads.iter().map(ToString::to_string).collect();
+    status.withheld = withheld(reader, scope, key)?.into_iter().map(hexadecimal).collect();
     Ok(status)
 }

@@ -1,12 +1,14 @@
 //! Authorizes and audits reads of documents, and manages how they end.
 
 mod decoding;
+pub(crate) mod erasure;
 pub mod expiry;
 pub mod history;
 pub mod lifecycle;
 pub mod listing;
 pub mod queries;
 mod query_thread;
+pub(crate) mod version_fields;
 
 pub use peat_gateway_api_types::DocumentView;
 use peat_gateway_documents::{self as documents, LoadedDocument};

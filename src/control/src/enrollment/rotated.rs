@@ -1,5 +1,6 @@
 //! Gives devices the credentials of a rotated formation, and keeps them from a device that was lost.
 
+use peat_gateway_state::internal::awaits_confirmation;
 use peat_gateway_state::record::Certificate;
 use peat_gateway_state::{Reader, query};
 
@@ -49,14 +50,21 @@ impl Enrollment {
         Ok(Some(enrolled))
     }
 
-    /// Removes the secret from the response to a key that any holder of the previous secret can derive.
+    /// Removes the secret from the response to a key that any holder of the previous secret can derive, or that may
+    /// have been revoked after the backup from which the cluster was restored.
     pub(super) async fn withhold_secret(&self, enrolled: &mut Enrolled) -> Result<(), Error> {
         let certificate = &enrolled.certificate;
         let formation = (&certificate.org_id, &certificate.app_id);
-        if enrolled.formation_secret.is_some()
-            && let Some(previous) =
-                previous_genesis(&self.store, &self.authority.keyring, formation).await?
-            && (is_named_after_key(certificate) || has_derived_key(certificate, &previous))
+        if awaits_confirmation(
+            self.store.read_local().await?.reader(),
+            formation,
+            &certificate.subject,
+        )? || enrolled.formation_secret.is_some()
+            && previous_genesis(&self.store, &self.authority.keyring, formation).await?.is_some_and(
+                |previous| {
+                    is_named_after_key(certificate) || has_derived_key(certificate, &previous)
+                },
+            )
         {
             enrolled.formation_secret = None;
         }

@@ -1,5 +1,6 @@
 //! Formation management. A formation's genesis is encrypted before it is proposed.
 
+pub(crate) mod confirmation;
 mod create;
 mod credentials;
 mod hosts;

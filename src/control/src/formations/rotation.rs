@@ -134,7 +134,7 @@ impl Formations {
         previous_genesis(&self.store, &self.keyring, (org, app)).await
     }
 
-    async fn change_trust(
+    pub(super) async fn change_trust(
         &self,
         call: &Call,
         scope: &FormationRef,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use peat_gateway_api_types::{RotatingDevice, RotationView};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
-use peat_gateway_state::internal::current_key;
+use peat_gateway_state::internal::{awaits_confirmation, current_key};
 use peat_gateway_state::record::{AdmissionBasis, Peer, Rotation};
 use peat_gateway_state::{Reader, query};
 
@@ -69,6 +69,7 @@ impl Formations {
             devices.sort_by_key(|device| device.moved);
             view.waiting = devices.partition_point(|device| !device.moved) as u64;
             view.moved = devices.len() as u64 - view.waiting;
+            view.unconfirmed = devices.iter().filter(|device| device.unconfirmed).count() as u64;
             devices.truncate(if sees_devices { LISTED_MAX } else { 0 });
             view.devices = devices;
             (view.in_progress, view.finished_at) =
@@ -118,6 +119,7 @@ fn certified(
         // Only a connection shows that the device has the secret: the response to its renewal may have been lost.
         device.moved =
             is_renewed && has_current_secret(reader, scope, rotation, &certificate.subject)?;
+        device.unconfirmed = awaits_confirmation(reader, (org, app), &certificate.subject)?;
         device.endpoint_id = certificate.subject.to_string();
         device.last_seen =
             query::peer(reader, org, app, &device.endpoint_id)?.map(|peer| peer.last_seen);

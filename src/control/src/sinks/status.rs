@@ -150,7 +150,11 @@ impl Sinks {
 fn progress(reader: &dyn Reader, sink: &Sink) -> Result<Progress, ReadError> {
     let cursor = query::cursor(reader, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
     let head = query::journal_bounds(reader, &sink.org_id)?.last;
-    Ok(Progress { lag: cursor.lag(head), cursor, head })
+    Ok(Progress {
+        lag: peat_gateway_state::internal::cursor_lag(reader, &sink.org_id, &cursor)?,
+        cursor,
+        head,
+    })
 }
 
 fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {

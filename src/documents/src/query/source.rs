@@ -6,6 +6,7 @@ use std::sync::Arc;
 use peat_gateway_api_types::ObservedVersion;
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
+use peat_gateway_state::internal::restore_state;
 use peat_gateway_state::record::{Document, PastVersion};
 use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::value::RawValue;
@@ -47,6 +48,8 @@ pub struct Source<'s> {
     pub(super) cache: &'s mut FormationCache,
     /// The documents whose kept versions are being erased.
     erasing: Vec<DocumentKey>,
+    /// The periods of which restores have lost all versions.
+    lost: Vec<(u64, u64)>,
     names: BTreeMap<PublicKey, Vec<String>>,
 }
 
@@ -63,7 +66,15 @@ impl<'s> Source<'s> {
         let erasures = query::erasures(reader, formation.0)?.into_iter();
         let erasing =
             erasures.filter(|one| one.app_id == *formation.1).map(|one| one.document).collect();
-        Ok(Self { reader, formation, cache: cache.of(formation), erasing, names: BTreeMap::new() })
+        let lost = restore_state(reader)?.lost;
+        Ok(Self {
+            reader,
+            formation,
+            cache: cache.of(formation),
+            erasing,
+            lost,
+            names: BTreeMap::new(),
+        })
     }
 
     /// Returns a document's head record.
@@ -77,6 +88,9 @@ impl<'s> Source<'s> {
         (key, head): (&DocumentKey, &Document),
         at: Option<u64>,
     ) -> Result<Option<Version>, ReadError> {
+        if at.is_some_and(|at| self.lost.iter().any(|(from, to)| *from < at && at < *to)) {
+            return Ok(None);
+        }
         if let Some(at) = at.filter(|at| *at < head.last_modified) {
             let past = query::past_version_at(self.reader, self.formation, key, at)?;
             return Ok(past.filter(|_| !self.erasing.contains(key)).map(Version::from));

@@ -15,6 +15,7 @@ mod presence;
 mod problems;
 mod providers;
 mod quotas;
+mod rotations;
 mod sinks;
 mod tokens;
 
@@ -67,6 +68,7 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(notifiers::watch(context.clone()));
     tasks.spawn(presence::watch(context.clone()));
     tasks.spawn(quotas::watch(context.clone()));
+    tasks.spawn(rotations::watch(context.clone()));
     tasks.spawn(sinks::watch(context.clone()));
     tasks.spawn(tokens::watch(context.clone()));
 }

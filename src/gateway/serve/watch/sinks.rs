@@ -28,7 +28,7 @@ const STATES: [SinkState; 6] = [
     SinkState::Off,
 ];
 
-/// A sink, its cursor, the head of its organization's journal, and its first warning.
+/// A sink, its cursor, its lag, and its first warning.
 type SinkSample = (Sink, Cursor, u64, Option<String>);
 
 /// Keeps metrics and problems up to date for as long as it is polled.
@@ -60,7 +60,7 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
                 sinks.iter().filter(|(sink, cursor, ..)| SinkState::of(sink, cursor) == state);
             ([state.as_str().to_owned()], found.count() as u64)
         }));
-        behind.replace(sinks.iter().map(|(sink, cursor, head, _)| (ids(sink), cursor.lag(*head))));
+        behind.replace(sinks.iter().map(|(sink, _, lag, _)| (ids(sink), *lag)));
         letters.replace(
             sinks
                 .iter()
@@ -80,9 +80,9 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
 fn read(view: &dyn Reader) -> Result<Vec<SinkSample>, ReadError> {
     let seen = |sink: Sink| {
         let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
-        let head = query::journal_bounds(view, &sink.org_id)?.last;
+        let lag = peat_gateway_state::internal::cursor_lag(view, &sink.org_id, &cursor)?;
         let warnings = query::sink_history(view, &sink.org_id, &sink.sink_id)?.warnings;
-        Ok((sink, cursor, head, warnings.into_iter().flatten().next()))
+        Ok((sink, cursor, lag, warnings.into_iter().flatten().next()))
     };
     query::all_sinks(view)?.into_iter().map(seen).collect()
 }

@@ -2,11 +2,11 @@
 
 pub(super) mod chunks;
 pub(super) mod event;
-pub(super) mod fields;
 pub(super) mod graph;
 pub(super) mod images;
 pub(super) mod replica;
 pub(super) mod rule;
+pub(crate) mod standalone;
 pub(super) mod stored;
 pub(super) mod stored_history;
 pub(super) mod version;

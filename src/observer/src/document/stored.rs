@@ -3,8 +3,9 @@
 use automerge::Change;
 use peat_gateway_materialized::{Document, SavedDocument, changes_of};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
+use peat_gateway_state::internal::erased_document;
 use peat_gateway_state::query;
-use peat_gateway_state::record::{Deletion, Divergence};
+use peat_gateway_state::record::{Deletion, DeletionReason, Divergence};
 use peat_gateway_state::space::{ReadError, Reader};
 
 use super::graph::causal_order;
@@ -23,6 +24,8 @@ pub(crate) struct StoredDocument {
     pub deleted: bool,
     /// The details of a deleted document's deletion.
     pub deletion: Option<Deletion>,
+    /// Whether it has ever been erased.
+    pub is_erased: bool,
     /// The recorded holders of the current version, and the alternatives if the document is diverged.
     pub versions: Divergence,
     /// Size of the stored history, in bytes.
@@ -36,8 +39,16 @@ impl StoredDocument {
         (org, app): (&OrgId, &AppId),
         document: &DocumentKey,
     ) -> Result<Option<Self>, ReadError> {
+        // The record of an erasure outlives the document's other rows, and even its formation.
+        let is_erased = erased_document(view, (org, app), document)?.is_some();
+        let erasure = is_erased.then(|| Deletion::by_gateway(DeletionReason::Erased));
         let Some(content) = query::document_state(view, org, app, document)? else {
-            return Ok(None);
+            return Ok(is_erased.then(|| Self {
+                deleted: true,
+                deletion: erasure,
+                is_erased,
+                ..Self::default()
+            }));
         };
         let head = content.document;
         let mut holder = head.holder;
@@ -53,7 +64,8 @@ impl StoredDocument {
             base: content.base,
             changes: content.changes.into_iter().map(|change| change.bytes).collect(),
             deleted: head.deleted,
-            deletion: notes.and_then(|notes| notes.deletion),
+            deletion: notes.and_then(|notes| notes.deletion.or(erasure)),
+            is_erased,
             versions: head.divergence.unwrap_or_else(agreed),
             bytes: head.bytes,
         }))

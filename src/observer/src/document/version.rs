@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 
 use automerge::{Automerge, Change, ChangeHash};
+use peat_gateway_control::internal::Content;
 use peat_gateway_materialized::{Document, LONG_HISTORY_CHANGES, State};
 use peat_gateway_mesh::json;
 
 use super::chunks;
-use super::fields::Content;
 use super::graph::{self, Node};
 use super::replica::{Aging, ApplyError, Replica, check_clocks};
 

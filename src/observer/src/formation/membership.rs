@@ -5,7 +5,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use serde_json::Value;
+use tokio::sync::{mpsc, watch};
 
 use super::links::Roster;
 use super::rounds::Rounds;
@@ -50,10 +51,11 @@ impl Membership {
     pub(super) async fn enforce(
         self,
         announcing: impl Future<Output = RestartRequired>,
+        revocations: mpsc::Receiver<Value>,
     ) -> RestartRequired {
         // The other tasks wait for the key provider and for a quorum, which must not delay closing a link.
         let adopting = adopt_connected(self.access.clone(), self.roster.clone());
-        let relearning = relearn(self.access.clone());
+        let relearning = relearn(self.access.clone(), revocations);
         tokio::select! {
             error = self.check_periodically() => error,
             error = announcing => error,
@@ -122,13 +124,21 @@ impl Membership {
 }
 
 /// Relearns what a restored cluster's backup lacks from the documents that devices deliver.
-async fn relearn(access: Access) -> Infallible {
+async fn relearn(access: Access, mut revocations: mpsc::Receiver<Value>) -> Infallible {
     let (started, mut seen) = (tokio::time::Instant::now(), HashMap::new());
     while access.relearns().await {
         access.relearn_journaled(&mut seen).await;
         let (shortest, longest) = RELEARN_INTERVAL;
-        tokio::time::sleep((started.elapsed() / RELEARN_DIVISOR).clamp(shortest, longest)).await;
+        let next = tokio::time::Instant::now()
+            + (started.elapsed() / RELEARN_DIVISOR).clamp(shortest, longest);
+        while let Ok(Some(document)) = tokio::time::timeout_at(next, revocations.recv()).await {
+            while !access.relearn_revocation(&document).await {
+                tokio::time::sleep(shortest).await;
+            }
+        }
+        tokio::time::sleep_until(next).await;
     }
+    drop(revocations);
     std::future::pending().await
 }
 

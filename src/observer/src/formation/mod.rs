@@ -162,12 +162,13 @@ pub(crate) async fn run<J: Journal>(
     );
     let membership = Membership::new(access, peer_errors.clone(), links.roster());
     let task_context = FormationContext { shutdown: links_shutdown.clone(), ..context.clone() };
-    let observing =
+    let mut observing =
         ObservationTask::new(task_context, app.clone(), (links, progress), stored_summaries, inbox);
+    let revocations = observing.watch_revocations();
     let mut observing = AbortOnDropHandle::new(tokio::spawn(observing.run()));
     let outcome = tokio::select! {
         joined = &mut observing => joined.unwrap_or_else(|error| Err(RestartRequired(error.to_string()))),
-        failure = membership.enforce(announcing) => {
+        failure = membership.enforce(announcing, revocations) => {
             links_shutdown.cancel();
             // The observation must stop before its peers are cleared. Only the first failure is reported.
             drop(observing.await);

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use futures_util::future::OptionFuture;
+use peat_gateway_state::command::Extension;
 use peat_gateway_state::ids::{AppId, PublicKey};
 use peat_gateway_state::query;
 use peat_gateway_state::space::ReadError;
@@ -73,6 +74,8 @@ pub(super) struct ObservationTask<J> {
     notify: mpsc::Sender<Notice>,
     notices: mpsc::Receiver<Notice>,
     rounds: Rounds,
+    /// The proposal of the latest record of the uptime.
+    recording: Option<AbortOnDropHandle<()>>,
 }
 
 impl<J: Journal> ObservationTask<J> {
@@ -109,7 +112,13 @@ impl<J: Journal> ObservationTask<J> {
             notify,
             notices,
             rounds: Rounds::new(ROUND_INTERVAL),
+            recording: None,
         })
+    }
+
+    /// See [`Observation::watch_revocations`].
+    pub(super) fn watch_revocations(&mut self) -> mpsc::Receiver<serde_json::Value> {
+        self.observation.watch_revocations()
     }
 
     /// Observes until shutdown.
@@ -130,6 +139,13 @@ impl<J: Journal> ObservationTask<J> {
 
     /// Handles non-blocking work until work for a blocking thread is due. Returns `None` at shutdown.
     async fn wait_for_work(&mut self) -> Option<Work> {
+        if let Some(command) = self.observation.take_uptime() {
+            let journal = self.context.proposer.journal.clone();
+            // Without this record, the next leader only assumes a longer outage.
+            let record =
+                async move { drop(journal.propose(Extension::RecordUptime(command).into()).await) };
+            self.recording = Some(AbortOnDropHandle::new(tokio::spawn(record)));
+        }
         let jobs = self.context.jobs.clone();
         loop {
             self.links.dispatch(&mut self.observation);

@@ -15,7 +15,7 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 
 use super::link::peers::{ConnectedPeer, Peers};
-use remedies::{STALE, STALE_REMEDY, remedy};
+use remedies::{STALE, STALE_REMEDY, WITHHELD, WITHHELD_REMEDY, remedy};
 
 /// Maximum number of gaps per formation and reason. Further ones are found when documents are retried.
 const GAPS_MAX: usize = 10_000;
@@ -301,16 +301,17 @@ impl FormationGaps {
         })
     }
 
-    /// Replaces the stale documents. Each comes with a connected device that holds another version.
-    pub(super) fn record_stale(&self, documents: Vec<(&str, PublicKey)>) {
+    /// Replaces the stale documents. Each comes with a connected device that holds another version, and whether it
+    /// is erased.
+    pub(super) fn record_stale(&self, documents: Vec<(&str, PublicKey, bool)>) {
         self.update(|tracked| {
             let mut before = std::mem::take(&mut tracked.stale);
-            for (document, device) in documents.into_iter().take(GAPS_MAX) {
+            for (document, device, is_erased) in documents.into_iter().take(GAPS_MAX) {
+                let (detail, remedy) =
+                    if is_erased { (WITHHELD, WITHHELD_REMEDY) } else { (STALE, STALE_REMEDY) };
                 let subject = (Some(document.to_owned()), Some(device));
-                let entry = before.remove(&subject);
-                tracked
-                    .stale
-                    .insert(subject, entry.unwrap_or_else(|| Entry::new(STALE, STALE_REMEDY)));
+                let entry = before.remove(&subject).filter(|entry| entry.remedy == remedy);
+                tracked.stale.insert(subject, entry.unwrap_or_else(|| Entry::new(detail, remedy)));
             }
         });
     }

@@ -7,6 +7,10 @@ pub(super) const STALE: &str = "the content may be stale: no connected device ho
                      version is newer or older";
 pub(super) const STALE_REMEDY: &str = "compare the versions with `document get`, and choose one with `document resolve`; if the \
                             device has taken another's place, run `device replace`";
+pub(super) const WITHHELD: &str =
+    "the document was erased, and nothing shows that this device wrote its version afterward";
+pub(super) const WITHHELD_REMEDY: &str = "keep it erased with `document resolve`, or publish the device's version with \
+                            `document resolve --withheld`";
 
 pub(super) fn remedy(reason: GapReason) -> &'static str {
     match reason {

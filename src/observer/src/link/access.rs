@@ -112,11 +112,14 @@ impl Access {
 
     /// Returns whether a device isn't admitted, but would be if it had a certificate to adopt.
     async fn awaits_adoption(&self, peer: EndpointId) -> bool {
-        (self.adopts().await || self.relearns().await)
-            && matches!(
-                self.admission_status(peer).await,
-                Some(AdmissionStatus::Uncertified | AdmissionStatus::Expired)
-            )
+        let relearns = self.relearns().await;
+        (relearns || self.adopts().await)
+            && match self.admission_status(peer).await {
+                Some(AdmissionStatus::Uncertified | AdmissionStatus::Expired) => true,
+                // The recovery log has the rotation, but not the renewals that followed it.
+                Some(AdmissionStatus::Outdated) => relearns,
+                _ => false,
+            }
     }
 
     /// Like [`Access::admits`], but first adopts the device's certificate if that can admit it. Returns what the
@@ -133,12 +136,7 @@ impl Access {
         if let Some(first_contact) = &self.first_contact
             && self.relearns().await
         {
-            let relearn = |document| async move {
-                if let Err(error) = self.enrollment.relearn_revocation((org, app), &document).await
-                {
-                    tracing::debug!(%org, %app, %error, "failed to relearn a revocation");
-                }
-            };
+            let relearn = |document| async move { _ = self.relearn_revocation(&document).await };
             first_contact.hold(&mut probation, relearn).await;
         }
         if self.admits(peer, address).await {
@@ -173,6 +171,16 @@ impl Access {
         if let Err(error) = self.enrollment.relearn_journaled((org, app), seen).await {
             tracing::warn!(%org, %app, %error, "failed to relearn certificates and revocations; retrying");
         }
+    }
+
+    /// Stores the revocation in a document, if the authority has signed it. Returns `false` if a retry may succeed.
+    pub(crate) async fn relearn_revocation(&self, document: &serde_json::Value) -> bool {
+        let (org, app) = &self.formation_id;
+        let Err(error) = self.enrollment.relearn_revocation((org, app), document).await else {
+            return true;
+        };
+        tracing::debug!(%org, %app, %error, "failed to relearn a revocation");
+        !matches!(error.kind, Kind::Unavailable | Kind::UnknownOutcome | Kind::NoSpace)
     }
 
     /// Returns whether the formation adopts certificates.

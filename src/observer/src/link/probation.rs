@@ -7,14 +7,11 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use automerge::Automerge;
-use automerge::sync::{Message, State, SyncDoc as _};
 use peat_gateway_control::enrollment::adoption::{DOCUMENT_BYTES_MAX, document_key, published};
 use peat_gateway_mesh::announcement::{REVOCATIONS, revocation_key};
 use peat_gateway_mesh::batch::SyncBatch;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
-use peat_gateway_mesh::json;
 use peat_gateway_mesh::link::{Link, LinkEvent};
 use peat_gateway_state::ids::PublicKey;
 use serde_json::Value;
@@ -22,7 +19,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use crate::device::timing::POLL_INTERVAL;
-use crate::document::chunks;
+use crate::document::standalone::{self, Reading};
 use crate::observation::probe;
 
 /// How long a device has to deliver its certificate, on a local network. After that, it is rejected.
@@ -104,9 +101,17 @@ impl<'l> Probation<'l> {
                 self.received.push(event);
             }
         };
-        match tokio::task::spawn_blocking(move || read(&entry)).await.ok()? {
-            Some(Step::Found(content)) => return Some(Some(content)),
-            Some(Step::Request(request)) => self.link.send(request).await.ok()?,
+        let (kind, payload) = (entry.kind, entry.payload.clone());
+        let read = move || match kind {
+            FrameKind::StateSnapshot => standalone::read_snapshot(&payload),
+            FrameKind::DeltaSync => standalone::read_sync(&payload),
+            _ => None,
+        };
+        match tokio::task::spawn_blocking(read).await.ok()? {
+            Some(Reading::Content(content)) => return Some(Some(content)),
+            Some(Reading::Request(payload)) => {
+                self.link.send(Frame { payload, ..entry }).await.ok()?
+            }
             None => {}
         }
         Some(None)
@@ -163,29 +168,4 @@ impl FirstContact {
         let (_asked, (), ()) =
             tokio::join!(timeout_at(deadline, ask), listen, tokio::time::sleep_until(deadline));
     }
-}
-
-enum Step {
-    Found(Value),
-    /// The device has only announced the document. This frame requests all of it.
-    Request(Frame),
-}
-
-fn read(frame: &Frame) -> Option<Step> {
-    let document = match frame.kind {
-        FrameKind::StateSnapshot => chunks::document(&frame.payload).ok()?,
-        FrameKind::DeltaSync => {
-            let message = Message::decode(&frame.payload).ok()?;
-            let changes = chunks::changes_of(&message).ok()?;
-            if changes.is_empty() {
-                let request = Automerge::new().generate_sync_message(&mut State::new())?;
-                let request = Frame { payload: request.encode().into(), ..frame.clone() };
-                // A device without the document would create an empty one in response.
-                return (!message.heads.is_empty()).then_some(Step::Request(request));
-            }
-            chunks::document(&chunks::concatenated(&changes)).ok()?
-        }
-        _ => return None,
-    };
-    Some(Step::Found(json::document(&document)))
 }

@@ -15,6 +15,7 @@ mod output;
 mod probes;
 mod quarantine;
 mod rejections;
+mod relearning;
 mod replicas;
 mod review;
 mod snapshots;
@@ -29,6 +30,7 @@ use peat_gateway_control::completeness::GapReason;
 use peat_gateway_mesh::negentropy;
 use peat_gateway_state::command::{EventBody, NewEvent, PEAT_NODE_FROM};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
+use peat_gateway_state::record::DeletionReason;
 use peat_gateway_state::space::ReadError;
 
 use crate::device::timing::SPREAD_TIME;
@@ -46,6 +48,7 @@ pub(crate) use links::probe;
 use output::Output;
 use quarantine::Quarantine;
 use rejections::classify;
+use relearning::Relearning;
 use replicas::Replicas;
 use review::Reviews;
 use snapshots::DeferredSnapshots;
@@ -70,6 +73,7 @@ pub(crate) struct Observation<J> {
     unconfirmed_deletions: UnconfirmedDeletions,
     stale: StaleDocuments,
     reviews: Reviews,
+    relearning: Option<Relearning>,
     /// The documents that can't be journaled.
     quarantine: Quarantine,
     metrics: Metrics,
@@ -93,6 +97,7 @@ impl<J: Journal> Observation<J> {
             unconfirmed_deletions: UnconfirmedDeletions::new(),
             stale: StaleDocuments::new(budget),
             reviews: Reviews::new(budget),
+            relearning: None,
             quarantine: Quarantine::default(),
             metrics,
             received_at: None,
@@ -209,8 +214,13 @@ impl<J: Journal> Observation<J> {
             state.probes.record_present(document);
         }
         let (key, device) = (state.peer, state.device);
-        let is_on_hold = state.rejected.until(document, now).is_some();
-        if self.reviews.is_ignored(document) {
+        let is_on_hold = state.rejected.until(document, now).is_some()
+            || self.quarantine.until(document, now).is_some();
+        let is_ignored = self.reviews.is_ignored(document);
+        if self.relearn(link, document, &message, is_ignored || is_on_hold) {
+            return skipped;
+        }
+        if is_ignored {
             if let DocumentMessage::Sync { payload, is_listed: false, .. } = &message {
                 self.decline(handling, document, payload, now);
             }
@@ -222,7 +232,7 @@ impl<J: Journal> Observation<J> {
         if !self.unconfirmed_deletions.is_empty() {
             self.unconfirmed_deletions.remove(&(key, document.clone()));
         }
-        if is_on_hold || self.quarantine.until(document, now).is_some() {
+        if is_on_hold {
             return skipped;
         }
         let heads = message.heads();
@@ -271,12 +281,19 @@ impl<J: Journal> Observation<J> {
         // A response that can't be read is like none, after which the check does without.
         let Ok(response) = negentropy::decode(payload) else { return Ok(()) };
         let load = |index: &mut Index| {
-            self.store.scan(|key, head| {
+            let mut watched = Vec::new();
+            self.store.scan(|key, head| match (head.deleted, head.holder) {
+                (true, Some(_)) => {}
+                (true, None) if self.reviews.expires_unheld(&key) => watched.push(key),
                 // Devices may still have a document that no device has deleted.
-                if !head.deleted || head.holder.is_none() {
+                _ => _ = index.insert(&key),
+            })?;
+            for key in watched {
+                // One that was deleted as unheld is missing if a device has it.
+                if self.store.deletion_reason(&key)? != Some(DeletionReason::Unheld) {
                     index.insert(&key);
                 }
-            })?;
+            }
             self.replicas.uncommitted_documents().for_each(|key| _ = index.insert(key));
             Ok(())
         };

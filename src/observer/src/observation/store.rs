@@ -6,6 +6,7 @@ use automerge::{Change, ChangeHash};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::CHECKPOINTS_FROM;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
+use peat_gateway_state::internal::{ErasedDocument, erased_document};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{DeletionReason, Document, EventKind, event_id};
 use peat_gateway_state::space::ReadError;
@@ -67,12 +68,37 @@ impl<J: Journal> Store<J> {
         if !head.deleted {
             return Ok(true);
         }
-        let deletion =
-            query::document_notes(&*self.journal.view(), (&self.org, &self.app), document)?
-                .deletion;
-        Ok(deletion.is_some_and(|one| {
-            !matches!(one.reason, DeletionReason::Tombstone | DeletionReason::Ignored)
+        Ok(self.deletion_reason(document)?.is_some_and(|reason| {
+            !matches!(
+                reason,
+                DeletionReason::Tombstone | DeletionReason::Ignored | DeletionReason::Unheld
+            )
         }))
+    }
+
+    /// Whether the latest version that a document had, even if it is deleted, has these heads.
+    pub(super) fn is_last(
+        &self,
+        document: &DocumentKey,
+        heads: &[Hash32],
+    ) -> Result<bool, ReadError> {
+        Ok(self.head(document)?.is_some_and(|head| head.heads == heads))
+    }
+
+    /// Returns the reason of a document's latest deletion.
+    pub(super) fn deletion_reason(
+        &self,
+        document: &DocumentKey,
+    ) -> Result<Option<DeletionReason>, ReadError> {
+        let notes = query::document_notes(&*self.journal.view(), (&self.org, &self.app), document)?;
+        Ok(notes.deletion.map(|deletion| deletion.reason))
+    }
+
+    pub(super) fn erasure(
+        &self,
+        document: &DocumentKey,
+    ) -> Result<Option<ErasedDocument>, ReadError> {
+        erased_document(&*self.journal.view(), (&self.org, &self.app), document)
     }
 
     /// Whether an operator has decided against the version with these heads.
@@ -97,7 +123,7 @@ impl<J: Journal> Store<J> {
         // A deletion that isn't committed yet, such as an erasure, is about to end the alternatives.
         let is_current = match replica.is_deleted() {
             true => {
-                notes.deletion.as_ref() == replica.deletion()
+                notes.deletion.as_ref().is_none_or(|stored| Some(stored) == replica.deletion())
                     && self
                         .head(document)?
                         .is_some_and(|head| head.deleted && head.heads == *current)

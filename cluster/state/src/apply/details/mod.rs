@@ -231,6 +231,7 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
         Extension::SendDeletions(_) => vec![detail("deletions", "sent".to_owned())],
         Extension::ChangeDirectory(c) => recovery::of_directory(&c.change),
         Extension::ChangeTrust(c) => recovery::of_trust(&c.change),
+        Extension::ChangeRecovery(c) => recovery::of_recovery(c),
         Extension::Relearn(c) => recovery::of_relearned(&c.signed),
         Extension::ChangePresence(c) => monitoring::of_presence(c),
         Extension::SetNotifier(c) => monitoring::of_notifier(c),
@@ -249,6 +250,7 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
         Extension::ChangeLinks(_)
         | Extension::ChangeClock(_)
         | Extension::ContinueDeletion(_)
+        | Extension::RecordUptime(_)
         | Extension::ConfirmStop(_)
         | Extension::ReportPresence(_)
         | Extension::ReportNotifier(_)

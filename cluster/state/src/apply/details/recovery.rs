@@ -1,6 +1,7 @@
-//! The details of requests about rotations, relearning and the trust in a directory.
+//! The details of requests about rotations, relearning, the recovery log and the trust in a directory.
 
 use crate::command::{Command, DirectoryChange, Extension, Relearned, TrustChange};
+use crate::internal::{ChangeRecovery, RecoveryFact};
 use crate::record::AuditDetail;
 
 pub(super) fn of_directory(change: &DirectoryChange) -> Vec<AuditDetail> {
@@ -28,6 +29,9 @@ pub(super) fn of_trust(change: &TrustChange) -> Vec<AuditDetail> {
                 AuditDetail::new("generation", generation),
             ]
         }
+        TrustChange::Confirm(keys) => {
+            keys.iter().map(|key| AuditDetail::new("public_key", key)).collect()
+        }
         TrustChange::SetRenewalGrace(ms) => vec![AuditDetail::new("renewal_grace_ms", ms)],
     }
 }
@@ -52,4 +56,36 @@ pub(super) fn of_relearned(signed: &Relearned) -> Vec<AuditDetail> {
         AuditDetail::new("signed_at", signed_at),
         AuditDetail::new("reason", reason),
     ]
+}
+
+pub(super) fn of_recovery(change: &ChangeRecovery) -> Vec<AuditDetail> {
+    let record = match change {
+        ChangeRecovery::Replay(record) => record,
+        ChangeRecovery::FinishReplay(written_at) => {
+            return vec![AuditDetail::new("written_at", written_at)];
+        }
+        ChangeRecovery::AddDestination(_) | ChangeRecovery::Override => return Vec::new(),
+    };
+    match &record.fact {
+        RecoveryFact::Rotation(rotation, ..) => vec![
+            AuditDetail::new(
+                "rotation",
+                if rotation.is_in_progress() { "started" } else { "finished" },
+            ),
+            AuditDetail::new("generation", rotation.generation),
+        ],
+        RecoveryFact::Reissue(certificate) => {
+            vec![AuditDetail::new("public_key", certificate.subject)]
+        }
+        RecoveryFact::Revocation(revocation) => vec![
+            AuditDetail::new("public_key", revocation.subject),
+            AuditDetail::new("revoked_by", &revocation.revoked_by),
+            AuditDetail::new("reason", &revocation.reason),
+        ],
+        RecoveryFact::RevokedNode(_) => Vec::new(),
+        RecoveryFact::Erasure(_, erased) => vec![
+            AuditDetail::new("document", "erased"),
+            AuditDetail::new("erased_at", erased.erased_at),
+        ],
+    }
 }

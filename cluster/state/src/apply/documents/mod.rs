@@ -9,7 +9,7 @@ use super::work::{ApplyContext, Decided, reject};
 use crate::codec;
 use crate::command::POLICIES_FROM;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
-use crate::internal::DEVICE_KEYS_FROM;
+use crate::internal::{DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, erased_document, restore_state};
 use crate::keys;
 use crate::query;
 use crate::record::{ALTERNATIVES_MAX, Arrival, Deletion, Divergence, Document, StoredChange};
@@ -70,6 +70,17 @@ impl<'d> OpenDocument<'d> {
         let (record, newest) = (stored.unwrap_or_default(), NewestChanges::default());
         let version = version::current(&work.rows)?;
         Ok(Self { org, app, key, row, record, existed, version, newest, arrival: Vec::new() })
+    }
+
+    /// Starts a document without a head record where its key has left off: after the sequences that a restore has lost,
+    /// and as deleted if it was erased.
+    pub(super) fn continue_predecessors(&mut self, work: &ApplyContext<'_>) -> Decided<()> {
+        if !self.existed && self.version >= ERASURE_RECORDS_FROM {
+            self.record.document_sequence = restore_state(&work.rows)?.floor;
+            self.record.deleted =
+                erased_document(&work.rows, (self.org, self.app), self.key)?.is_some();
+        }
+        Ok(())
     }
 
     /// Sets the arrival for all changes added after this call.

@@ -4,6 +4,7 @@ use crate::apply::overlay::Deleted;
 use crate::apply::work::{ApplyContext, Decided};
 use crate::command::TrimPastVersions;
 use crate::ids::{AppId, DocumentKey, OrgId};
+use crate::internal::limits_versions;
 use crate::outcome::Outcome;
 use crate::record::{Document, EventKind, PAST_VERSION_BYTES_MAX, PastVersion, RunEvent};
 use crate::space::Space;
@@ -50,10 +51,12 @@ pub(in crate::apply) fn keep(
 pub(in crate::apply) fn trim(work: &mut ApplyContext<'_>, command: &TrimPastVersions) -> Decided {
     let formation = (&command.org_id, &command.app_id);
     let policies = query::collection_policies(&work.rows, formation.0, formation.1)?;
-    let mut total = Deleted::default();
+    let is_limited = limits_versions(&work.rows, formation.0)?;
+    let (mut total, before) =
+        (Deleted::default(), command.before.filter(|_| is_limited).unwrap_or(0));
     for document in &command.documents {
         let cutoff = match policies.of(document).and_then(|policy| policy.keep_versions_ms) {
-            Some(kept_ms) => work.retention_time()?.saturating_sub(kept_ms),
+            Some(kept_ms) => work.retention_time()?.saturating_sub(kept_ms).max(before),
             None => u64::MAX,
         };
         if !delete_before(work, (formation, document), cutoff, &mut total)? {

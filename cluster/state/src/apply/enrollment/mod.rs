@@ -13,6 +13,7 @@ mod deadlines;
 mod issue;
 mod relearn;
 mod renew;
+pub(super) mod replay;
 mod request_rows;
 mod requests;
 mod revoke;

@@ -7,6 +7,8 @@ use super::revoke::{mark_revoked, record_revocation};
 use super::{FormationScope, check_node_id, check_reason, deadlines, issue::stored, request_rows};
 use crate::apply::work::{ApplyContext, Decided, echo, reject, truncated};
 use crate::command::{Relearn, Relearned, SignedCertificate};
+use crate::ids::PublicKey;
+use crate::internal::RECOVERY_LOG_FROM;
 use crate::outcome::Outcome;
 use crate::record::{AdmissionBasis, EnrollmentCounters, Revocation};
 use crate::rejection::Message;
@@ -68,8 +70,10 @@ fn certify(
         return reject(Message::CertificateRevoked { node: node_id.clone() });
     }
     let holder = query::node_of_key(&work.rows, org, app, subject)?;
-    if let Some(node) = holder.filter(|holder| holder != node_id) {
-        return reject(Message::KeyTaken { key: *subject, node });
+    match holder {
+        Some(node) if node != *node_id => return reject(Message::KeyTaken { key: *subject, node }),
+        None if work.has_version(RECOVERY_LOG_FROM)? => mark_unconfirmed(work, scope, subject)?,
+        _ => {}
     }
     let (mut generation, mut grounds) = (1, AdmissionBasis::Adopted);
     if let Some(mut known) = query::certificate(&work.rows, org, app, node_id)? {
@@ -101,7 +105,20 @@ fn certify(
     Ok(Outcome::Certificate(Box::new(certificate)))
 }
 
-fn revoke(
+/// Keeps rotated secrets from a key that the backup lacks. It may also lack that key's revocation.
+pub(super) fn mark_unconfirmed(
+    work: &mut ApplyContext<'_>,
+    scope: FormationScope<'_>,
+    subject: &PublicKey,
+) -> Decided<()> {
+    Ok(work.rows.put_record(
+        Space::Peer,
+        keys::recovery::unconfirmed((scope.org, scope.app), subject),
+        &0_u64,
+    )?)
+}
+
+pub(super) fn revoke(
     work: &mut ApplyContext<'_>,
     scope: FormationScope<'_>,
     mut revocation: Revocation,

@@ -6,7 +6,7 @@ use crate::apply::{device_keys, formation};
 use crate::command::{ChangeTrust, Reissue, RotationStart, TrustChange};
 use crate::internal::DEVICE_KEYS_FROM;
 use crate::outcome::Outcome;
-use crate::record::{EnrollmentPolicy, EnrollmentToken, Formation, Rotation};
+use crate::record::{Certificate, EnrollmentPolicy, EnrollmentToken, Formation, Rotation};
 use crate::rejection::Message;
 use crate::space::Space;
 use crate::{keys, query};
@@ -30,6 +30,16 @@ pub(in crate::apply) fn change_trust(
             return reject(Message::RotationOutdated);
         }
         TrustChange::FinishRotation(_) => finished(before, work.entry.now),
+        TrustChange::Confirm(subjects) => {
+            for subject in &subjects {
+                work.rows.delete(
+                    Space::Peer,
+                    keys::recovery::unconfirmed((&org_id, &app_id), subject),
+                )?;
+            }
+            work.effects.configuration = true;
+            return Ok(Outcome::Done);
+        }
         TrustChange::SetRenewalGrace(ms) => {
             work.rows.put_record(Space::Peer, keys::renewal_grace(&org_id, &app_id), &ms)?;
             return Ok(Outcome::Done);
@@ -83,11 +93,7 @@ fn start(
         }
         work.rows.put_record(Space::Genesis, keys::previous_genesis(org, app), &previous)?;
         rotation.secret_generation = generation;
-        for token in query::tokens(&work.rows, org, app, None, usize::MAX)? {
-            if token.is_usable_at(now) {
-                tokens::write(work, EnrollmentToken { revoked: true, ..token })?;
-            }
-        }
+        revoke_tokens(work, scope)?;
     }
     if previous_authority.is_some() {
         rotation.authority_index = index;
@@ -121,15 +127,37 @@ fn reissue(
     if query::revocation(&work.rows, org, app, &signed.subject)?.is_some() {
         return reject(Message::KeyRevoked { key: signed.subject });
     }
-    scope.remove(work, &current)?;
-    // The old key keeps its node ID. That admits it until the rotation is finished, and keeps it from ever enrolling:
-    // anyone with the old secret can derive it.
-    let name = current.node_id.as_str().as_bytes().to_vec();
-    work.rows.put(Space::CertificateSubject, keys::subject(org, app, &current.subject), name)?;
+    retire(work, scope, &current)?;
     if work.has_version(DEVICE_KEYS_FROM)? {
         device_keys::record_reissue(work, (org, app), (current.subject, signed.subject))?;
     }
     let generation = current.generation.saturating_add(1);
     let successor = stored(work, scope, signed, generation, current.grounds, principal);
     Ok(scope.write(work, &successor)?)
+}
+
+/// Removes a certificate that is being reissued.
+pub(super) fn retire(
+    work: &mut ApplyContext<'_>,
+    scope: FormationScope<'_>,
+    old: &Certificate,
+) -> Decided<()> {
+    scope.remove(work, old)?;
+    // The old key keeps its node ID. That admits it until the rotation is finished, and keeps it from ever enrolling:
+    // anyone with the old secret can derive it.
+    let name = old.node_id.as_str().as_bytes().to_vec();
+    Ok(work.rows.put(
+        Space::CertificateSubject,
+        keys::subject(scope.org, scope.app, &old.subject),
+        name,
+    )?)
+}
+
+pub(super) fn revoke_tokens(work: &mut ApplyContext<'_>, scope: FormationScope<'_>) -> Decided<()> {
+    for token in query::tokens(&work.rows, scope.org, scope.app, None, usize::MAX)? {
+        if token.is_usable_at(work.entry.now) {
+            tokens::write(work, EnrollmentToken { revoked: true, ..token })?;
+        }
+    }
+    Ok(())
 }

@@ -35,7 +35,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     ]
 }
 
-fn certificate() -> Certificate {
+pub(super) fn certificate() -> Certificate {
     Certificate {
         org_id: org("acme"),
         app_id: app("alpha"),

@@ -21,6 +21,7 @@ mod links;
 mod monitoring;
 mod peat_node;
 mod recovery;
+mod recovery_log;
 mod rejections;
 mod relocation;
 mod repairs;
@@ -258,6 +259,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
     content::add(samples, fence);
     skips::add(samples, fence);
     recovery::add(samples);
+    recovery_log::add(samples, fence);
     relocation::add(samples, fence);
     samples.add("full", &change());
     let bodies = [

@@ -29,6 +29,7 @@ pub(super) fn add(samples: &mut Samples) {
         TrustChange::StartRotation(Box::new(start)),
         TrustChange::FinishRotation(1),
         TrustChange::SetRenewalGrace(2),
+        TrustChange::Confirm(vec![key(1)]),
     ]);
 
     let revocation = Relearned::Revocation {

@@ -261,5 +261,7 @@ fn messages() -> Vec<Message> {
         ClockWasCorrected,
         DeviceReplacesItself,
         KeyNotLinkedByOperator { key: PublicKey([1; 32]) },
+        RecoveryLogMissing,
+        RotationReopened { org: org("acme"), app: app("alpha") },
     ]
 }

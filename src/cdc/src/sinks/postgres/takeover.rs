@@ -8,7 +8,7 @@
 //! than its documents. Those rows keep a sequence that is above the backup's and below every new one. So a snapshot
 //! doesn't roll them back, and the next change from a device overwrites them.
 
-use peat_gateway_state::apply::restore::RAISE;
+use peat_gateway_state::internal::raised_at_least;
 
 use super::positions::{self, Key};
 use super::sql::{Sql, column};
@@ -44,7 +44,7 @@ pub(super) struct Restored {
     family: i64,
     /// The last sequence in the backup.
     head: i64,
-    /// The sequence before this cluster's first.
+    /// A sequence above the backup's, and below this cluster's first.
     ceiling: i64,
 }
 
@@ -55,7 +55,7 @@ impl From<Ancestry<'_>> for Restored {
             parent,
             family,
             head: head.cast_signed(),
-            ceiling: head.saturating_add(RAISE).cast_signed(),
+            ceiling: raised_at_least(head).cast_signed(),
         }
     }
 }

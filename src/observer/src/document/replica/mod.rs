@@ -10,15 +10,15 @@ use std::fmt::Display;
 
 use automerge::sync::{BloomFilter, Have};
 use automerge::{Automerge, ChangeHash};
+use peat_gateway_control::internal::Content;
 use peat_gateway_materialized::{Document, State};
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::record::{Deletion, Divergence};
+use peat_gateway_state::record::{Deletion, DeletionReason, Divergence};
 use thiserror::Error;
 
 use super::chunks::{self, ChunkError};
 use super::event;
-use super::fields::Content;
 use super::images::ImageRecorder;
 use super::stored::StoredDocument;
 use super::version::Version;
@@ -113,6 +113,8 @@ pub(crate) struct Replica {
     deleted: bool,
     /// Why the document was last deleted, if that was recorded.
     deletion: Option<Deletion>,
+    /// Whether the document has ever been erased.
+    pub(crate) is_erased: bool,
     /// The recorded holders of this version, and the alternatives if the document is diverged.
     pub(crate) versions: Divergence,
     /// The heads of the alternatives that [predate a trim](Replica::predates_trim), and so can't become current.
@@ -140,6 +142,7 @@ impl Default for Replica {
             events: HashSet::new(),
             deleted: false,
             deletion: None,
+            is_erased: false,
             versions: Divergence::default(),
             unverifiable: HashSet::new(),
             images: ImageRecorder::default(),
@@ -172,6 +175,7 @@ impl Replica {
             held,
             deleted: stored.deleted,
             deletion: stored.deletion,
+            is_erased: stored.is_erased,
             versions: stored.versions,
             actors,
             bytes: stored.bytes as usize,
@@ -294,6 +298,7 @@ impl Replica {
 
     /// Marks the document deleted.
     pub(crate) fn delete(&mut self, deletion: Deletion) {
+        self.is_erased |= deletion.reason == DeletionReason::Erased;
         self.deletion = Some(deletion);
         self.replaced.extend(std::mem::take(&mut self.held).hashes());
         (self.state, self.trimmed, self.deleted) =

@@ -14,11 +14,13 @@ use crate::journal::Journal;
 use crate::journal::maintenance::{MaintenanceError, Target};
 
 /// An index is scanned again once it may have grown by one part in this many.
-const RESCAN_DIVISOR: u64 = 8;
+pub(super) const RESCAN_DIVISOR: u64 = 8;
 /// Assumed number of stored bytes per change, for estimating how many changes a large event added.
 const CHANGE_BYTES: u64 = 128;
 /// Size of a stored event's sequence, hash and framing, beyond the key of its document.
 const EVENT_OVERHEAD_BYTES: u64 = 46;
+/// A restore leaves a gap of at least this many sequences.
+const GAP_SEQUENCES_MIN: u64 = 1_000_000;
 /// The cost of starting a scan, in rows.
 const SEEK_ROWS: usize = 16;
 
@@ -31,6 +33,8 @@ pub(super) struct IndexSummary {
     pub oldest_at: Option<u64>,
     /// The earliest arrival above the floor, or else the time of the document's newest event.
     pub oldest_above_floor_at: u64,
+    /// The lowest sequence above the floor, or else the next one.
+    first_above_floor: u64,
     /// The document's newest event and size at the time of the scan.
     document_sequence: u64,
     document_bytes: u64,
@@ -88,7 +92,19 @@ impl Measured {
 
     /// Returns the number of events that retention may still trim.
     pub(super) fn trimmable_events(&self) -> u64 {
-        self.floor_max().saturating_sub(floor_of(&self.record))
+        match self.floor_max().saturating_sub(self.floor()) {
+            sequences @ GAP_SEQUENCES_MIN.. => {
+                sequences.min(self.record.changes.max(self.index.rows))
+            }
+            events => events,
+        }
+    }
+
+    /// Returns the floor, or the end of a gap in the sequences that directly follows it.
+    pub(super) fn floor(&self) -> u64 {
+        let (floor, gap_end) =
+            (floor_of(&self.record), self.index.first_above_floor.saturating_sub(1));
+        if gap_end.saturating_sub(floor) >= GAP_SEQUENCES_MIN { gap_end } else { floor }
     }
 }
 
@@ -109,6 +125,7 @@ impl IndexScan {
     pub(super) fn new(target: Target, record: Document, cutoff: u64) -> Self {
         let index = IndexSummary {
             oldest_above_floor_at: record.last_modified,
+            first_above_floor: record.document_sequence + 1,
             document_sequence: record.document_sequence,
             document_bytes: record.bytes,
             ..IndexSummary::default()
@@ -147,6 +164,9 @@ impl IndexScan {
             // A newer row is counted by the estimate for the events since the scan.
             if row.sequence > record.document_sequence {
                 return *budget > 0;
+            }
+            if row.sequence > floor {
+                index.first_above_floor = index.first_above_floor.min(row.sequence);
             }
             index.rows += 1;
             index.bytes += row.bytes;

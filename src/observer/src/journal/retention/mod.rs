@@ -9,6 +9,7 @@
 //! atomic and leaves a valid document, and the next pass or the next leader continues from the stored state.
 
 mod forget;
+mod kept_versions;
 mod measure;
 mod pass;
 mod size_cap;

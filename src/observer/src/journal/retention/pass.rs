@@ -7,14 +7,16 @@ use std::time::Duration;
 use peat_gateway_materialized::LONG_HISTORY_CHANGES;
 use peat_gateway_state::command::{PurgeReplacedChanges, ReportHistoryUsage};
 use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::internal::limits_versions;
 use peat_gateway_state::keys::{self, KeyRange};
 use peat_gateway_state::record::{Document, HistoryRetention, HistoryUsage};
 use peat_gateway_state::{Command, Reader, Space, query};
 
 use super::forget::forget;
+use super::kept_versions::KeptVersions;
 use super::measure::{self, EventIndexSize, IndexScan, IndexSummary, Measured};
 use super::size_cap::{DocumentSize, Savings};
-use super::trim::{Split, floor_of, trim};
+use super::trim::{Split, trim};
 use super::worker::Worker;
 use crate::journal::Journal;
 use crate::journal::compaction::{Compactor, is_checkpoint_due};
@@ -47,14 +49,15 @@ pub(super) struct Knowledge {
     /// By the hash of the document's name, to save memory. A collision only causes a wrong estimate or a scan.
     documents: HashMap<u64, Cached>,
     event_index: EventIndexSize,
+    kept: KeptVersions,
     forgotten: u64,
     compactor: Compactor,
 }
 
 impl Knowledge {
-    /// Records that a formation may have been deleted, with its part of the event index.
+    /// Records that a formation may have been deleted, with its part of the event index and its kept versions.
     pub(super) fn formations_changed(&mut self) {
-        self.event_index = EventIndexSize::default();
+        (self.event_index, self.kept) = Default::default();
     }
 }
 
@@ -99,7 +102,18 @@ impl<J: Journal> Pass<'_, J> {
     /// Runs the pass. A failure that concerns only one document is logged, and doesn't stop it.
     pub(super) async fn run(mut self) -> Result<Outlook, MaintenanceError> {
         let mut totals = self.walk(None).await?;
-        if let Some(limit) = self.retention.bytes {
+        if let Some(total) = self.retention.bytes {
+            let org = self.worker.proposer.org.clone();
+            // A limit from before cluster version 10 didn't cover kept versions, and an upgrade deletes nothing.
+            let is_shared =
+                self.worker.read(&org, |view, org| Ok(limits_versions(view, org)?)).await?;
+            let mut limit = total;
+            if is_shared {
+                limit -= self
+                    .limit_kept(total.saturating_sub(totals.usage.bytes).max(total / 2))
+                    .await?
+                    .min(total);
+            }
             for _ in 0..SIZE_ROUNDS_MAX {
                 if totals.usage.bytes <= limit || totals.savings.max() == 0 {
                     break;
@@ -107,14 +121,30 @@ impl<J: Journal> Pass<'_, J> {
                 let excess = totals.usage.bytes - (limit - limit / SLACK_DIVISOR);
                 totals = self.walk(Some(totals.savings.cap_for(excess))).await?;
             }
-            let bytes = totals.usage.bytes;
-            totals.usage.over_limit = bytes.saturating_sub(totals.savings.max()) > limit;
-            if bytes > limit && !totals.usage.over_limit {
+            let (bytes, savings) = (totals.usage.bytes, totals.savings.max());
+            if is_shared {
+                self.limit_kept(total.saturating_sub(bytes.saturating_sub(savings))).await?;
+            }
+            totals.usage.over_limit =
+                bytes.saturating_sub(savings) + self.knowledge.kept.bytes > total;
+            if bytes > limit && savings > 0 && !totals.usage.over_limit {
                 self.schedule(self.now);
             }
         }
+        totals.usage.bytes += self.knowledge.kept.bytes;
+        if let Some(stale_at) = self.knowledge.kept.stale_at() {
+            self.schedule(stale_at);
+        }
         self.report(totals.usage).await?;
         Ok(self.outlook)
+    }
+
+    /// Deletes the oldest kept versions if they exceed `limit`, and returns the size of the rest.
+    async fn limit_kept(&mut self, limit: u64) -> Result<u64, MaintenanceError> {
+        if self.knowledge.kept.bytes > limit {
+            self.knowledge.kept.shrink(&mut self.worker, limit - limit / SLACK_DIVISOR).await?;
+        }
+        Ok(self.knowledge.kept.bytes)
     }
 
     /// Visits every document, and trims it for age, and to `cap` bytes if that is set.
@@ -156,6 +186,7 @@ impl<J: Journal> Pass<'_, J> {
         let activity = counters.journal_last + self.knowledge.forgotten;
         let spent = self.worker.spent;
         self.knowledge.event_index.refresh(&mut self.worker, activity).await?;
+        self.knowledge.kept.refresh(&mut self.worker, (counters.journal_last, self.now)).await?;
         self.outlook.measuring += self.worker.spent - spent;
         totals.usage.bytes += self.knowledge.event_index.bytes;
         totals.usage.index_bytes += self.knowledge.event_index.bytes;
@@ -250,7 +281,7 @@ impl<J: Journal> Pass<'_, J> {
         while let Some(events) = cap.map(|cap| size_of(measured).events_to_trim(cap))
             && events > 0
         {
-            self.raise_floor(measured, floor_of(&measured.record) + events).await?;
+            self.raise_floor(measured, measured.floor() + events).await?;
         }
         Ok(())
     }
@@ -262,7 +293,7 @@ impl<J: Journal> Pass<'_, J> {
         floor: u64,
     ) -> Result<(), MaintenanceError> {
         let floor = floor.min(measured.floor_max());
-        if floor <= floor_of(&measured.record) {
+        if floor <= measured.floor() {
             return Ok(());
         }
         let split = if floor == measured.floor_max() { Split::Allowed } else { Split::Deferred };

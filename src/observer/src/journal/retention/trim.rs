@@ -6,6 +6,7 @@ use automerge::Change;
 use peat_gateway_materialized::{self as materialized, changes_of};
 use peat_gateway_state::command::{HISTORY_ROWS_MAX, TrimHistory, TrimmedBase};
 use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::internal::RETENTION_FROM;
 use peat_gateway_state::record::Document;
 use peat_gateway_state::{Command, Reader, query};
 
@@ -55,9 +56,10 @@ pub(super) async fn trim<J: Journal>(
     split: Split,
 ) -> Result<(), MaintenanceError> {
     let proposer = worker.proposer.clone();
-    let mut has_checkpointed = false;
+    let (mut has_checkpointed, passes_gaps) = (false, proposer.journal.version() >= RETENTION_FROM);
     loop {
-        let step = worker.read(target, move |view, target| next_step(view, target, floor, split));
+        let step = worker
+            .read(target, move |view, target| next_step(view, target, (floor, passes_gaps), split));
         let (reached, base) = match step.await? {
             Step::Done => return Ok(()),
             // A replacement has deleted the checkpoint.
@@ -100,7 +102,7 @@ pub(super) fn floor_of(record: &Document) -> u64 {
 fn next_step(
     view: &dyn Reader,
     target: &Target,
-    floor: u64,
+    (floor, passes_gaps): (u64, bool),
     split: Split,
 ) -> Result<Step, MaintenanceError> {
     let record = target.record(view)?;
@@ -112,6 +114,11 @@ fn next_step(
     }
     let has_checkpoint = record.checkpoint.is_some() || record.is_trimmed();
     if floor >= record.base_sequence {
+        let floor = if passes_gaps {
+            floor
+        } else {
+            floor.min(record.base_sequence + HISTORY_ROWS_MAX as u64)
+        };
         return match has_checkpoint {
             true => fold_events(view, target, &record, floor).map(Step::Replace),
             false => Ok(Step::Checkpoint),
@@ -147,10 +154,9 @@ fn fold_events(
     view: &dyn Reader,
     target: &Target,
     record: &Document,
-    floor: u64,
+    mut floor: u64,
 ) -> Result<NewBase, MaintenanceError> {
     let Target { org, app, document } = target;
-    let mut floor = floor.min(record.base_sequence + HISTORY_ROWS_MAX as u64);
     let (mut events, mut bytes) = (Vec::new(), 0);
     query::scan_changes(view, (org, app), document, 0, &mut |sequence, change| {
         if sequence > floor {
@@ -158,7 +164,7 @@ fn fold_events(
         }
         bytes += change.bytes.len();
         events.push((sequence, change.bytes));
-        if bytes > STEP_BYTES_MAX {
+        if bytes > STEP_BYTES_MAX || events.len() == HISTORY_ROWS_MAX {
             floor = sequence;
         }
         true

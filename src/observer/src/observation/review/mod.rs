@@ -11,12 +11,14 @@
 //! with concurrent writes, and a write that arrives first prevents the expiry.
 
 mod queue;
+mod uptime;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{DocumentKey, Hash32};
+use peat_gateway_state::internal::{RecordUptime, UPTIME_FROM, Uptime, restore_state, uptime};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Deletion, DeletionReason, Divergence, Document, DocumentAction};
 use peat_gateway_state::space::ReadError;
@@ -46,9 +48,18 @@ impl<J: Journal> Observation<J> {
     /// # Errors
     /// The committed state can't be read.
     pub(crate) fn read_policies(&mut self) -> Result<(), ReadError> {
+        let requests = query::document_requests(
+            &*self.store.journal.view(),
+            &self.store.org,
+            &self.store.app,
+        )?;
+        self.reviews.set_requests(requests);
+        // Before any further message, whose events the state would take for ones from before the erasure.
+        for document in self.reviews.erasures() {
+            self.erase(&document, Instant::now())?;
+        }
         let (view, org, app) = (self.store.journal.view(), &self.store.org, &self.store.app);
         let was_ignoring = self.reviews.any_policy(|policy| policy.ignore);
-        self.reviews.set_requests(query::document_requests(&*view, org, app)?);
         if !self.reviews.set_policies(query::collection_policies(&*view, org, app)?) {
             return Ok(());
         }
@@ -56,12 +67,21 @@ impl<J: Journal> Observation<J> {
             self.devices.check_all();
         }
         self.devices.track_held(self.reviews.any_policy(|policy| policy.expire_unheld));
-        let now = unix_ms();
+        let (now, mut updated_at) = (unix_ms(), 0);
         if self.reviews.any_policy(|_| true)
             || query::document_totals(&*view, org, app)?.diverged > 0
         {
-            self.store.scan(|document, head| self.reviews.add(&document, &head, now))?;
+            self.store.scan(|document, head| {
+                updated_at = updated_at.max(if head.deleted { 0 } else { head.last_modified });
+                self.reviews.add(&document, &head, now);
+            })?;
         }
+        // Without a record, the formation is known to have been observed until its latest update.
+        let stored = uptime(&*view, (org, app))?
+            .unwrap_or_else(|| Uptime { until: updated_at, outages: Vec::new() });
+        let restored_at = restore_state(&*view)?.lost.last().map_or(0, |(_, end)| *end);
+        let shortest_ms = self.reviews.shortest_lifetime_ms();
+        self.reviews.uptime.configure(shortest_ms, stored, restored_at);
         for document in self.replicas.uncommitted_documents() {
             self.reviews.add(
                 document,
@@ -96,6 +116,7 @@ impl<J: Journal> Observation<J> {
     pub(crate) fn review(&mut self, now: Instant) -> Result<(), ReadError> {
         let now_ms = self.store.journal.retention_time()
             + now.saturating_duration_since(Instant::now()).as_millis() as u64;
+        self.reviews.uptime.observe(now_ms);
         if !self.reviews.watched.is_empty() && now_ms >= self.reviews.next_survey {
             self.survey(now_ms);
         }
@@ -113,6 +134,17 @@ impl<J: Journal> Observation<J> {
         Ok(())
     }
 
+    /// Returns the command that stores the uptime, if that is due. A formation in which nothing can expire stores none.
+    pub(crate) fn take_uptime(&mut self) -> Option<RecordUptime> {
+        if self.reviews.due().is_none() || self.store.journal.version() < UPTIME_FROM {
+            return None;
+        }
+        let uptime = self.reviews.uptime.take_record()?;
+        let (fence, org_id, app_id) =
+            (self.store.journal.fence(), self.store.org.clone(), self.store.app.clone());
+        Some(RecordUptime { fence, org_id, app_id, uptime })
+    }
+
     /// Has the devices checked regularly, and schedules the documents that none of them holds.
     fn survey(&mut self, now_ms: u64) {
         self.reviews.next_survey = now_ms + SURVEY_INTERVAL_MS;
@@ -123,7 +155,7 @@ impl<J: Journal> Observation<J> {
         self.reviews.surveyed_at = now_ms;
         let (mut held, mut unheld) = (BTreeMap::new(), Vec::new());
         for (document, position) in &self.reviews.watched {
-            let since = now_ms.saturating_sub(self.reviews.absence_ms(document));
+            let since = self.reviews.absent_since(document, now_ms);
             let positions = held.entry(since).or_insert_with(|| self.devices.held_since(since));
             if positions.as_ref().is_some_and(|positions| !positions.contains(position)) {
                 unheld.push(document.clone());
@@ -138,9 +170,6 @@ impl<J: Journal> Observation<J> {
         (now, now_ms): (Instant, u64),
     ) -> Result<(), ReadError> {
         let request = self.reviews.request(document).cloned();
-        if request == Some(DocumentAction::Erase) {
-            return self.erase(document, now);
-        }
         let is_ignored = self.reviews.is_ignored(document);
         let is_busy = self.replicas.uncommitted_ticket(document).is_some();
         let Some(head) = self.store.head(document)? else {
@@ -153,11 +182,17 @@ impl<J: Journal> Observation<J> {
         };
         let expires_at = self.reviews.policy(document).and_then(|policy| policy.expire_after_ms);
         let expires_at = expires_at.filter(|_| is_busy || !head.deleted).map(|after_ms| {
-            if is_busy { now_ms } else { head.last_modified }.saturating_add(after_ms)
+            self.reviews
+                .uptime
+                .expires_at(if is_busy { now_ms } else { head.last_modified }, after_ms)
         });
-        let since = now_ms.saturating_sub(self.reviews.absence_ms(document));
+        let since = self.reviews.absent_since(document, now_ms);
+        // An earlier leader may have stored a device's document, but not the device.
+        let is_certain = !is_busy
+            && (head.last_modified < since
+                || head.holder.is_none_or(|holder| self.devices.was_heard(&holder, 0)));
         let is_unheld =
-            |position: &u64| !is_busy && self.devices.is_held(*position, since) == Some(false);
+            |position: &u64| is_certain && self.devices.is_held(*position, since) == Some(false);
         let reason = match () {
             () if is_ignored => Some(DeletionReason::Ignored),
             () if expires_at.is_some_and(|time| time <= now_ms) => Some(DeletionReason::Expired),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use peat_gateway_control::internal::DELETED;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{DocumentKey, Hash32};
@@ -10,8 +11,8 @@ use peat_gateway_state::record::{
     DocumentRequests,
 };
 
+use super::uptime::UptimeTracker;
 use crate::device::position_of;
-use crate::document::fields::DELETED;
 use crate::document::replica::Replica;
 use crate::memory::{Charge, MemoryBudget, Usage};
 
@@ -39,6 +40,7 @@ pub(crate) struct Reviews {
     /// When the watched documents were last compared with what the devices hold, and when the devices are looked at next.
     pub(super) surveyed_at: u64,
     pub(super) next_survey: u64,
+    pub(super) uptime: UptimeTracker,
     charge: Charge,
 }
 
@@ -56,6 +58,7 @@ impl Reviews {
             maybe_marked,
             surveyed_at,
             next_survey,
+            uptime: UptimeTracker::default(),
             charge,
         }
     }
@@ -185,7 +188,33 @@ impl Reviews {
     /// Returns when there is work next, in Unix ms.
     pub(super) fn due(&self) -> Option<u64> {
         let survey = (!self.watched.is_empty()).then_some(self.next_survey);
-        self.ordered.first().map(|(time, _)| *time).into_iter().chain(survey).min()
+        let due = self.ordered.first().map(|(time, _)| *time).into_iter().chain(survey).min()?;
+        Some(self.uptime.due().map_or(due, |look| look.min(due)))
+    }
+
+    /// Returns the documents whose erasure hasn't been carried out.
+    pub(super) fn erasures(&self) -> Vec<DocumentKey> {
+        let requested = self.requests.keys();
+        requested
+            .filter(|document| self.request(document) == Some(&DocumentAction::Erase))
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the shortest time after which a policy deletes a document, in ms.
+    pub(super) fn shortest_lifetime_ms(&self) -> Option<u64> {
+        let lifetimes = self.policies.iter().flat_map(|all| &all.policies).flat_map(|policy| {
+            [
+                policy.expire_after_ms,
+                policy.expire_unheld.then(|| policy.absence_ms.unwrap_or(ABSENCE_MS_DEFAULT)),
+            ]
+        });
+        lifetimes.flatten().min()
+    }
+
+    /// Returns the time before which a device must have been last heard, so that it no longer holds a document.
+    pub(super) fn absent_since(&self, document: &DocumentKey, now: u64) -> u64 {
+        self.uptime.absent_since(now, self.absence_ms(document))
     }
 
     pub(super) fn take_due(&mut self, now: u64) -> Option<DocumentKey> {
@@ -202,7 +231,7 @@ impl Reviews {
         self.policies.iter().flat_map(|all| &all.policies).any(test)
     }
 
-    pub(super) fn absence_ms(&self, document: &DocumentKey) -> u64 {
+    fn absence_ms(&self, document: &DocumentKey) -> u64 {
         self.policy(document).and_then(|policy| policy.absence_ms).unwrap_or(ABSENCE_MS_DEFAULT)
     }
 

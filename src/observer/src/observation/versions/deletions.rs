@@ -155,7 +155,7 @@ impl<J: Journal> Observation<J> {
                     return self.add_alternative(
                         origin,
                         replica,
-                        (vec![hash], TOMBSTONE_CONTENT.to_owned()),
+                        (vec![hash], Some(TOMBSTONE_CONTENT.to_owned())),
                         Vec::new(),
                     );
                 }

@@ -28,7 +28,7 @@ impl<J: Journal> Observation<J> {
         self.add_alternative(
             origin,
             replica,
-            (event::sorted(&version.heads()), version.content_text()),
+            (event::sorted(&version.heads()), Some(version.content_text())),
             hashes,
         )
     }
@@ -38,7 +38,7 @@ impl<J: Journal> Observation<J> {
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
-        (heads, content): (Vec<Hash32>, String),
+        (heads, content): (Vec<Hash32>, Option<String>),
         hashes: Vec<Hash32>,
     ) -> Result<(), VersionError> {
         let Origin { link, device, document, .. } = origin;
@@ -53,11 +53,7 @@ impl<J: Journal> Observation<J> {
         }
         next.holders = self.other_holders(document, replica, device);
         if !next.alternatives.iter().any(|one| one.heads == heads) {
-            next.alternatives.push(Alternative {
-                heads,
-                holders: vec![device],
-                content: Some(content),
-            });
+            next.alternatives.push(Alternative { heads, holders: vec![device], content });
         }
         self.device_versions.settle(document, device, Position::Alternative);
         self.record_versions((link, document), replica, next, hashes)

@@ -11,6 +11,7 @@
 mod deletions;
 mod device_versions;
 mod divergence;
+mod erased;
 mod identities;
 mod stale;
 mod undecided;
@@ -21,7 +22,7 @@ use std::time::Instant;
 use automerge::{Change, ChangeHash};
 use peat_gateway_state::command::DIVERGENCE_FROM;
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
-use peat_gateway_state::record::{ALTERNATIVES_MAX, Alternative, Divergence};
+use peat_gateway_state::record::{ALTERNATIVES_MAX, Alternative, DeletionReason, Divergence};
 use peat_gateway_state::space::ReadError;
 
 use super::Observation;
@@ -108,6 +109,11 @@ impl<J: Journal> Observation<J> {
         let position = if is_alternative { Position::Alternative } else { Position::Superseded };
         let is_needed = match replica.is_deleted() {
             _ if !is_alternative && self.store.is_unrefuted(document, replica, &sorted)? => true,
+            true if replica.deletion().is_some_and(|one| one.reason == DeletionReason::Unheld)
+                && self.store.is_last(document, &sorted)? =>
+            {
+                true
+            }
             true if is_alternative => {
                 replica.versions.holders == [device] || self.may_restore(origin, replica)
             }
@@ -176,6 +182,9 @@ impl<J: Journal> Observation<J> {
         if self.reviews.is_chosen(origin.document, &heads) {
             return self.adopt_chosen(origin, replica, version);
         }
+        if self.withholds(origin, replica, &version)? {
+            return Ok(());
+        }
         if replica.predates_trim(&version) {
             let alternatives = &replica.versions.alternatives;
             replica.unverifiable.retain(|heads| alternatives.iter().any(|one| one.heads == *heads));
@@ -185,7 +194,9 @@ impl<J: Journal> Observation<J> {
         let is_same_history = replica.is_new()
             || version.roots().all(|root| replica.holds(&root))
                 && (version.contains(replica) || !self.is_only_holder(origin, replica));
-        let is_merged = version.heads().len() > 1 || is_same_history && !version.contains(replica);
+        // A branch that has lost may precede an erasure.
+        let is_merged = !replica.is_erased
+            && (version.heads().len() > 1 || is_same_history && !version.contains(replica));
         let mut branches = Vec::new();
         for head in version.heads().into_iter().filter(|_| is_merged) {
             if branches.len() < ALTERNATIVES_MAX

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
 
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
+use peat_gateway_state::record::DeletionReason;
 
 use super::undecided::DECISION_DELAY;
 use crate::device::timing::REORDER_WINDOW;
@@ -24,6 +25,8 @@ const ENTRY_BYTES: usize = 256;
 struct Diverged {
     /// The recorded holders of the current version.
     holders: Vec<PublicKey>,
+    /// Whether the document is erased, so that its alternatives are withheld.
+    is_erased: bool,
     /// Since when only alternatives have had a connected holder.
     stale_since: Option<Instant>,
 }
@@ -46,6 +49,8 @@ impl StaleDocuments {
         if replica.is_diverged() {
             let diverged = self.diverged.entry(document.clone()).or_default();
             diverged.holders.clone_from(&replica.versions.holders);
+            diverged.is_erased =
+                replica.deletion().is_some_and(|one| one.reason == DeletionReason::Erased);
             self.due.get_or_insert(now);
         } else {
             self.diverged.remove(document);
@@ -74,7 +79,7 @@ impl<J: Journal> Observation<J> {
             checking.extend(self.devices.is_checking(link).then_some(device));
         }
         let mut stale = Vec::new();
-        for (document, Diverged { holders, stale_since }) in &mut self.stale.diverged {
+        for (document, Diverged { holders, is_erased, stale_since }) in &mut self.stale.diverged {
             let holder = |position| {
                 self.device_versions.at(document, position).find(|one| connected.contains(one))
             };
@@ -84,7 +89,7 @@ impl<J: Journal> Observation<J> {
             let dissenter = holder(Position::Alternative).filter(|_| !is_held);
             *stale_since = dissenter.map(|_| stale_since.unwrap_or(now));
             if stale_since.is_some_and(|since| now >= since + DECISION_DELAY) {
-                stale.extend(dissenter.map(|device| (document.as_str(), device)));
+                stale.extend(dissenter.map(|device| (document.as_str(), device, *is_erased)));
             }
         }
         self.metrics.gaps.of(&self.store.org, &self.store.app).record_stale(stale);

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use peat_gateway_control::internal::Content;
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::command::{DIVERGENCE_FROM, NewEvent};
 use peat_gateway_state::ids::PublicKey;
@@ -11,7 +12,6 @@ use peat_gateway_state::space::ReadError;
 use super::undecided::{DECISION_DELAY, UndecidedVersion};
 use super::{Origin, Transport, VersionError, remove_holders};
 use crate::document::event;
-use crate::document::fields::Content;
 use crate::document::replica::Replica;
 use crate::document::rule::{Decision, Gap, Position, Report, Role, Writer, decide};
 use crate::document::version::Version;
@@ -326,7 +326,8 @@ impl<J: Journal> Observation<J> {
         let heads = version.heads();
         let may_repeat = self.store.may_repeat(origin.document, replica, &heads)?;
         let events: Vec<NewEvent> = match origin.transport {
-            Transport::Sync if replica.is_all_new(&version) => {
+            // The history of an erased document has the values that were erased.
+            Transport::Sync if !replica.is_erased && replica.is_all_new(&version) => {
                 replica.replay(&version, may_repeat)?
             }
             _ => vec![replica.replace(version, event::version_hash(&heads, may_repeat))?],

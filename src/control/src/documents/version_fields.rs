@@ -8,7 +8,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 /// The field that Peat sets to `true` instead of sending a tombstone.
-pub(crate) const DELETED: &str = "_deleted";
+pub const DELETED: &str = "_deleted";
 /// peat-protocol's document store keeps a document's fields in this map.
 const ROOT: &str = "root";
 /// Unix times in seconds that a number is taken for: the years 2001 to 2286. The ranges for finer units don't overlap.
@@ -88,11 +88,11 @@ impl Stamp {
 }
 
 /// A version's content, without any wrapper.
-pub(crate) struct Content(Value);
+pub struct Content(Value);
 
 impl Content {
     /// Parses JSON text. Text that can't be parsed has no fields.
-    pub(crate) fn parse(text: &str) -> Self {
+    pub fn parse(text: &str) -> Self {
         Self(serde_json::from_str(text).unwrap_or_default())
     }
 
@@ -106,24 +106,24 @@ impl Content {
     }
 
     /// Whether the content marks its document as deleted.
-    pub(crate) fn is_soft_deleted(&self) -> bool {
+    pub fn is_soft_deleted(&self) -> bool {
         self.get(DELETED) == Some(&Value::Bool(true))
     }
 
     /// Orders this version against another by the first of `fields` that both have.
-    pub(crate) fn compare(&self, other: &Self, fields: &[String]) -> Option<Ordering> {
+    pub fn compare(&self, other: &Self, fields: &[String]) -> Option<Ordering> {
         fields.iter().find_map(|path| self.stamp(path)?.compare(other.stamp(path)?))
     }
 
     /// Orders this version against a Unix time in ms by the first of `fields` that holds a time.
-    pub(crate) fn compare_with_time(&self, unix_ms: u64, fields: &[String]) -> Option<Ordering> {
+    pub fn compare_with_time(&self, unix_ms: u64, fields: &[String]) -> Option<Ordering> {
         fields.iter().find_map(|path| {
             self.stamp(path)?.compare(Stamp::Time(i128::from(unix_ms) * 1_000_000))
         })
     }
 
     /// Returns the first of `fields` that holds a version, with its value in a form that has no other content.
-    pub(crate) fn version(&self, fields: &[String]) -> Option<(String, String)> {
+    pub fn version(&self, fields: &[String]) -> Option<(String, String)> {
         fields.iter().find_map(|path| {
             let text = match self.stamp(path)? {
                 Stamp::Time(nanos) => {
@@ -141,7 +141,7 @@ impl Content {
     }
 
     /// Orders this version against the result of [`Content::version`].
-    pub(crate) fn compare_with_version(&self, (path, text): &(String, String)) -> Option<Ordering> {
+    pub fn compare_with_version(&self, (path, text): &(String, String)) -> Option<Ordering> {
         self.stamp(path)?.compare(Stamp::of(&serde_json::from_str(text).ok()?)?)
     }
 }

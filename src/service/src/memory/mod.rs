@@ -2,10 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "only tests use this module")]
 
+mod backup;
+
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -15,6 +17,7 @@ use peat_gateway_cluster::{
     MembershipView, NodeStatus, NodeVersions, ProposeError, RaiseError, ReadIndexError, Role,
     Upgrade, VersionRaised,
 };
+use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::{ClaimEpoch, Fence, InitializeCluster};
 use peat_gateway_state::hash::StateHash;
@@ -33,8 +36,11 @@ const NODE: NodeId = NodeId(7);
 /// Placeholder bytes for a snapshot, since only the store writes real snapshots.
 pub static SNAPSHOT_BYTES: [u8; 3_000_000] = [7; 3_000_000];
 
+type RowKey = (Space, Vec<u8>);
+
+/// A clone is a view: the first write after it copies the rows.
 #[derive(Clone, Default)]
-pub(crate) struct Rows(pub(crate) BTreeMap<(Space, Vec<u8>), Vec<u8>>);
+pub(crate) struct Rows(pub(crate) Arc<BTreeMap<RowKey, Vec<u8>>>);
 
 impl Reader for Rows {
     fn look(
@@ -68,10 +74,30 @@ impl Reader for Rows {
     }
 }
 
+#[derive(Clone, Default)]
 struct State {
     rows: Rows,
     hash: StateHash,
     index: u64,
+    /// The commands that have succeeded.
+    applied: Vec<Command>,
+}
+
+impl State {
+    /// Runs `work` on an overlay, and stores what it has changed.
+    fn write<T>(&mut self, work: impl FnOnce(&mut Overlay<'_>) -> T) -> T {
+        let mut overlay = Overlay::new(&self.rows);
+        let result = work(&mut overlay);
+        let changes = overlay.finish(&mut self.hash);
+        let rows = Arc::make_mut(&mut self.rows.0);
+        for (space, key, value) in changes {
+            match value {
+                Some(value) => rows.insert((space, key), value),
+                None => rows.remove(&(space, key)),
+            };
+        }
+        result
+    }
 }
 
 /// A cluster that applies each proposal immediately and can simulate lost responses.
@@ -89,12 +115,6 @@ pub struct Memory {
     pub linearizable_reads: AtomicU64,
 }
 
-/// Returns the wall-clock time for stamping entries, because certificates are issued using the same clock.
-fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    now.as_millis().try_into().unwrap()
-}
-
 impl Memory {
     /// Starts an initialized cluster.
     pub fn start() -> Self {
@@ -103,19 +123,7 @@ impl Memory {
 
     /// Starts an initialized cluster with the given key check.
     pub fn start_with(key_check: Vec<u8>) -> Self {
-        let mut memory = Self {
-            state: Mutex::new(State {
-                rows: Rows::default(),
-                hash: StateHash::default(),
-                index: 0,
-            }),
-            changes: watch::Sender::new(Changes::default()),
-            fence: Fence { term: TERM, epoch: None },
-            loses_answers: AtomicBool::new(false),
-            has_no_leader: AtomicBool::new(false),
-            has_no_space: AtomicBool::new(false),
-            linearizable_reads: AtomicU64::new(0),
-        };
+        let memory = Self::with_state(State::default());
         let settings = ClusterSettings {
             cluster_id: [1; 16],
             seal_domain: [2; 16],
@@ -126,10 +134,36 @@ impl Memory {
             upgrade: None,
         };
         memory.lead(Command::InitializeCluster(InitializeCluster { term: TERM, settings }));
-        let claimed = memory.lead(Command::ClaimEpoch(ClaimEpoch { term: TERM, node: NODE }));
+        memory.elected()
+    }
+
+    fn with_state(state: State) -> Self {
+        Self {
+            changes: watch::Sender::new(Changes { applied: state.index, ..Changes::default() }),
+            state: Mutex::new(state),
+            fence: Fence { term: TERM, epoch: None },
+            loses_answers: AtomicBool::new(false),
+            has_no_leader: AtomicBool::new(false),
+            has_no_space: AtomicBool::new(false),
+            linearizable_reads: AtomicU64::new(0),
+        }
+    }
+
+    fn elected(mut self) -> Self {
+        let claimed = self.lead(Command::ClaimEpoch(ClaimEpoch { term: TERM, node: NODE }));
         let Outcome::EpochClaimed(epoch) = claimed else { panic!("{claimed:?}") };
-        memory.fence.epoch = Some(Epoch(epoch.0));
-        memory
+        self.fence.epoch = Some(Epoch(epoch.0));
+        self
+    }
+
+    /// Returns a view of the current state.
+    pub fn view(&self) -> Box<dyn Reader + Send> {
+        Box::new(self.state.lock().unwrap().rows.clone())
+    }
+
+    /// Returns the commands that have succeeded since the last call.
+    pub fn take_applied(&self) -> Vec<Command> {
+        std::mem::take(&mut self.state.lock().unwrap().applied)
     }
 
     /// Returns the fence for commands proposed by leader tasks.
@@ -147,22 +181,17 @@ impl Memory {
 
     /// Writes a row directly, bypassing `apply`, as someone with disk access could.
     pub fn put_back(&self, space: Space, key: Vec<u8>, value: Vec<u8>) {
-        self.state.lock().unwrap().rows.0.insert((space, key), value);
+        Arc::make_mut(&mut self.state.lock().unwrap().rows.0).insert((space, key), value);
     }
 
     fn apply(&self, envelope: &Envelope) -> Committed {
         let mut state = self.state.lock().unwrap();
         let state = &mut *state;
         state.index += 1;
-        let position = EntryPosition { index: state.index, term: TERM, time_ms: now_ms() };
-        let base = state.rows.clone();
-        let mut overlay = Overlay::new(&base);
-        let applied = apply(&mut overlay, &position, &codec::encode(envelope)).unwrap();
-        for (space, key, value) in overlay.finish(&mut state.hash) {
-            match value {
-                Some(value) => state.rows.0.insert((space, key), value),
-                None => state.rows.0.remove(&(space, key)),
-            };
+        let position = EntryPosition { index: state.index, term: TERM, time_ms: unix_ms() };
+        let applied = state.write(|rows| apply(rows, &position, &codec::encode(envelope))).unwrap();
+        if !matches!(applied.outcome, Outcome::Refused(_)) {
+            state.applied.push(envelope.command.clone());
         }
         let index = state.index;
         self.changes.send_modify(|changes| {

@@ -1,0 +1,77 @@
+//! Applies the recovery log's records about a formation's credentials. The state is known to lack each of them.
+
+use super::{FormationScope, deadlines, relearn, rotation};
+use crate::apply::work::{ApplyContext, Decided};
+use crate::apply::{device_keys, formation};
+use crate::ids::{AppId, MeshNodeId, OrgId};
+use crate::record::{Certificate, Formation, Revocation, Rotation, SealedSecret};
+use crate::space::Space;
+use crate::{keys, query};
+
+type Owner<'o> = (&'o OrgId, &'o AppId);
+
+/// The record keeps its log indexes, which are above the backup's serials and below this cluster's.
+pub(in crate::apply) fn rotation(
+    work: &mut ApplyContext<'_>,
+    (org, app): Owner<'_>,
+    new: &Rotation,
+    (genesis, previous): (&SealedSecret, Option<&SealedSecret>),
+) -> Decided<()> {
+    if query::rotation(&work.rows, org, app)?.index != new.index {
+        work.rows.put_record(Space::Genesis, keys::formation(org, app), genesis)?;
+        if let Some(previous) = previous {
+            work.rows.put_record(Space::Genesis, keys::previous_genesis(org, app), previous)?;
+            rotation::revoke_tokens(work, FormationScope { org, app })?;
+        }
+    }
+    work.rows.put_record(Space::Peer, keys::rotation(org, app), new)?;
+    let formation = work.parent_formation(org, app)?;
+    formation::write(work, Formation { revision: work.entry.index, ..formation }).map(drop)
+}
+
+/// If the certificate has been revoked, a later record says so.
+pub(in crate::apply) fn reissue(
+    work: &mut ApplyContext<'_>,
+    (org, app): Owner<'_>,
+    new: Certificate,
+) -> Decided<()> {
+    let (scope, now) = (FormationScope { org, app }, work.entry.now);
+    let new = Certificate { revoked_at: None, ..new };
+    let mut counters = deadlines::settle(work, scope)?;
+    let old = query::certificate(&work.rows, org, app, &new.node_id)?;
+    if let Some(old) = &old {
+        counters.certificates = counters.certificates.saturating_sub(old.is_valid_at(now).into());
+        rotation::retire(work, scope, old)?;
+        device_keys::record_reissue(work, (org, app), (old.subject, new.subject))?;
+    }
+    if old.is_none_or(|old| old.subject != new.subject) {
+        relearn::mark_unconfirmed(work, scope, &new.subject)?;
+    }
+    counters.certificates += u32::from(new.is_valid_at(now));
+    scope.write(work, &new)?;
+    Ok(scope.write_counters(work, &counters)?)
+}
+
+pub(in crate::apply) fn revocation(
+    work: &mut ApplyContext<'_>,
+    (org, app): Owner<'_>,
+    new: Revocation,
+) -> Decided<()> {
+    let scope = FormationScope { org, app };
+    let mut counters = deadlines::settle(work, scope)?;
+    relearn::revoke(work, scope, new, &mut counters)?;
+    Ok(scope.write_counters(work, &counters)?)
+}
+
+pub(in crate::apply) fn revoked_node(
+    work: &mut ApplyContext<'_>,
+    (org, app): Owner<'_>,
+    node: &MeshNodeId,
+) -> Decided<()> {
+    work.effects.revocations = true;
+    Ok(work.rows.put(
+        Space::RevokedNode,
+        keys::certificate(org, app, node),
+        Revocation::UNKNOWN_KEY.0.to_vec(),
+    )?)
+}

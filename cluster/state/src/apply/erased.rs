@@ -1,0 +1,162 @@
+//! Erases a document at once, and keeps the permanent record of that (ADR 0062). Since cluster version 10.
+//!
+//! ```text
+//!   request ──► record, deletion ──► journal rewritten in steps
+//!      └──► pending until the observer's own deletion: the events that it has in flight are dropped
+//! ```
+
+use super::documents::lifecycle;
+use super::work::{ApplyContext, Decided, echo, reject};
+use super::{content, deleted_formations, journal};
+use crate::ids::{AppId, DocumentKey, OrgId};
+use crate::internal::{ErasedDocument, ErasureTerms, erased_document, is_held};
+use crate::outcome::Outcome;
+use crate::record::{
+    DOCUMENT_REQUESTS_MAX, DeletionReason, Document, DocumentAction, DocumentRequests,
+    FormationStatus,
+};
+use crate::rejection::Message;
+use crate::space::Space;
+use crate::{keys, query};
+
+type Owner<'o> = (&'o OrgId, &'o AppId);
+
+/// Applies an operator's request.
+pub(super) fn request(
+    work: &mut ApplyContext<'_>,
+    owner @ (org, app): Owner<'_>,
+    document: &DocumentKey,
+    ErasureTerms { allows_unknown, last_version }: ErasureTerms,
+) -> Decided {
+    work.parent_organization(org)?;
+    if !allows_unknown && erased_document(&work.rows, owner, document)?.is_none() {
+        work.parent_formation(org, app)?;
+        if query::document(&work.rows, org, app, document)?.is_none() {
+            return reject(Message::DocumentNotFound { document: echo(document.as_str()) });
+        }
+    }
+    erase(
+        work,
+        owner,
+        document,
+        ErasedDocument { erased_at: work.entry.now, last_version, ..ErasedDocument::default() },
+    )?;
+    Ok(Outcome::Done)
+}
+
+/// Erases a document, whether or not it, its formation or its organization exists.
+pub(super) fn erase(
+    work: &mut ApplyContext<'_>,
+    owner @ (org, app): Owner<'_>,
+    document: &DocumentKey,
+    erased: ErasedDocument,
+) -> Decided<()> {
+    if query::erasures(&work.rows, org)?.len() >= DOCUMENT_REQUESTS_MAX {
+        return reject(Message::TooManyDocumentRequests);
+    }
+    remember(work, owner, document, erased)?;
+    work.effects.configuration = true;
+    let Some(formation) = query::formation(&work.rows, org, app)? else {
+        return deleted_formations::erase(work, owner, document);
+    };
+    let is_observed = formation.status == FormationStatus::Active && !is_held(&work.rows)?;
+    journal::append_erasure(work, formation, document)?;
+    if is_observed {
+        let mut requests = query::document_requests(&work.rows, org, app)?;
+        requests.pending.insert(document.clone(), (DocumentAction::Erase, work.entry.index));
+        if requests.pending.len() > DOCUMENT_REQUESTS_MAX {
+            return reject(Message::TooManyDocumentRequests);
+        }
+        lifecycle::write_requests(work, owner, &requests)?;
+        let formation = work.parent_formation(org, app)?;
+        content::wake_observer(work, formation)?;
+    }
+    Ok(())
+}
+
+/// Writes the record, with what earlier erasures and the document's head record add to `new`. Once per entry.
+pub(super) fn remember(
+    work: &mut ApplyContext<'_>,
+    owner @ (org, app): Owner<'_>,
+    document: &DocumentKey,
+    new: ErasedDocument,
+) -> Decided<()> {
+    let earlier = erased_document(&work.rows, owner, document)?.unwrap_or_default();
+    if earlier.index == work.entry.index {
+        return Ok(());
+    }
+    let head = query::document(&work.rows, org, app, document)?.unwrap_or_default();
+    let deletion =
+        query::document_notes(&work.rows, owner, document)?.deletion.filter(|_| head.deleted);
+    let deleted_version =
+        deletion.filter(|one| one.tombstone.is_none()).and_then(|one| one.last_version);
+    let mut erased = ErasedDocument {
+        erased_at: new.erased_at.max(earlier.erased_at + 1),
+        index: work.entry.index,
+        last_version: new.last_version.or(deleted_version).or(earlier.last_version),
+        is_accepted: false,
+        versions: earlier.versions,
+    };
+    let alternatives = head.divergence.into_iter().flat_map(|one| one.alternatives);
+    erased.add_versions(alternatives.map(|one| one.heads).chain([head.heads]).chain(new.versions));
+    Ok(work.rows.put_record(
+        Space::Cluster,
+        keys::recovery::erased_document(owner, document),
+        &erased,
+    )?)
+}
+
+/// Whether a document is erased, and the observer may still send events that it made before it knew.
+pub(super) fn awaits_observer(
+    work: &ApplyContext<'_>,
+    (owner, requests): (Owner<'_>, &DocumentRequests),
+    document: &DocumentKey,
+) -> Decided<bool> {
+    let Some((DocumentAction::Erase, index)) = requests.pending.get(document) else {
+        return Ok(false);
+    };
+    // A request from before the upgrade is still the observer's to carry out.
+    Ok(erased_document(&work.rows, owner, document)?.is_some_and(|erased| erased.index >= *index))
+}
+
+/// Records that an operator has chosen a version that was withheld.
+pub(super) fn accept(
+    work: &mut ApplyContext<'_>,
+    owner: Owner<'_>,
+    document: &DocumentKey,
+) -> Decided<()> {
+    if let Some(erased) = erased_document(&work.rows, owner, document)? {
+        let key = keys::recovery::erased_document(owner, document);
+        work.rows.put_record(
+            Space::Cluster,
+            key,
+            &ErasedDocument { is_accepted: true, ..erased },
+        )?;
+    }
+    Ok(())
+}
+
+/// Writes the records of the documents that were erased before cluster version 10, as far as they are remembered.
+pub(super) fn remember_all(work: &mut ApplyContext<'_>) -> Decided<()> {
+    for formation in crate::internal::all_formations(&work.rows)? {
+        let (owner, mut deleted) = ((&formation.org_id, &formation.app_id), Vec::new());
+        if query::document_totals(&work.rows, owner.0, owner.1)?.deleted > 0 {
+            query::scan_documents(&work.rows, owner, "", None, &mut |document, head: Document| {
+                deleted.extend(head.deleted.then_some((document, head.last_modified)));
+                true
+            })?;
+        }
+        for (document, erased_at) in deleted {
+            let deletion = query::document_notes(&work.rows, owner, &document)?.deletion;
+            if deletion.is_some_and(|deletion| deletion.reason == DeletionReason::Erased) {
+                remember(
+                    work,
+                    owner,
+                    &document,
+                    ErasedDocument { erased_at, ..ErasedDocument::default() },
+                )?;
+            }
+        }
+    }
+    Ok(())
+}

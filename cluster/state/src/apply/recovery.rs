@@ -1,0 +1,90 @@
+//! Replays the recovery log in a restored cluster, and decides whether that may be released (ADR 0066).
+
+use super::work::{ApplyContext, Decided, reject};
+use super::{enrollment, erased};
+use crate::internal::{
+    ChangeRecovery, RECOVERY_LOG_FROM, RecoveryFact, RecoveryRecord, RestoreState, is_held,
+    lacks_record, recovery_destinations, reopened_rotations, restore_state,
+};
+use crate::keys::{self, OwnedRow};
+use crate::outcome::Outcome;
+use crate::query;
+use crate::record::{ClusterKey, ClusterOrigin};
+use crate::rejection::Message;
+use crate::space::Space;
+
+/// Maximum number of destinations that are remembered. A new one evicts the oldest.
+const DESTINATIONS_MAX: usize = 16;
+
+pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangeRecovery) -> Decided {
+    match command {
+        ChangeRecovery::AddDestination(destination) => {
+            let mut all = recovery_destinations(&work.rows)?;
+            all.retain(|known| *known != destination);
+            all.push(destination);
+            all.drain(..all.len().saturating_sub(DESTINATIONS_MAX));
+            work.rows.put_record(Space::Cluster, OwnedRow::RecoveryDestinations.key(None), &all)?;
+        }
+        ChangeRecovery::Replay(record) => replay(work, *record)?,
+        ChangeRecovery::FinishReplay(written_at) => {
+            let state = unblock(work, Some(written_at))?;
+            if state.releases {
+                release(work)?;
+            }
+        }
+        ChangeRecovery::Override => drop(unblock(work, None)?),
+    }
+    Ok(Outcome::Done)
+}
+
+fn replay(work: &mut ApplyContext<'_>, record: RecoveryRecord) -> Decided<()> {
+    if !lacks_record(&work.rows, &record)? {
+        return Ok(());
+    }
+    let formation = (&record.org_id, &record.app_id);
+    match record.fact {
+        RecoveryFact::Erasure(document, erasure) => {
+            erased::erase(work, formation, &document, erasure)
+        }
+        RecoveryFact::Rotation(rotation, genesis, previous) => {
+            enrollment::replay::rotation(work, formation, &rotation, (&genesis, previous.as_ref()))
+        }
+        RecoveryFact::Reissue(certificate) => {
+            enrollment::replay::reissue(work, formation, certificate)
+        }
+        RecoveryFact::Revocation(revocation) => {
+            enrollment::replay::revocation(work, formation, revocation)
+        }
+        RecoveryFact::RevokedNode(node) => enrollment::replay::revoked_node(work, formation, &node),
+    }
+}
+
+/// Ends what blocks the release of a held cluster.
+fn unblock(work: &mut ApplyContext<'_>, replayed_to: Option<u64>) -> Decided<RestoreState> {
+    let mut state = restore_state(&work.rows)?;
+    if is_held(&work.rows)? {
+        (state.awaits_log, state.checks_rotations) = (false, false);
+        state.replayed_to = state.replayed_to.max(replayed_to);
+        work.rows.put_record(Space::Cluster, OwnedRow::RestoreState.key(None), &state)?;
+        (work.effects.configuration, work.effects.settings) = (true, true);
+    }
+    Ok(state)
+}
+
+/// Releases a restored cluster, unless it may have undone a response to an incident.
+pub(super) fn release(work: &mut ApplyContext<'_>) -> Decided<()> {
+    let Some(origin) = query::origin(&work.rows)? else { return Ok(()) };
+    if origin.is_held == Some(true) && work.has_version(RECOVERY_LOG_FROM)? {
+        let state = restore_state(&work.rows)?;
+        if state.awaits_log {
+            return reject(Message::RecoveryLogMissing);
+        }
+        if state.checks_rotations
+            && let Some((org, app)) = reopened_rotations(&work.rows, &state)?.into_iter().next()
+        {
+            return reject(Message::RotationReopened { org, app });
+        }
+    }
+    let released = ClusterOrigin { is_held: Some(false), ..origin };
+    Ok(work.rows.put_record(Space::Cluster, keys::cluster(ClusterKey::Origin), &released)?)
+}

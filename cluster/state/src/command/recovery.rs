@@ -1,0 +1,42 @@
+//! The commands about the recovery log, and about a formation's uptime. Since cluster version 10.
+
+use minicbor::{Decode, Encode};
+
+use super::Fence;
+use crate::ids::{AppId, OrgId};
+use crate::record::recovery::RecoveryRecord;
+use crate::record::uptime::Uptime;
+
+/// A step of keeping or replaying the recovery log.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ChangeRecovery {
+    /// A node keeps the log in this directory or bucket, so a restore of any later backup expects it.
+    #[n(0)]
+    AddDestination(#[n(0)] String),
+    /// Applies a record, unless the state already has it. Rejected with: `quota_exceeded`.
+    #[n(1)]
+    Replay(#[n(0)] Box<RecoveryRecord>),
+    /// Every record of the log that was written at this Unix time in ms has been applied.
+    #[n(2)]
+    FinishReplay(#[n(0)] u64),
+    /// An operator allows the release although the log is missing, or a rotation is open.
+    #[n(3)]
+    Override,
+}
+
+/// Stores when a formation was observed.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RecordUptime {
+    /// The proposer's term and epoch.
+    #[n(0)]
+    pub fence: Fence,
+    /// The organization that owns the formation.
+    #[n(1)]
+    pub org_id: OrgId,
+    /// The formation's ID.
+    #[n(2)]
+    pub app_id: AppId,
+    /// Replaces the stored record.
+    #[n(3)]
+    pub uptime: Uptime,
+}

@@ -1,0 +1,89 @@
+//! Small files that are kept beside the backups, in a directory or a bucket.
+
+use std::fs::{self, DirBuilder};
+use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use peat_gateway_config::BucketUrl;
+
+use super::save::unix_seconds;
+use super::{bucket, create, publish};
+
+/// A file's name, and the Unix time in ms at which it was written.
+pub(super) type Listed = (String, u64);
+
+/// A folder at the destination of backups. Every method blocks, and must be called within a Tokio runtime.
+#[derive(Clone, Debug)]
+pub enum SideFiles {
+    /// In a directory.
+    Directory(PathBuf),
+    /// Under a prefix of a bucket.
+    Bucket(BucketUrl),
+}
+
+impl SideFiles {
+    /// Selects the folder `name` in a directory or at a URL.
+    pub fn new(destination: &Path, name: &str) -> Self {
+        let Ok(Some(mut url)) = BucketUrl::parse(destination) else {
+            return Self::Directory(destination.join(name));
+        };
+        url.path = format!("{}/{name}", url.path).trim_start_matches('/').to_owned();
+        Self::Bucket(url)
+    }
+
+    /// Lists the files, each with the Unix time in ms of its last write. A folder that doesn't exist has none.
+    ///
+    /// # Errors
+    /// The destination can't be read.
+    pub fn list(&self) -> io::Result<Vec<(String, u64)>> {
+        let entries = match self {
+            Self::Bucket(url) => return bucket::list_files(url),
+            Self::Directory(folder) => match fs::read_dir(folder) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+                entries => entries?,
+            },
+        };
+        let mut files = Vec::new();
+        for entry in entries {
+            let entry = entry?;
+            // Another node may just have renamed its unfinished file.
+            if let Ok(modified) = entry.metadata().and_then(|metadata| metadata.modified()) {
+                files.push((
+                    entry.file_name().to_string_lossy().into_owned(),
+                    unix_seconds(modified).unsigned_abs() * 1000,
+                ));
+            }
+        }
+        Ok(files)
+    }
+
+    /// Returns a file's content.
+    ///
+    /// # Errors
+    /// It can't be read.
+    pub fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        match self {
+            Self::Bucket(url) => bucket::read_file(url, name),
+            Self::Directory(folder) => fs::read(folder.join(name)),
+        }
+    }
+
+    /// Replaces a file atomically and durably.
+    ///
+    /// # Errors
+    /// It can't be written.
+    pub fn write(&self, name: &str, content: &[u8]) -> io::Result<()> {
+        let folder = match self {
+            Self::Bucket(url) => return bucket::write_file(url, name, content),
+            Self::Directory(folder) => folder,
+        };
+        folder.parent().map(fs::create_dir_all).transpose()?;
+        DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        let part = folder.join(format!(".{name}.part"));
+        let mut file = create(&part)?;
+        file.write_all(content)?;
+        file.sync_all()?;
+        publish(&part, &folder.join(name))
+    }
+}

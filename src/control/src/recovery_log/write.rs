@@ -1,0 +1,132 @@
+//! Writes this node's file of the recovery log.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use peat_gateway_state::internal::{
+    ChangeRecovery, RecoveryFact, RecoveryLog as Content, RecoveryRecord, is_held,
+    recovery_destinations, recovery_records, restore_state,
+};
+use peat_gateway_state::{Reader, query};
+
+use super::{RecoveryLog, file};
+use crate::Error;
+
+/// An unchanged file is written again after this many ms, so that a restore can tell it from an abandoned one.
+pub(super) const REWRITE_INTERVAL_MS: u64 = 3_600_000;
+
+impl RecoveryLog {
+    /// Brings the file up to date. A held cluster writes none, because it may be a rehearsal.
+    ///
+    /// # Errors
+    /// The destination, the key provider or the cluster is unavailable.
+    pub async fn write(&mut self) -> Result<(), Error> {
+        let (Some(destination), Some(prefix)) = (self.destination.clone(), self.prefix().await?)
+        else {
+            return Ok(());
+        };
+        let store = self.checkpoints.store.clone();
+        let Some((mut content, seal_domain)) =
+            store.read_local().await?.read_long(read).await?.value
+        else {
+            return Ok(());
+        };
+        let name =
+            format!("{prefix}{:.8}-{}.log", hex::encode(content.cluster_id), store.node_id());
+        let (earlier, written_at) = match &self.written {
+            Some(written) => written,
+            None => self.written.insert((self.begin(&destination, &name).await?, 0)),
+        };
+        // A backup may have a formation that has since been deleted, so its records stay.
+        let all: BTreeMap<_, _> = earlier
+            .iter()
+            .chain(&content.records)
+            .map(|one| (identity(one), one.clone()))
+            .collect();
+        content.records = all.into_values().collect();
+        if content.records == *earlier
+            && content.written_at.abs_diff(*written_at) < REWRITE_INTERVAL_MS
+        {
+            return Ok(());
+        }
+        let key = self
+            .checkpoints
+            .signing_key()
+            .await?
+            .ok_or_else(|| file::unavailable("the cluster has no signing key yet"))?;
+        let sealed = file::seal(&content, (&self.checkpoints.keyring, seal_domain), &key).await?;
+        file::access(&destination, move |files| files.write(&name, &sealed)).await?;
+        self.written = Some((content.records, content.written_at));
+        Ok(())
+    }
+
+    /// Makes later backups expect the log, and returns the records that this node has written before its restart.
+    async fn begin(&self, destination: &Path, name: &str) -> Result<Vec<RecoveryRecord>, Error> {
+        let (checkpoints, name) = (&self.checkpoints, name.to_owned());
+        if checkpoints.signing_key().await?.is_none() {
+            let signed = checkpoints.sign(None).await;
+            // Another node may have been faster.
+            if query::audit_key(checkpoints.store.read_linearizable(0).await?.reader())?.is_none() {
+                signed?;
+            }
+        }
+        let location = match destination.to_string_lossy() {
+            url if url.contains(":/") => url.into_owned(),
+            _ => std::path::absolute(destination)
+                .map_err(file::unavailable)?
+                .to_string_lossy()
+                .into_owned(),
+        };
+        if !recovery_destinations(checkpoints.store.read_local().await?.reader())?
+            .contains(&location)
+        {
+            self.propose(ChangeRecovery::AddDestination(location)).await?;
+        }
+        let read = file::access(destination, move |files| {
+            files
+                .list()?
+                .iter()
+                .any(|(listed, _)| *listed == name)
+                .then(|| files.read(&name))
+                .transpose()
+        });
+        let Some(sealed) = read.await? else { return Ok(Vec::new()) };
+        let content =
+            file::open(&sealed, &checkpoints.keyring, checkpoints.signing_key().await?.as_ref())
+                .await?;
+        let content = content.inspect_err(|reason| {
+            tracing::warn!(reason, "replacing this node's unreadable recovery log")
+        });
+        Ok(content.unwrap_or_default().records)
+    }
+}
+
+/// Returns the file's content and the seal domain, unless the cluster is held.
+fn read(reader: &dyn Reader) -> Result<Option<(Content, [u8; 16])>, Error> {
+    let (Some(settings), false) = (query::settings(reader)?, is_held(reader)?) else {
+        return Ok(None);
+    };
+    let restored_at = query::origin(reader)?
+        .map_or(0, |origin| origin.restored_at)
+        .max(restore_state(reader)?.arrived_at);
+    let (written_at, records) =
+        (query::clock(reader)?.now.max(restored_at), recovery_records(reader)?);
+    Ok(Some((
+        Content { written_at, records, cluster_id: settings.cluster_id, restored_at },
+        settings.seal_domain,
+    )))
+}
+
+/// Returns what a record is about. A newer record about the same thing replaces it.
+fn identity(
+    RecoveryRecord { org_id, app_id, mesh_id, fact }: &RecoveryRecord,
+) -> (String, u8, String) {
+    let subject = match fact {
+        RecoveryFact::Rotation(..) => String::new(),
+        RecoveryFact::Reissue(certificate) => certificate.node_id.to_string(),
+        RecoveryFact::Revocation(revocation) => revocation.subject.to_string(),
+        RecoveryFact::RevokedNode(node) => node.to_string(),
+        RecoveryFact::Erasure(document, _) => document.to_string(),
+    };
+    (format!("{org_id}/{app_id}/{mesh_id}"), fact.rank(), subject)
+}

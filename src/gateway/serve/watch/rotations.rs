@@ -1,0 +1,68 @@
+//! Publishes the rotations that need an operator after a restore in every node's problems.
+
+use std::time::Duration;
+
+use peat_gateway_host::internal::kinds;
+use peat_gateway_host::periodic::Periodic;
+use peat_gateway_host::problems::{Problem, TenantProblem};
+use peat_gateway_state::internal::{all_formations, restore_state, unconfirmed_certificates};
+use peat_gateway_state::record::Formation;
+use peat_gateway_state::{ReadError, Reader, query};
+
+use super::{Context, counted};
+
+/// Interval between checks.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Keeps the problems up to date for as long as it is polled.
+pub(super) async fn watch(Context { problems, handle, .. }: Context) {
+    let mut seen = None;
+    let refresh = async move || {
+        let changes = *handle.changes().borrow();
+        let counters = Some((changes.configuration, changes.revocations));
+        if seen != counters {
+            let found = handle.query_local(read).await?;
+            let notice = "a restore has left a rotation open, or devices unconfirmed; see `peat-gateway problems`";
+            problems
+                .report(kinds::RESTORED_ROTATION, (!found.is_empty()).then(|| notice.to_owned()));
+            problems.report_of_tenants(kinds::RESTORED_ROTATION, found);
+            seen = counters;
+        }
+        Ok(())
+    };
+    Periodic::new("check rotations after a restore", INTERVAL).run(refresh).await;
+}
+
+fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
+    let (state, mut found) = (restore_state(view)?, Vec::new());
+    if state.index == 0 {
+        return Ok(found);
+    }
+    for Formation { org_id: org, app_id: app, .. } in all_formations(view)? {
+        let mut add = |cause: &str, message| {
+            let problem =
+                Problem::new(kinds::RESTORED_ROTATION, message).about(format!("{app} {cause}"));
+            found.push(problem.of_tenant(org.as_str(), Some(app.as_str())));
+        };
+        if state.reopens(&query::rotation(view, &org, &app)?) {
+            add(
+                "reopened",
+                format!(
+                    "the restored backup has a rotation of {app} in progress, so its old credentials work again; run \
+                 `peat-gateway formation rotate {app} --org {org} --finish`"
+                ),
+            );
+        }
+        if let count @ 1.. = unconfirmed_certificates(view, (&org, &app))?.len() {
+            add(
+                "unconfirmed",
+                format!(
+                    "the new secret of {app} is withheld from {} that may have been revoked after the backup; revoke the lost \
+                 ones, and run `peat-gateway certificate confirm --all --formation {app} --org {org}`",
+                    counted(count, "device", "devices")
+                ),
+            );
+        }
+    }
+    Ok(found)
+}
