@@ -23,7 +23,9 @@
       , held by <Name text={held_by.join(', ') || 'no known device'} />
     </p>
     {#if content === null}
-      <p class="quiet">No content to show: this version is deleted or larger than 64 KiB.</p>
+      <p class="quiet">
+        No content to show: this version is deleted, larger than 64 KiB, or withheld after an erasure.
+      </p>
     {:else}
       <Code label="JSON" text={prettyJson(content)} />
     {/if}

@@ -72,6 +72,25 @@ export function finishRotation({ org_id, app_id }: InFormation, { waiting }: Rot
   };
 }
 
+export function confirmDevices({ org_id, app_id }: InFormation, { unconfirmed = 0 }: Rotation): Act {
+  return {
+    label: 'Confirm devices…',
+    permission: 'certificate:issue',
+    scope: { org_id, app_id },
+    dialog: {
+      title: `Confirm ${counted(unconfirmed, 'device')} of ${app_id}`,
+      submit: 'Confirm',
+      text: 'The cluster was restored, so it may lack a revocation. Revoke every lost device first: the others then get the new secret when they renew.',
+      command: () => commandLine('certificate confirm', [], { org: org_id, formation: app_id, all: true }),
+    },
+    async run() {
+      const body = { all: true };
+      await send('post', '/orgs/{org_id}/formations/{app_id}/rotation/confirm', { org_id, app_id }, { body });
+      return { message: 'Confirmed.' };
+    },
+  };
+}
+
 export function setRenewalGrace({ org_id, app_id }: InFormation): Act {
   return {
     label: 'Set grace period…',

@@ -9,7 +9,7 @@
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import { formationPage } from '$lib/formations/acts';
-  import { finishRotation, setRenewalGrace, startRotation } from '$lib/formations/rotation';
+  import { confirmDevices, finishRotation, setRenewalGrace, startRotation } from '$lib/formations/rotation';
   import { commandLine } from '$lib/text/shell';
   import { amount, counted, duration } from '$lib/text/units';
 
@@ -24,7 +24,11 @@
     {const { in_progress, moved, waiting } = $derived(rotation)}
     <Part
       title="Secret and authority"
-      offers={[...(in_progress ? [finishRotation(params, rotation)] : []), startRotation(params, rotation)]}
+      offers={[
+        ...(rotation.unconfirmed ? [confirmDevices(params, rotation)] : []),
+        ...(in_progress ? [finishRotation(params, rotation)] : []),
+        startRotation(params, rotation),
+      ]}
     >
       {#if rotation.started_at}
         <p>
@@ -45,10 +49,13 @@
           {#snippet cells(device)}
             <td><Name text={device.node_id ?? '–'} /></td>
             <td>
-              <State
-                tone={device.moved ? 'well' : 'warn'}
-                text={device.moved ? 'moved' : device.renews ? 'moves when it renews' : 'needs new settings'}
-              />
+              {#if device.moved}
+                <State tone="well" text="moved" />
+              {:else if device.unconfirmed}
+                <State tone="warn" text="needs a confirmation" />
+              {:else}
+                <State tone="warn" text={device.renews ? 'moves when it renews' : 'needs new settings'} />
+              {/if}
             </td>
             <td><Time at={device.last_seen} /></td>
             <td><Id value={device.endpoint_id} /></td>
