@@ -10,6 +10,7 @@ mod fleet;
 mod full_sync;
 mod harness;
 mod histories;
+mod lifecycle;
 mod limits;
 mod live;
 mod membership;

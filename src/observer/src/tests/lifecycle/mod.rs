@@ -1,0 +1,114 @@
+//! A model test of all features together (INV-19): what is erased or revoked stays so, and absence deletes nothing.
+//!
+//! ```text
+//!   steps ──► operator ──► site: the service, `apply`, the observation, restores, the recovery log
+//!     │  └──► field: devices, their disks and their links ──┘                 │
+//!     └─────► model: what must hold ◄──── the API, the journal, a consumer ◄──┘
+//! ```
+//!
+//! The site runs the product's own code on a virtual clock. It leaves out consensus, the network and the sinks' clients,
+//! which the simulation and the chaos suite cover.
+
+mod checks;
+mod commands;
+mod consumer;
+mod delivery;
+mod field;
+mod model;
+mod operator;
+mod recovery;
+mod site;
+mod steps;
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use peat_gateway_host::internal::VirtualClock;
+use peat_gateway_state::Space;
+use proptest::test_runner::{Config, RngSeed, TestCaseError, TestRunner};
+
+use self::field::Device;
+use self::model::{Model, Verdict};
+use self::recovery::SavedBackup;
+use self::site::Site;
+use self::steps::{DEVICES, Step, steps};
+
+/// The virtual time at which every sequence starts.
+const START_MS: u64 = 1_800_000_000_000;
+
+/// The product, its surroundings, and the model that judges it.
+struct World {
+    site: Site,
+    devices: Vec<Device>,
+    backups: Vec<SavedBackup>,
+    model: Model,
+}
+
+/// What the sequences of a run have exercised.
+#[derive(Default)]
+struct Coverage {
+    commands: BTreeSet<String>,
+    rows: BTreeSet<&'static str>,
+}
+
+fn run(steps: &[Step], coverage: &Mutex<Coverage>) -> Verdict {
+    let clock = VirtualClock::new(START_MS);
+    clock.inject();
+    let of_threads = clock.clone();
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_all().on_thread_start(move || of_threads.inject());
+    runtime.build().unwrap().block_on(async {
+        let (site, devices) = (Site::start(clock), vec![Device::default(); DEVICES]);
+        let mut world = World { site, devices, backups: Vec::new(), model: Model::default() };
+        for (number, step) in Step::SETUP.iter().chain(steps).enumerate() {
+            let verdict = Box::pin(world.take(*step)).await;
+            verdict.map_err(|violation| format!("{violation} (step {number}: {step:?})"))?;
+            let applied = world.site.take_applied();
+            coverage.lock().unwrap().commands.extend(applied.iter().map(commands::name));
+        }
+        coverage.lock().unwrap().rows.extend(world.site.row_kinds());
+        Ok(())
+    })
+}
+
+/// Runs seeded sequences, and shrinks the first that fails. `PEAT_MODEL_SEED` selects others.
+fn explore(seed: u64, cases: u32) -> Coverage {
+    let seed = std::env::var("PEAT_MODEL_SEED").map_or(seed, |text| text.parse().unwrap());
+    let config = Config {
+        cases,
+        rng_seed: RngSeed::Fixed(seed),
+        failure_persistence: None,
+        max_shrink_iters: 2_000,
+        ..Config::default()
+    };
+    let coverage = Mutex::default();
+    let result = TestRunner::new(config)
+        .run(&steps(), |steps| run(&steps, &coverage).map_err(TestCaseError::fail));
+    if let Err(failure) = result {
+        panic!(
+            "seed {seed}: {}",
+            failure.to_string().split_whitespace().collect::<Vec<_>>().join(" ")
+        );
+    }
+    coverage.into_inner().unwrap()
+}
+
+#[test]
+fn responses_last_and_absence_deletes_nothing_whatever_operators_and_devices_do() {
+    let coverage = explore(80, 48);
+    let unused = Vec::from_iter(
+        commands::DRAWN.split_whitespace().filter(|name| !coverage.commands.contains(*name)),
+    );
+    assert!(unused.is_empty(), "no sequence has used {unused:?}");
+
+    let limits = include_str!("../../../../../docs/reference/limits.md");
+    let kinds = Space::ALL.iter().map(|space| space.name()).chain(coverage.rows);
+    let unbounded =
+        BTreeSet::from_iter(kinds.filter(|kind| !limits.contains(&format!("`{kind}`"))));
+    assert!(unbounded.is_empty(), "docs/reference/limits.md doesn't say what bounds {unbounded:?}");
+}
+
+#[test]
+fn responses_last_in_thousands_of_sequences() {
+    explore(81, 2_000);
+}

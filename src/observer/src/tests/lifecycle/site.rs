@@ -1,0 +1,259 @@
+//! The product under test: one cluster with its service, and its leader's observation of the formation.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use peat_gateway_cluster::{Consistency, ProposeError};
+use peat_gateway_control::internal::RecoveryLog;
+use peat_gateway_control::memory::Memory;
+use peat_gateway_control::{Call, Caller, Service, Settings};
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::VirtualClock;
+use peat_gateway_keys::{Kek, Keyring};
+use peat_gateway_mesh::genesis::Genesis;
+use peat_gateway_state::apply::restore::each_row;
+use peat_gateway_state::command::Fence;
+use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
+use peat_gateway_state::internal::row_kind;
+use peat_gateway_state::record::{Peer, Revocation};
+use peat_gateway_state::{Actor, Command, Outcome, ReadError, Reader, VERSION, query};
+use prometheus::Registry;
+use serde_json::Value;
+use tokio::sync::mpsc;
+
+use super::steps::Doc;
+use crate::device::DeviceSummary;
+use crate::journal::Journal;
+use crate::journal::admission_status::{self, AdmissionStatus};
+use crate::metrics::Metrics;
+use crate::observation::Observation;
+use crate::tests::harness::{app, key, org, stored_json};
+
+pub(super) struct Site {
+    pub journal: SiteJournal,
+    pub service: Service,
+    /// `None` while the cluster is held, or has no formation.
+    pub observation: Option<Observation<SiteJournal>>,
+    /// The revocations that the observation has found in the mesh.
+    pub relearned: Option<mpsc::Receiver<Value>>,
+    /// What the leader has stored about the devices.
+    pub summaries: BTreeMap<PublicKey, DeviceSummary>,
+    /// Unix time in ms since which the observation has run without a break.
+    pub running_since: u64,
+    /// The last sequence that the model has been told about.
+    pub checked: u64,
+    /// Contains the destination of the backups.
+    pub destination: tempfile::TempDir,
+    pub recovery_log: RecoveryLog,
+    /// Numbers clusters and links.
+    pub counter: u64,
+    applied: Vec<Command>,
+    clock: VirtualClock,
+}
+
+/// Returns the call of a platform administrator.
+pub(super) fn call() -> Call {
+    Call {
+        caller: Caller::Admin,
+        source: "127.0.0.1".to_owned(),
+        request_id: "model".to_owned(),
+        idempotency: None,
+        reason: None,
+        consistency: Consistency::default(),
+    }
+}
+
+fn service(cluster: &Arc<Memory>) -> Service {
+    Service::over(cluster.clone(), Keyring::local(Kek::from_bytes(&[9; 32])), Settings::default())
+}
+
+impl Site {
+    pub(super) fn start(clock: VirtualClock) -> Self {
+        let cluster = Arc::new(Memory::start());
+        let (service, destination) = (service(&cluster), tempfile::tempdir().unwrap());
+        Self {
+            recovery_log: RecoveryLog::new(&service, Some(destination.path().join("backups"))),
+            service,
+            journal: SiteJournal { cluster, skew_ms: Arc::default() },
+            observation: None,
+            relearned: None,
+            summaries: BTreeMap::new(),
+            running_since: 0,
+            checked: 0,
+            destination,
+            counter: 1,
+            applied: Vec::new(),
+            clock,
+        }
+    }
+
+    /// Continues with another cluster.
+    pub(super) fn replace(&mut self, cluster: Memory) {
+        self.applied = self.take_applied();
+        self.journal.cluster = Arc::new(cluster);
+        (self.service, self.observation) = (service(&self.journal.cluster), None);
+        self.recovery_log =
+            RecoveryLog::new(&self.service, Some(self.destination.path().join("backups")));
+        self.checked = query::journal_bounds(&*self.view(), &org()).unwrap().last;
+    }
+
+    /// Starts a new observation, as a new leader does.
+    pub(super) fn observe(&mut self) {
+        self.observation = None;
+        if self.is_held() || self.mesh_id().is_none() {
+            return;
+        }
+        let metrics = Metrics::register(&Registry::new()).unwrap();
+        let mut observation = Observation::new(org(), app(), self.journal.clone(), metrics);
+        for (key, summary) in &self.summaries {
+            observation.devices.restore(*key, summary.clone());
+        }
+        self.relearned = Some(observation.watch_revocations());
+        observation.read_policies().unwrap();
+        (self.observation, self.running_since) = (Some(observation), unix_ms());
+    }
+
+    pub(super) fn advance(&self, ms: u64) {
+        self.clock.advance(ms);
+        self.journal.skew_ms.fetch_add(ms, Ordering::Relaxed);
+    }
+
+    /// Returns the virtual counterpart of [`Instant::now`].
+    pub(super) fn now(&self) -> Instant {
+        Instant::now() + Duration::from_millis(self.journal.skew_ms.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn next_number(&mut self) -> u64 {
+        self.counter += 1;
+        self.counter
+    }
+
+    /// Applies a command as the leader, which must succeed.
+    pub(super) fn lead(&self, command: impl Into<Command>) -> Outcome {
+        let outcome = self.journal.cluster.lead(command.into());
+        assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        outcome
+    }
+
+    pub(super) fn view(&self) -> Box<dyn Reader + Send> {
+        self.journal.cluster.view()
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        query::origin(&*self.view()).unwrap().is_some_and(|origin| origin.is_held == Some(true))
+    }
+
+    pub(super) fn mesh_id(&self) -> Option<String> {
+        query::formation(&*self.view(), &org(), &app()).unwrap().map(|formation| formation.mesh_id)
+    }
+
+    /// Returns the write that a read of the document returns.
+    pub(super) fn shown(&self, doc: Doc) -> Option<u64> {
+        self.mesh_id()?;
+        let stored = self.journal.stored_document(&org(), &app(), &key(doc.key())).unwrap()?;
+        stored_json(&stored)["v"].as_u64()
+    }
+
+    /// Returns the commands that have succeeded since the last call.
+    pub(super) fn take_applied(&mut self) -> Vec<Command> {
+        [std::mem::take(&mut self.applied), self.journal.cluster.take_applied()].concat()
+    }
+
+    pub(super) fn row_kinds(&self) -> BTreeSet<&'static str> {
+        let mut kinds = BTreeSet::new();
+        each_row::<ReadError>(&*self.view(), &mut |space, key, _| {
+            kinds.insert(row_kind(space, key));
+            Ok(())
+        })
+        .unwrap();
+        kinds
+    }
+}
+
+/// The observation's view of the site's cluster.
+#[derive(Clone)]
+pub(super) struct SiteJournal {
+    pub cluster: Arc<Memory>,
+    /// How far the virtual time has advanced.
+    skew_ms: Arc<AtomicU64>,
+}
+
+impl Journal for SiteJournal {
+    fn fence(&self) -> Fence {
+        self.cluster.fence()
+    }
+
+    fn actor(&self) -> Actor {
+        call().actor()
+    }
+
+    fn version(&self) -> u16 {
+        VERSION
+    }
+
+    /// A review adds how far its `now` is ahead of the real one.
+    fn retention_time(&self) -> u64 {
+        unix_ms() - self.skew_ms.load(Ordering::Relaxed)
+    }
+
+    fn join_group_commit(&self) -> tokio::time::Instant {
+        tokio::time::Instant::now()
+    }
+
+    async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
+        Ok(self.cluster.lead(command))
+    }
+
+    fn view(&self) -> Box<dyn Reader + '_> {
+        self.cluster.view()
+    }
+
+    fn device_name(&self, org: &OrgId, app: &AppId, key: &PublicKey) -> Result<String, ReadError> {
+        query::device_name(&*self.view(), org, app, key)
+    }
+
+    fn stored_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError> {
+        query::peers(&*self.view(), org, app)
+    }
+
+    fn admission_status(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        own: &PublicKey,
+        key: &PublicKey,
+        is_connected: bool,
+    ) -> Result<AdmissionStatus, ReadError> {
+        admission_status::check(
+            &*self.view(),
+            (org, app),
+            own,
+            (key, is_connected),
+            VERSION,
+            unix_ms(),
+        )
+    }
+
+    fn revocations(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        _: Option<u64>,
+    ) -> Result<Option<(u64, Vec<Revocation>)>, ReadError> {
+        Ok(Some((0, query::revocations(&*self.view(), org, app, None, usize::MAX)?)))
+    }
+
+    fn settings_counter(&self) -> u64 {
+        0
+    }
+
+    fn needs_images(&self, _: &OrgId, _: Option<u64>) -> Result<Option<(u64, bool)>, ReadError> {
+        Ok(Some((0, true)))
+    }
+
+    async fn genesis(&self, _: &OrgId, _: &AppId) -> Result<Genesis, String> {
+        Err("the site opens no endpoint".to_owned())
+    }
+}
