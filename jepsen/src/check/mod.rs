@@ -8,7 +8,8 @@
 //! | `tokens` | a token admits as many devices as it allows, and no use is lost |
 //! | `delivery` | every mesh node change reaches every sink, in order per document, and no other does; duplicates are byte-identical |
 //! | `content` | a latest-only document matches its device or is marked diverged; replaying each sink gives the same |
-//! | `relays` | with couriers, relay chains, late tombstones and expiry, a document never goes back or diverges |
+//! | `relays` | with couriers, relay chains, late tombstones and expiry, a document never goes back, diverges or expires early |
+//! | `lifecycle` | what was erased, revoked or rotated stays so, also in a restored backup |
 //! | `completeness` | a formation is `complete` only with every document of the bursts that have begun to arrive |
 //! | `destinations` | Kafka, Redis and Postgres have every event or a repair's snapshot; `before` is the previous `after`; the last value per key equals the API |
 //! | `cursors` | a cursor moves backward only in a recorded repair, and never advances past what its sink has acknowledged |
@@ -32,6 +33,7 @@ mod cursors;
 mod delivery;
 pub(crate) mod destinations;
 mod leaders;
+mod lifecycle;
 mod linear;
 mod liveness;
 mod observed;
@@ -163,6 +165,7 @@ pub fn all(events: &[Event], demands: &Requirements) -> Vec<Finding> {
     ];
     findings.extend(completeness::check(events));
     findings.extend(relays::check(events));
+    findings.extend(lifecycle::check(events));
     findings
 }
 

@@ -1,7 +1,7 @@
 //! Checks the documents of one writer that also travel through relays and couriers, and that have a version field.
 //!
 //! The sink gets only versions that were written, never an older one after a newer one, and no mark of a divergence.
-//! After an expiry, only a newer version brings the document back.
+//! A document expires only after its lifetime. After a deletion, only a later version brings it back.
 
 use super::Finding;
 use crate::history::{Event, Extension, Payload, RelayedSeen};
@@ -9,19 +9,23 @@ use crate::history::{Event, Extension, Payload, RelayedSeen};
 /// Returns `None` for a run without this workload.
 pub(super) fn check(events: &[Event]) -> Option<Finding> {
     let mut finding = None;
+    // With a wrong clock, the gateway can tell neither a document's age nor whether a tombstone is late.
+    let trusts_clocks = !events
+        .iter()
+        .any(|event| matches!(&event.what, Payload::Fault(fault) if fault.class == "clock"));
     for event in events {
         let Payload::Extension(Extension::Relayed(seen)) = &event.what else { continue };
         let finding = finding.get_or_insert_with(|| Finding::new("relays", "events"));
         finding.checked += seen.shown.len() as u64;
-        if let Some(problem) = problem(seen) {
+        if let Some(problem) = problem(seen, trusts_clocks) {
             finding.violation(format!("{}: {problem}", seen.document), &[event.index]);
         }
     }
     finding.map(Finding::unknown_if_empty)
 }
 
-fn problem(seen: &RelayedSeen) -> Option<String> {
-    let (mut newest, mut expired) = (0, None);
+fn problem(seen: &RelayedSeen, trusts_clocks: bool) -> Option<String> {
+    let (mut newest, mut updated_at, mut expired, mut deleted_at) = (0, 0, None, None);
     for shown in &seen.shown {
         match shown.version {
             _ if shown.is_diverged => {
@@ -30,7 +34,23 @@ fn problem(seen: &RelayedSeen) -> Option<String> {
             None if shown.is_expiry && !seen.expires => {
                 return Some("expired without a policy".to_owned());
             }
-            None => expired = expired.max(shown.is_expiry.then_some(newest)),
+            None if shown.is_expiry
+                && trusts_clocks
+                && shown.at < updated_at + seen.lifetime_ms =>
+            {
+                return Some(format!(
+                    "expired {} ms after version {newest}",
+                    shown.at.saturating_sub(updated_at)
+                ));
+            }
+            None if shown.is_expiry => expired = Some(newest),
+            None if !trusts_clocks => {}
+            None => match seen.deleted.iter().find(|at| **at >= newest) {
+                None if !seen.deleted.is_empty() => {
+                    return Some(format!("version {newest} was deleted by an older tombstone"));
+                }
+                at => deleted_at = Some(at.map_or(newest, |at| *at)),
+            },
             Some(version) if !seen.written.contains(&version) => {
                 return Some(format!("nobody wrote version {version}"));
             }
@@ -40,7 +60,10 @@ fn problem(seen: &RelayedSeen) -> Option<String> {
             Some(version) if Some(version) == expired => {
                 return Some(format!("version {version} returned after it expired"));
             }
-            Some(version) => newest = version,
+            Some(version) if Some(version) <= deleted_at => {
+                return Some(format!("version {version} returned after it was deleted"));
+            }
+            Some(version) => (newest, updated_at) = (version, shown.at),
         }
     }
     (!seen.is_final()).then(|| "the sink lacks its final state".to_owned())

@@ -11,6 +11,7 @@
 
 mod destinations;
 mod edn;
+mod lifecycle;
 mod observed;
 mod pairs;
 mod versions;
@@ -23,6 +24,7 @@ use serde::{Deserialize, Serialize};
 
 pub use destinations::{DocumentSeen, Images, RepairSeen, TableSeen};
 pub use edn::edn;
+pub use lifecycle::{OperationDone, SubjectSeen};
 pub use observed::{
     AuditEntry, AuditPage, CanaryScan, CompletenessSeen, ContentSeen, CursorSeen, Delivery,
     Enrollment, EntitySeen, FaultSeen, MemberSeen, ProcessSeen, Written,
@@ -130,6 +132,10 @@ pub enum Extension {
     Versions(VersionsWritten),
     /// A document that has traveled through relays.
     Relayed(RelayedSeen),
+    /// An operator has responded to an incident.
+    Done(OperationDone),
+    /// What has become of the subject of such a response.
+    Subject(SubjectSeen),
     /// How available the cluster was during a lasting fault.
     #[non_exhaustive]
     Availability {

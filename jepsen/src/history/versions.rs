@@ -26,6 +26,12 @@ pub struct RelayedSeen {
     pub expires: bool,
     /// The values of its version field, oldest first.
     pub written: Vec<u64>,
+    /// The times at which the writer deleted it, on the same scale.
+    #[serde(default)]
+    pub deleted: Vec<u64>,
+    /// How long it lives without an update, in ms; 0 if that wasn't recorded.
+    #[serde(default)]
+    pub lifetime_ms: u64,
     /// The sink's events, in order.
     pub shown: Vec<VersionShown>,
 }
@@ -37,6 +43,8 @@ pub struct RelayedSeen {
 pub struct VersionShown {
     /// The value of the version field; `None` for a deletion.
     pub version: Option<u64>,
+    /// The event's Unix time in ms, by the cluster's clock.
+    pub at: u64,
     /// Whether the deletion is an expiry.
     pub is_expiry: bool,
     /// Whether the event is marked as diverged.

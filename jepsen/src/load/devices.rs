@@ -81,7 +81,7 @@ fn enroll(
     };
     recorder.record(name, Kind::Invoke, Payload::Enroll(invocation.clone()));
     let path = format!("/orgs/{ORG}/formations/{FORMATION}/enroll");
-    let body = request(name, seed, token);
+    let body = request((ORG, FORMATION), name, seed, Some(token));
     let outcome = send_once(
         &mut client,
         &Request { method: "POST", path: &path, headers: &[], body: Some(&body) },
@@ -93,14 +93,19 @@ fn enroll(
 
 /// Returns a device's enrollment request: its key, and its signature over the formation and the
 /// timestamp.
-fn request(name: &str, seed: [u64; 4], token: &str) -> Value {
+pub(super) fn request(
+    (org, app): (&str, &str),
+    name: &str,
+    seed: [u64; 4],
+    token: Option<&str>,
+) -> Value {
     let mut secret = [0; 32];
     for (to, from) in secret.chunks_exact_mut(8).zip(seed) {
         to.copy_from_slice(&from.to_le_bytes());
     }
     let key = SigningKey::from_bytes(&secret);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-    let text = format!("peat-gateway enroll {ORG}/{FORMATION} {now} {name}");
+    let text = format!("peat-gateway enroll {org}/{app} {now} {name}");
     json!({
         "public_key": hex::encode(key.verifying_key().to_bytes()),
         "node_id": name,

@@ -3,6 +3,7 @@
 pub(crate) mod bursts;
 pub mod devices;
 mod field_device;
+pub(crate) mod lifecycle;
 pub mod registers;
 pub(crate) mod relays;
 mod repairs;

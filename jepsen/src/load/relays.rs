@@ -40,6 +40,8 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) struct Relays {
     /// The versions of each document, which are the Unix times in ms at which they were written.
     written: Arc<Mutex<BTreeMap<&'static str, Vec<u64>>>>,
+    /// The times at which the writer deleted the document that it deletes.
+    deleted: Arc<Mutex<Vec<u64>>>,
     /// The writer's last versions have been written, and no more follow.
     is_finished: Arc<AtomicBool>,
     files: PathBuf,
@@ -82,10 +84,12 @@ impl Relays {
         let mut writer = site.start(writer, &["--offline-every", "7", "--offline-for", "3"])?;
         let this = Self {
             written: Arc::default(),
+            deleted: Arc::default(),
             is_finished: Arc::default(),
             files: cluster.sinks.join(ORG),
         };
         let (written, is_finished) = (Arc::clone(&this.written), Arc::clone(&this.is_finished));
+        let deleted = Arc::clone(&this.deleted);
         let (is_writing, mut courier, mut step) =
             (Arc::clone(&writers.running), None::<Device>, 0_u64);
         watchers.add("relays", move || {
@@ -109,6 +113,7 @@ impl Relays {
                         as u64;
                 let line = match key {
                     "platforms:deleted" if step % PERIODS.0 == 0 && !is_last => {
+                        deleted.lock().unwrap_or_else(PoisonError::into_inner).push(at);
                         json!({"key": key, "delete": "tombstone"})
                     }
                     "beacons:expiring" if step % PERIODS.1 != 1 && !is_last => continue,
@@ -156,6 +161,7 @@ impl Relays {
             let shown = events.values().filter(|event| event["document_id"] == *key).map(|event| {
                 VersionShown {
                     version: event["after"]["at"].as_u64(),
+                    at: event["timestamp_ms"].as_u64().unwrap_or_default(),
                     is_expiry: event["reason"] == "expired",
                     is_diverged: event["diverged"] == true,
                 }
@@ -164,6 +170,12 @@ impl Relays {
                 document: (*key).to_owned(),
                 expires: *key == DOCUMENTS[2],
                 written: written.clone(),
+                deleted: if *key == DOCUMENTS[1] {
+                    self.deleted.lock().unwrap_or_else(PoisonError::into_inner).clone()
+                } else {
+                    Vec::new()
+                },
+                lifetime_ms: EXPIRY_MS,
                 shown: shown.collect(),
             }
         };

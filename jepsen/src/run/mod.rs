@@ -25,6 +25,7 @@ use crate::harness::recorder::Recorder;
 use crate::harness::{command, disk, isolation};
 use crate::history::{self, Event, Payload, phase};
 use crate::load::bursts::Bursts;
+use crate::load::lifecycle::Lifecycle;
 use crate::load::relays::Relays;
 use crate::load::{WorkerGroup, devices, registers, tenants, watch};
 use crate::nemesis::{self, World};
@@ -85,6 +86,9 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
         .is_none()
         .then(|| Relays::start((&clients, &mut watchers), &parts.cluster, program));
     let relays = relays.transpose()?;
+    let lifecycle = (!parts.backups.is_empty())
+        .then(|| Lifecycle::start(&mut clients, &parts.cluster, program, recorder));
+    let lifecycle = lifecycle.transpose()?;
 
     enter(phase::WARM_UP);
     std::thread::sleep(Duration::from_secs(settings.warm_up_s));
@@ -102,6 +106,9 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     enter(phase::HEALED);
     let well = recovery::wait(&parts, clients, &world, settings).and_then(|()| bursts.finish());
     let well = well.and_then(|()| relays.map_or(Ok(()), |relays| relays.finish(recorder)));
+    let well = well.and_then(|()| {
+        lifecycle.map_or(Ok(()), |lifecycle| lifecycle.finish(&parts.backups, program))
+    });
     match well {
         Ok(()) => enter(phase::DRAINED),
         Err(error) => enter(&format!("{}: {error:#}", phase::STUCK)),

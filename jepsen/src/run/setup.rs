@@ -12,15 +12,15 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use crate::harness::cluster::{ADMIN_TOKEN, CLUSTER_TOKEN, Cluster, KEK, Plan};
-use crate::harness::destinations::Destination;
+use crate::harness::destinations::{Bucket, Destination, Product};
 use crate::harness::mesh::{self, MeshNodes, MeshWorkload};
-use crate::harness::names;
 use crate::harness::nats::Nats;
 use crate::harness::network::Network;
 use crate::harness::recorder::Recorder;
 use crate::harness::secrets::{CONTROL, Search};
 use crate::harness::switch::SharedSearch;
 use crate::harness::webhook::Receiver;
+use crate::harness::{isolation, names};
 use crate::lasting::LastingFault;
 use crate::random::Random;
 use crate::settings::Settings;
@@ -45,6 +45,9 @@ pub(super) struct Testbed {
     /// The DNS server of a run with a lasting fault.
     _dns: Option<UdpSocket>,
     pub(super) destinations: Arc<Vec<Destination>>,
+    /// The variables that say where the nodes save backups; empty if they save none.
+    pub(super) backups: Vec<(&'static str, String)>,
+    _bucket: Option<Bucket>,
     pub(super) field: MeshNodes,
     pub(super) search: Arc<Search>,
     /// Sinks by name, with their IDs.
@@ -69,6 +72,19 @@ impl Testbed {
         let network = Network::create(settings.nodes, Arc::clone(&wanted), random.number())?;
         // From here on, this thread and its children run in the clients' network namespace.
         network.move_thread_to(network.clients())?;
+        // The previous release keeps no recovery log, and an injected bug is easier to find in a quieter cluster.
+        let saves_backups = settings.previous.is_none() && settings.mutant.is_none();
+        // Like Kafka, the object store takes too long to start for a short run.
+        let bucket = (saves_backups && settings.destinations.contains(&Product::Kafka))
+            .then(|| Bucket::start(&network, directory));
+        let bucket = bucket.transpose().context("start the object store")?;
+        let backups = match &bucket {
+            Some(bucket) => bucket.variables(),
+            None => Vec::from_iter(
+                saves_backups
+                    .then(|| ("PEAT_BACKUP_DIR", format!("{}/backups", isolation::MOUNT_ROOT))),
+            ),
+        };
         let mutant = settings.mutant.iter();
         let mutant = mutant.map(|name| ("PG_JEPSEN_MUTANT".to_owned(), name.clone()));
         let plan = Plan {
@@ -79,7 +95,9 @@ impl Testbed {
             clocks: settings.schedule.all().iter().any(|planned| planned.class.name() == "clock"),
             // This injected bug needs no special build: it is a gateway setting.
             seals: settings.mutant.as_deref() != Some("SecretsNotSealed"),
-            environment: mutant.collect::<BTreeMap<_, _>>(),
+            environment: mutant
+                .chain(backups.iter().map(|(name, value)| ((*name).to_owned(), value.clone())))
+                .collect::<BTreeMap<_, _>>(),
         };
         let cluster = Arc::new(Cluster::prepare(&plan, network.clone(), recorder.clone())?);
         let receiver = Receiver::start(&network, &recorder)?;
@@ -180,6 +198,8 @@ impl Testbed {
             nats,
             _dns: dns,
             destinations,
+            backups,
+            _bucket: bucket,
             field,
             search,
             sinks,

@@ -1,5 +1,6 @@
 //! Real Kafka, Redis and Postgres servers, which can be rolled back and read back with their own clients.
 
+mod bucket;
 mod kafka;
 mod postgres;
 mod process;
@@ -19,6 +20,7 @@ use super::network::Network;
 use super::recorder::Recorder;
 use super::retry::until;
 use crate::history::{Delivery, Payload};
+pub(crate) use bucket::Bucket;
 use process::Process;
 
 /// Timeout for a server to serve requests. Kafka is the slowest.
