@@ -12,7 +12,8 @@ pub use crate::keys::kinds::row_kind;
 pub use crate::query::device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use crate::query::formation_settings::formation_settings;
 pub use crate::query::maintenance::{
-    clock_jump, deleting_organizations, is_being_deleted, limits_versions, uptime,
+    clock_jump, deleting_organizations, is_being_deleted, limits_versions, proxied_sinks_from,
+    uptime,
 };
 pub use crate::query::recovery::{
     erased_document, lacks_record, recovery_destinations, recovery_records,
@@ -74,3 +75,7 @@ pub fn released_bytes(overlay: &crate::apply::Overlay<'_>) -> u64 {
 pub const fn raised_at_least(number: u64) -> u64 {
     crate::apply::restore::raised_at_least(number)
 }
+
+/// The cluster version since which a new sink uses the node's proxy, a change of its format needs a backfill or a
+/// dismissal, and it can have the options for routes, partitions, server-side encryption and OAuth extensions.
+pub const SINK_ROUTES_FROM: u16 = 10;

@@ -165,7 +165,14 @@ impl Schedule {
             if self.shutdown.is_cancelled() {
                 return;
             }
-            self.control.finished(requests, saved.as_ref().err());
+            // Saving again wouldn't help, and would fill a destination that can't be pruned.
+            let unpruned = saved.as_ref().ok().and_then(|saved| saved.removed.as_ref().err());
+            let unpruned = unpruned.map(|cause| {
+                self.metrics.failures.inc();
+                error!(cause, "could not delete an old snapshot");
+                format!("the snapshot was saved, but an old one couldn't be deleted: {cause}")
+            });
+            self.control.finished(requests, saved.as_ref().err().or(unpruned.as_ref()));
             let pause = match saved {
                 Ok(saved) => {
                     last_saved = Some(Instant::now());
@@ -269,7 +276,7 @@ impl Schedule {
         info!(
             path = %saved.path.display(),
             bytes = saved.bytes,
-            removed = saved.removed,
+            removed = saved.removed.as_ref().ok(),
             took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
             "saved a snapshot"
         );

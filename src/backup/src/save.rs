@@ -46,8 +46,8 @@ pub(super) struct Job {
 pub(super) struct Saved {
     pub(super) path: PathBuf,
     pub(super) bytes: u64,
-    /// Old snapshots that were removed.
-    pub(super) removed: usize,
+    /// The number of old snapshots that were removed, or why one couldn't be.
+    pub(super) removed: Result<usize, String>,
 }
 
 impl Job {
@@ -76,7 +76,7 @@ impl Job {
         }
         let bytes = fs::metadata(&path).map_err(failed)?.len();
         // Old snapshots are removed only after the new one is complete.
-        let removed = own.remove_oldest(keep)?;
+        let removed = own.remove_oldest(keep);
         Ok(Saved { path, bytes, removed })
     }
 

@@ -86,7 +86,7 @@ async fn saved_snapshot_is_complete_and_only_the_nodes_own_oldest_are_deleted() 
     let job = job(&handle, folder.path(), 1);
     let index = job.index;
     let saved = job.save().unwrap();
-    assert_eq!(saved.removed, 2);
+    assert_eq!(saved.removed, Ok(2));
     let inspection = backup::inspect(&saved.path, &mut |_| {}).unwrap();
     assert_eq!(inspection.applied_index, index);
     assert_eq!(inspection.bytes, saved.bytes);

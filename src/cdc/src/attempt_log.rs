@@ -37,8 +37,8 @@ struct PendingReport {
     halt: Option<HaltCause>,
     /// The result of the latest check, once there has been one.
     warnings: Option<Vec<String>>,
-    /// The warning about documents that the destination lacks.
-    missing: Option<String>,
+    /// The warnings that follow from the sink's settings.
+    own_warnings: Vec<String>,
 }
 
 impl AttemptLog {
@@ -104,10 +104,10 @@ impl AttemptLog {
         }
     }
 
-    /// Records the warning about documents that the destination lacks.
-    pub(crate) fn set_missing(&self, warning: Option<String>) {
-        if self.pending().missing != warning {
-            self.update_pending(|pending| pending.missing = warning);
+    /// Records the warnings that follow from the sink's settings.
+    pub(crate) fn set_own_warnings(&self, warnings: Vec<String>) {
+        if self.pending().own_warnings != warnings {
+            self.update_pending(|pending| pending.own_warnings = warnings);
         }
     }
 
@@ -167,7 +167,7 @@ impl AttemptLog {
     /// Reports the warnings if they differ from the stored ones.
     async fn report_warnings<J: Journal>(&self, journal: &J) -> Result<(), WorkError> {
         let Some(mut warnings) = self.pending().warnings.clone() else { return Ok(()) };
-        warnings.splice(..0, self.pending().missing.clone());
+        warnings.splice(..0, self.pending().own_warnings.clone());
         let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
         let history =
             journal.history(org, sink).map_err(|error| WorkError::Retryable(error.to_string()))?;

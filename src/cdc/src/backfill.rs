@@ -114,8 +114,7 @@ fn read<J: Journal>(journal: &J, source: &Source) -> Result<Option<Chunk>, ReadE
     let (view, mut deliveries) = (view.as_ref(), Vec::new());
     let (mut position, mut examined, mut bytes) = (None, 0, 0);
     coverage::scan(view, sink, backfill, &mut |app, key, head| {
-        let gap = coverage::gap(view, (sink, &record), (app, &key), head)?;
-        if (backfill.resends || gap.is_some_and(|gap| gap.needs_backfill(head)))
+        if coverage::is_sent(view, (sink, &record), backfill, (app, &key), head)?
             && let Some(snapshot) = content::document(view, &sink.org_id, app, &key)?
         {
             let delivery = Delivery { is_letter: true, ..feed::with_copy(source, snapshot) };

@@ -1,8 +1,5 @@
 //! Answers what a sink's destination lacks, from the sink's record of skips. (ADR 0064)
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::{
     Backfill, Coverage, Cursor, Document, Opening, Payload, Sink, SkipReason,
@@ -10,20 +7,10 @@ use peat_gateway_state::record::{
 use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
 use sha2::{Digest, Sha256};
-use tokio::time::Instant;
 
-use super::attempt_log::AttemptLog;
 use super::content;
-use super::journal::{Journal, read_blocking};
+use super::sinks::Settings;
 use super::sinks::credentials::{SecretText, SinkCredentials};
-use super::sinks::{Settings, SinkType};
-
-/// The number of missing documents at which counting stops.
-const COUNTED_MAX: usize = 1000;
-/// Minimum interval between counts of the missing documents.
-const COUNT_INTERVAL: Duration = Duration::from_secs(1);
-/// After counting, the sink waits this many times as long before it counts again.
-const RECOUNT_DELAY_FACTOR: u32 = 200;
 
 /// Why a destination lacks something of a document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,7 +88,6 @@ pub fn describe(reason: SkipReason) -> &'static str {
 pub(crate) fn opening(settings: &Settings, cursor: &Cursor) -> Opening {
     let mut opening = Opening::default();
     opening.destination = fingerprint(settings.place().as_bytes());
-    opening.is_move_harmless = matches!(settings.sink_type, SinkType::Webhook(_));
     opening.through = cursor.highest();
     opening
 }
@@ -166,50 +152,14 @@ pub(crate) fn scan(
     Ok(())
 }
 
-/// Keeps a sink's warning about missing documents up to date, until the future is dropped.
-pub(crate) async fn warn<J: Journal>(journal: &Arc<J>, sink: &Sink, log: &AttemptLog) -> ! {
-    loop {
-        let (started, owned) = (Instant::now(), sink.clone());
-        match read_blocking(journal, move |journal| warning(journal, &owned)).await {
-            // Only a change of the sink, which restarts this task, can add to what it lacks.
-            Ok(None) => break,
-            Ok(warning) => log.set_missing(warning),
-            Err(error) => tracing::warn!(%error, "failed to count a sink's missing documents"),
-        }
-        tokio::time::sleep(COUNT_INTERVAL.max(started.elapsed() * RECOUNT_DELAY_FACTOR)).await;
-    }
-    log.set_missing(None);
-    std::future::pending().await
-}
-
-fn warning<J: Journal>(journal: &J, sink: &Sink) -> Result<Option<String>, ReadError> {
-    if journal.coverage(sink)?.is_none() {
-        return Ok(None);
-    }
-    let view = journal.view();
-    let mut coverage = current(view.as_ref(), sink)?;
-    coverage.skips.retain(|skip| !skip.is_accepted);
-    if coverage.skips.is_empty() {
-        return Ok(None);
-    }
-    let (mut count, mut reason) = (0, None);
-    scan(view.as_ref(), sink, &Backfill::default(), &mut |app, key, head| {
-        let found = gap(view.as_ref(), (sink, &coverage), (app, &key), head)?;
-        if let Some(gap) = found.filter(|gap| !head.deleted && gap.reason != SkipReason::Discarded)
-        {
-            (count, reason) = (count + 1, Some(gap.reason));
-        }
-        Ok(count < COUNTED_MAX)
-    })?;
-    Ok(reason.map(|reason| {
-        let count = if count < COUNTED_MAX { count.to_string() } else { format!("{count} or more") };
-        let cause = match reason {
-            SkipReason::Filtered => "the filter was widened",
-            _ => "the destination was changed",
-        };
-        format!(
-            "documents that the destination lacks since {cause}: {count}; run `sink backfill` to send them, or \
-             `sink backfill --dismiss` to leave them out"
-        )
-    }))
+/// Whether a backfill sends a document that [`scan`] has visited.
+pub(crate) fn is_sent(
+    view: &dyn Reader,
+    record: (&Sink, &Coverage),
+    backfill: &Backfill,
+    document: (&AppId, &DocumentKey),
+    head: &Document,
+) -> Result<bool, ReadError> {
+    Ok(backfill.resends
+        || gap(view, record, document, head)?.is_some_and(|gap| gap.needs_backfill(head)))
 }

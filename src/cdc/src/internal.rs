@@ -5,8 +5,12 @@ use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{Cursor, Opening};
 use peat_gateway_state::{ReadError, Reader};
 
+pub use crate::outbox::{Message, Outbox};
+pub use crate::retry::retry_delay;
 use crate::sinks::Settings;
 pub use crate::sinks::reachability::reaches_destination;
+pub use crate::sinks::settings::keep_route;
+pub use crate::warnings::gap_warnings;
 
 /// Describes the destination that delivery resumes with.
 pub fn opening(settings: &Settings, cursor: &Cursor) -> Opening {

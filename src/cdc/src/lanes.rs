@@ -6,6 +6,8 @@
 //! The response to a batch doesn't identify which event was rejected. A lane therefore halves its batch size
 //! until that event is alone, and grows it again after successes. The event's document then moves to a
 //! lane of its own, so that the other documents can show whether the destination accepts anything at all.
+//!
+//! If the destination writes objects, each collection has a lane, whose new events wait until they are released.
 
 use std::collections::hash_map::DefaultHasher;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -43,6 +45,10 @@ pub(crate) struct Lanes {
     spare: Vec<usize>,
     /// Lanes that can start an attempt, in FIFO order.
     ready: VecDeque<usize>,
+    /// Lanes whose events all wait for [`Lanes::release`].
+    accumulating: Vec<usize>,
+    /// The lanes of the first collections, if the destination writes objects. Further ones share these by hash.
+    collections: HashMap<String, usize>,
     limits: DeliveryLimits,
     /// The number of events queued or in flight.
     events: usize,
@@ -56,6 +62,10 @@ struct Lane {
     /// Whether the lane is ready, in flight or parked, and so must not be added to the ready queue again.
     is_scheduled: bool,
     size: BatchSize,
+    /// Whether the queue has events that must not wait for [`Lanes::release`].
+    is_due: bool,
+    /// The size of the failed batch that the next attempt repeats, and its number of ambiguous failures.
+    repeat: Option<(usize, u32)>,
 }
 
 impl Lanes {
@@ -68,6 +78,8 @@ impl Lanes {
             isolated: HashMap::new(),
             spare: Vec::new(),
             ready: VecDeque::new(),
+            accumulating: Vec::new(),
+            collections: HashMap::new(),
             limits,
             events: 0,
             bytes: 0,
@@ -85,21 +97,42 @@ impl Lanes {
             || (self.events < WINDOW_EVENTS_MAX && self.bytes + bytes <= WINDOW_BYTES_MAX)
     }
 
+    /// Like [`Lanes::has_room`], up to the size that the destination wants for its objects.
+    pub(crate) fn has_room_in_object(&self, bytes: usize) -> bool {
+        self.limits.writes_objects && self.bytes + bytes <= self.limits.batch_bytes
+    }
+
     /// Queues an event at the end of its document's lane.
     pub(crate) fn push(&mut self, delivery: Delivery) {
         self.events += 1;
         self.bytes += delivery.body.len();
-        self.enqueue(delivery);
+        let is_new = !delivery.is_letter && delivery.unjournalled.is_none();
+        self.enqueue(delivery, !is_new);
     }
 
-    fn enqueue(&mut self, delivery: Delivery) {
+    fn enqueue(&mut self, delivery: Delivery, is_due: bool) {
         let index = self.index(&delivery);
         let lane = &mut self.lanes[index];
         lane.queue.push_back(delivery);
+        let has_become_due = is_due && !std::mem::replace(&mut lane.is_due, true);
         if !lane.is_scheduled {
-            lane.is_scheduled = true;
-            self.ready.push_back(index);
+            self.schedule(index);
+        } else if has_become_due
+            && let Some(at) = self.accumulating.iter().position(|one| *one == index)
+        {
+            self.ready.push_back(self.accumulating.remove(at));
         }
+    }
+
+    /// Whether any lane waits for [`Lanes::release`].
+    pub(crate) fn is_accumulating(&self) -> bool {
+        !self.accumulating.is_empty()
+    }
+
+    /// Lets all queued events be sent.
+    pub(crate) fn release(&mut self) {
+        self.lanes.iter_mut().for_each(|lane| lane.is_due = !lane.queue.is_empty());
+        self.ready.extend(self.accumulating.drain(..));
     }
 
     /// Whether any lane is ready to start an attempt.
@@ -110,20 +143,20 @@ impl Lanes {
     /// Takes the next ready lane and a batch of at least one event from the front of its queue.
     pub(crate) fn next_attempt(&mut self) -> Option<(usize, Vec<Delivery>)> {
         let index = self.ready.pop_front()?;
-        let limit = match self.is_isolated(index) {
-            true => 1,
-            false => self.lanes[index].size.limit().min(self.limits.batch_events),
+        let (is_isolated, lane) = (self.is_isolated(index), &mut self.lanes[index]);
+        let limit = match lane.repeat {
+            _ if is_isolated => 1,
+            Some((events, _)) => events,
+            None => lane.size.limit().min(self.limits.batch_events),
         };
-        let queue = &mut self.lanes[index].queue;
+        let is_large =
+            |one: &Delivery| !self.limits.writes_objects && one.body.len() > UNBATCHED_BYTES_MIN;
+        let queue = &mut lane.queue;
         let mut batch: Vec<Delivery> = Vec::new();
         let mut bytes = 0;
         while let Some(next) = queue.front() {
             let is_full = batch.len() >= limit
-                || batch
-                    .first()
-                    .into_iter()
-                    .chain([next])
-                    .any(|one| one.body.len() > UNBATCHED_BYTES_MIN)
+                || batch.first().into_iter().chain([next]).any(is_large)
                 || bytes + next.body.len() > self.limits.batch_bytes;
             if is_full && !batch.is_empty() {
                 break;
@@ -131,13 +164,15 @@ impl Lanes {
             bytes += next.body.len();
             batch.extend(queue.pop_front());
         }
+        // What a repeated batch leaves behind may have arrived after it.
+        lane.is_due = !queue.is_empty() && (lane.is_due || lane.repeat.is_none());
         Some((index, batch))
     }
 
     /// Removes and returns a lane's queued events of the same document as `first`.
     pub(crate) fn remove_document(&mut self, index: usize, first: &Delivery) -> Vec<Delivery> {
         let removed = self.take_document(index, first);
-        self.release(&removed);
+        self.forget(&removed);
         removed
     }
 
@@ -149,7 +184,7 @@ impl Lanes {
         taken
     }
 
-    fn release(&mut self, removed: &[Delivery]) {
+    fn forget(&mut self, removed: &[Delivery]) {
         self.events -= removed.len();
         self.bytes -= removed.iter().map(|delivery| delivery.body.len()).sum::<usize>();
     }
@@ -161,6 +196,7 @@ impl Lanes {
             return index;
         }
         let own = self.move_document(index, failed);
+        self.lanes[index].repeat = None;
         self.schedule(index);
         own
     }
@@ -192,7 +228,7 @@ impl Lanes {
             self.lanes.push(Lane::default());
             self.lanes.len() - 1
         });
-        self.lanes[own] = Lane { queue, is_scheduled: true, size: BatchSize::default() };
+        self.lanes[own] = Lane { queue, is_scheduled: true, ..Lane::default() };
         self.isolated.insert(document(of), own);
         own
     }
@@ -207,6 +243,13 @@ impl Lanes {
         self.lanes.iter().flat_map(|lane| &lane.queue).map(document)
     }
 
+    /// Returns the first queued event of one of a lane's documents.
+    pub(crate) fn first_of_random_document(&self, index: usize) -> Option<&Delivery> {
+        let queue = &self.lanes[index].queue;
+        let chosen = fastrand::choice(queue)?;
+        queue.iter().find(|one| one.document == chosen.document && one.app == chosen.app)
+    }
+
     /// Returns the number of a lane's events that aren't in flight.
     pub(crate) fn queued(&self, index: usize) -> usize {
         self.lanes[index].queue.len()
@@ -214,12 +257,13 @@ impl Lanes {
 
     /// Whether the queued events would fill a batch.
     pub(crate) fn has_full_batch(&self) -> bool {
-        self.events >= self.limits.batch_events || self.bytes >= self.limits.batch_bytes
+        self.bytes >= self.limits.batch_bytes
     }
 
     /// Releases a batch that was delivered, so that the lane continues. An isolated document returns to its shared lane.
     pub(crate) fn complete(&mut self, index: usize, batch: &[Delivery]) {
-        self.release(batch);
+        self.forget(batch);
+        self.lanes[index].repeat = None;
         if let (true, Some(first)) = (self.is_isolated(index), batch.first()) {
             return self.dissolve(index, first);
         }
@@ -232,7 +276,7 @@ impl Lanes {
             self.complete(index, std::slice::from_ref(delivery));
             return false;
         }
-        self.release(std::slice::from_ref(delivery));
+        self.forget(std::slice::from_ref(delivery));
         self.schedule(index);
         true
     }
@@ -241,16 +285,19 @@ impl Lanes {
         self.isolated.remove(&document(of));
         self.spare.push(index);
         for delivery in std::mem::take(&mut self.lanes[index]).queue {
-            self.enqueue(delivery);
+            self.enqueue(delivery, true);
         }
     }
 
     /// Makes a lane that has no attempt in flight ready, if it has events.
     fn schedule(&mut self, index: usize) {
+        let may_wait = self.limits.writes_objects && !self.is_isolated(index);
         let lane = &mut self.lanes[index];
         lane.is_scheduled = !lane.queue.is_empty();
-        if lane.is_scheduled {
-            self.ready.push_back(index);
+        match lane.is_scheduled {
+            true if may_wait && !lane.is_due => self.accumulating.push(index),
+            true => self.ready.push_back(index),
+            false => lane.is_due = false,
         }
     }
 
@@ -273,6 +320,17 @@ impl Lanes {
         self.ready.push_front(index);
     }
 
+    /// Makes a lane's next attempt repeat the failed one, which had this many events.
+    pub(crate) fn repeat(&mut self, index: usize, events: usize, is_ambiguous: bool) {
+        let count = self.repeats(index).unwrap_or(0) + u32::from(is_ambiguous);
+        self.lanes[index].repeat = Some((events, count));
+    }
+
+    /// If a lane repeats a batch, returns the number of failures that the batch may have caused.
+    pub(crate) fn repeats(&self, index: usize) -> Option<u32> {
+        self.lanes[index].repeat.map(|(_, count)| count)
+    }
+
     /// Adapts a lane's batch size to the result of an attempt.
     pub(crate) fn resize(
         &mut self,
@@ -281,7 +339,9 @@ impl Lanes {
         duration: Duration,
         is_delivered: bool,
     ) {
-        let size = &mut self.lanes[index].size;
+        let Lane { size, repeat, is_due, .. } = &mut self.lanes[index];
+        // The rest of a batch that is split has already waited.
+        (*repeat, *is_due) = (None, *is_due || !is_delivered);
         match is_delivered {
             true => size.record_success(events, duration),
             false => size.record_failure(events, duration),
@@ -298,15 +358,27 @@ impl Lanes {
         self.ready.push_back(index);
     }
 
-    fn index(&self, delivery: &Delivery) -> usize {
+    fn index(&mut self, delivery: &Delivery) -> usize {
         if !self.isolated.is_empty()
             && let Some(own) = self.isolated.get(&document(delivery))
         {
             return *own;
         }
         let mut hasher = DefaultHasher::new();
-        delivery.app.as_str().hash(&mut hasher);
-        delivery.document.as_str().hash(&mut hasher);
+        if self.limits.writes_objects {
+            let (name, next) = (delivery.document.collection(), self.collections.len());
+            if let Some(own) = self.collections.get(name) {
+                return *own;
+            }
+            if next < self.limits.lanes {
+                self.collections.insert(name.to_owned(), next);
+                return next;
+            }
+            name.hash(&mut hasher);
+        } else {
+            delivery.app.as_str().hash(&mut hasher);
+            delivery.document.as_str().hash(&mut hasher);
+        }
         (hasher.finish() % self.limits.lanes.max(1) as u64) as usize
     }
 }

@@ -57,6 +57,7 @@ mod lanes;
 mod lineage;
 mod metrics;
 mod open;
+mod outbox;
 mod progress;
 pub mod redaction;
 mod render;
@@ -70,6 +71,7 @@ mod trimmer;
 pub mod unwrap;
 mod verify;
 pub mod versions;
+mod warnings;
 mod worker;
 
 #[cfg(test)]

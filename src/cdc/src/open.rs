@@ -15,6 +15,7 @@ use super::decoder::Decoder;
 use super::journal::{CredentialsError, Journal, WorkError};
 use super::render::Renderer;
 use super::sinks::credentials::{DecodeError, SinkCredentials};
+use super::sinks::settings::keep_route;
 use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, Settings};
 use super::{content, coverage};
 
@@ -77,7 +78,7 @@ async fn open<J: Journal>(
     let credentials = journal.credentials(sink).await?;
     let credentials = credentials.map(|plaintext| SinkCredentials::from_json(&plaintext));
     let credentials = credentials.transpose()?.unwrap_or_default();
-    let (settings, decoder) =
+    let (mut settings, decoder) =
         (Settings::read(&sink.sink_type)?, decoder(journal.as_ref(), sink).await?);
     let format = coverage::format_fingerprint(sink, &settings, &credentials, decoder.fingerprint);
     let mut renderer = Renderer::new(sink, &credentials, decoder)?;
@@ -94,6 +95,9 @@ async fn open<J: Journal>(
     }
     renderer.predates_reasons =
         settings.options == SinkOptions::default() && journal.predates_version_9(sink)?;
+    if settings.http_server().is_some() {
+        keep_route(&mut settings, journal.view().as_ref(), sink)?;
+    }
     let renderer = Arc::new(renderer);
     let (reader, preparer, org) = (Arc::clone(journal), Arc::clone(&renderer), sink.org_id.clone());
     let context = OpenContext {

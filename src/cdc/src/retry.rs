@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use super::sinks::Failure;
+
 /// Exponential backoff with full jitter: a random delay up to a ceiling that doubles with each failure.
 ///
 /// `backon` isn't used, because its jitter adds up to 100% to each delay, which would exceed the maximum.
@@ -55,11 +57,23 @@ pub(crate) struct RetryPolicy {
 }
 
 impl RetryPolicy {
+    /// Returns the delay that a destination has requested with `Retry-After`.
+    pub(crate) fn requested_delay(&self, failure: &Failure) -> Option<Duration> {
+        failure.retry_after.map(|delay| delay.min(self.retry_after_max))
+    }
+
     /// Returns the delay before the next automatic retry of a dead letter of this age. Waiting for as long as it has
     /// existed doubles the intervals, without storing a counter.
     pub(crate) fn dead_letter_delay(&self, age: Duration) -> Duration {
         age.clamp(self.dead_letter_min, self.dead_letter_max)
     }
+}
+
+/// Returns the delay after this many consecutive failed attempts, for a sender that has only one in flight.
+pub fn retry_delay(failures: u32, failure: Option<&Failure>) -> Duration {
+    let policy = RetryPolicy::default();
+    let requested = failure.and_then(|failure| policy.requested_delay(failure));
+    policy.down.delay(failures).max(requested.unwrap_or_default())
 }
 
 impl Default for RetryPolicy {

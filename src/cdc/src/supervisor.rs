@@ -21,7 +21,7 @@ use super::open::{self, Opened};
 use super::retry::{Backoff, RetryPolicy};
 use super::sinks::{Failure, NodeSettings};
 use super::worker::{self, WorkerContext};
-use super::{coverage, trimmer};
+use super::{trimmer, warnings};
 
 /// Minimum interval between reconciliations, no matter how often the configuration changes.
 const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -255,12 +255,14 @@ async fn serve<J: Journal>(
         tracing::info!(
             org = %sink.org_id, sink = %sink.sink_id, after = context.cursor.acknowledged, "delivery started"
         );
-        Some(Box::pin(worker::run(context, stop.clone())).await)
+        tokio::select! {
+            cursor = Box::pin(worker::run(context, stop.clone())) => Some(cursor),
+            never = Box::pin(warnings::watch(&environment.journal, &sink, &attempt_log)) => never,
+        }
     };
     tokio::select! {
         cursors = Box::pin(delivering) => cursors,
         never = Box::pin(attempt_log.report(journal)) => never,
-        never = Box::pin(coverage::warn(&environment.journal, &sink, &attempt_log)) => never,
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use reqwest::Url;
 
-/// `s3://BUCKET/PATH`, optionally with `region` and `endpoint` in the query. It never contains a secret.
+/// `s3://BUCKET/PATH`, optionally with `region`, `endpoint`, `sse` and `kms_key_id` in the query. It never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BucketUrl {
@@ -17,6 +17,10 @@ pub struct BucketUrl {
     pub region: Option<String>,
     /// The URL of the server, unless the environment decides.
     pub endpoint: Option<String>,
+    /// The server-side encryption to request: `AES256`, `aws:kms` or `aws:kms:dsse`.
+    pub sse: Option<String>,
+    /// The KMS key for server-side encryption.
+    pub kms_key_id: Option<String>,
 }
 
 impl BucketUrl {
@@ -65,6 +69,8 @@ impl BucketUrl {
             path: segments.collect::<Vec<_>>().join("/"),
             region: None,
             endpoint: None,
+            sse: None,
+            kms_key_id: None,
         };
         let query = Url::parse(&format!("s3:?{query}")).map_err(|error| error.to_string())?;
         for (name, value) in query.query_pairs() {
@@ -73,16 +79,31 @@ impl BucketUrl {
                 "endpoint" if is_endpoint(&value) => {
                     url.endpoint = Some(value.trim_end_matches('/').to_owned())
                 }
+                "sse" if encryption(&value).is_some() => url.sse = encryption(&value),
+                "kms_key_id" if is_key_id(&value) => url.kms_key_id = Some(value.into_owned()),
                 _ => {
                     return Err(
-                        "the URL's query takes only region=REGION and endpoint=https://HOST:PORT"
+                        "the URL's query takes only region=REGION, endpoint=https://HOST:PORT, \
+                                sse=AES256|aws:kms|aws:kms:dsse and kms_key_id=KEY"
                             .into(),
                     );
                 }
             }
         }
+        if url.kms_key_id.is_some() && url.sse.as_deref() == Some("AES256") {
+            return Err("kms_key_id requires sse=aws:kms or sse=aws:kms:dsse".into());
+        }
         Ok(Some(url))
     }
+}
+
+fn encryption(text: &str) -> Option<String> {
+    let mut names = ["AES256", "aws:kms", "aws:kms:dsse"].into_iter();
+    names.find(|name| name.eq_ignore_ascii_case(text)).map(str::to_owned)
+}
+
+fn is_key_id(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
 fn is_endpoint(text: &str) -> bool {
@@ -115,7 +136,12 @@ mod tests {
         let url = parse("s3://b?region=EU-west-1&endpoint=http://store:9000/").unwrap().unwrap();
         assert_eq!(url.region.as_deref(), Some("eu-west-1"));
         assert_eq!((url.path.as_str(), url.endpoint.as_deref()), ("", Some("http://store:9000")));
-        for query in ["region=eu-west-1", "endpoint=http://store:9000"] {
+        let url = parse("s3://b?sse=AWS:KMS&kms_key_id=alias/a").unwrap().unwrap();
+        assert_eq!(
+            (url.sse.unwrap(), url.kms_key_id.unwrap()),
+            ("aws:kms".into(), "alias/a".into())
+        );
+        for query in ["region=eu-west-1", "endpoint=http://store:9000", "kms_key_id=alias/a"] {
             assert_eq!(
                 parse(&format!("s3://b/x?{query}/peat-1.enc")),
                 parse(&format!("s3://b/x/peat-1.enc?{query}"))
@@ -130,6 +156,8 @@ mod tests {
             "s3://k:canary@b",
             "s3://b/../canary",
             "s3://b?secret=canary",
+            "s3://b?sse=canary",
+            "s3://b?sse=AES256&kms_key_id=canary",
             "s3://b?endpoint=canary",
             "s3://b?endpoint=https://k:canary@h",
         ] {

@@ -332,7 +332,8 @@ components! {
         nats_stream_replicas: u64 = "1", "PEAT_CDC_NATS_STREAM_REPLICAS", "cdc-nats-stream-replicas";
         /// Allows webhooks to loopback, link-local and private addresses.
         webhook_allow_private: bool = "false", "PEAT_WEBHOOK_ALLOW_PRIVATE", "webhook-allow-private";
-        /// Proxy for webhooks, such as `http://proxy:3128`. Hosts listed in `NO_PROXY` bypass it. The proxy
+        /// Proxy for webhooks, and for sinks' buckets and token endpoints, such as `http://proxy:3128`.
+        /// Hosts listed in `NO_PROXY` bypass it. The proxy
         /// resolves endpoint host names, so it also controls which networks they can reach.
         webhook_proxy: Option<Secret> = "", "PEAT_WEBHOOK_PROXY", "webhook-proxy";
     }
@@ -376,8 +377,8 @@ components! {
     /// Scheduled snapshots.
     Backup in "backup" {
         /// Where this node saves a snapshot of the full state every `interval_s`: a directory outside the data
-        /// directory, or `s3://BUCKET/PREFIX`, optionally with `?region=REGION&endpoint=URL`. Snapshots in a bucket are
-        /// encrypted. If unset, no snapshots are saved. Nodes can share a location: each node retains and deletes only
+        /// directory, or `s3://BUCKET/PREFIX`, optionally with `?region=REGION&endpoint=URL&sse=KIND&kms_key_id=KEY`.
+        /// Snapshots in a bucket are encrypted. If unset, no snapshots are saved. Nodes can share a location: each node retains and deletes only
         /// its own snapshots.
         dir: Option<PathBuf> = "", "PEAT_BACKUP_DIR", "backup-dir";
         /// Interval in seconds between snapshots.

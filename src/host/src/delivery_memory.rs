@@ -16,6 +16,9 @@ pub trait DeliveryMemory: Send + Sync {
     /// Counts encoded events.
     fn charge(&self, bytes: usize) -> Box<dyn Charged>;
 
+    /// Whether a sink may keep more events than delivery requires, in order to write larger objects.
+    fn has_spare(&self) -> bool;
+
     /// Waits until there is room for large events. Hold the turn until they are charged.
     fn admit(&self) -> Pin<Box<dyn Future<Output = Turn> + Send + '_>>;
 }

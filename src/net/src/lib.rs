@@ -6,14 +6,22 @@
 //! ```
 //!
 //! Webhooks are an exception: tenants choose their addresses, and the only proxy they use is
-//! `PEAT_WEBHOOK_PROXY`. Tenants' identity providers are contacted directly whenever `guard` has to check their
+//! `PEAT_WEBHOOK_PROXY`. Sinks' buckets and token endpoints prefer that one too. Tenants' identity providers are contacted directly whenever `guard` has to check their
 //! addresses.
 
 pub mod allow_list;
+mod aws_trust;
 pub mod guard;
 pub mod proxy;
 pub mod public;
+mod route;
 pub mod trust;
+
+/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
+pub mod internal {
+    pub use super::aws_trust::{aws_authorities, aws_ca_bundle};
+    pub use super::route::proxy_for;
+}
 
 use peat_gateway_host::environment::{Environment, Process};
 use reqwest::ClientBuilder;

@@ -79,7 +79,7 @@ pub fn for_webhooks(
 }
 
 /// Returns the proxy in a variable, falling back to `all_proxy`, along with the name of the variable used.
-fn named(
+pub(crate) fn named(
     variables: &BTreeMap<String, String>,
     name: &'static str,
 ) -> Result<Option<(&'static str, Url)>, ProxyError> {
@@ -91,20 +91,20 @@ fn named(
 }
 
 /// Returns a variable by its lowercase name, falling back to uppercase. Returns `None` if it is empty.
-fn value<'v>(variables: &'v BTreeMap<String, String>, name: &str) -> Option<&'v str> {
+pub(crate) fn value<'v>(variables: &'v BTreeMap<String, String>, name: &str) -> Option<&'v str> {
     let text = variables.get(name).or_else(|| variables.get(&name.to_ascii_uppercase()))?;
     Some(unquoted(trim(text))).filter(|text| !text.is_empty())
 }
 
 /// Parses a URL such as `http://proxy:3128`. The scheme is optional.
-fn url(text: &str) -> Option<Url> {
+pub(crate) fn url(text: &str) -> Option<Url> {
     let url =
         if text.contains("://") { Url::parse(text) } else { Url::parse(&format!("http://{text}")) };
     url.ok().filter(Url::has_host)
 }
 
 /// Returns the hosts that bypass the proxy, in the client's syntax.
-fn direct(list: &str) -> String {
+pub(crate) fn direct(list: &str) -> String {
     LOCAL_HOSTS.to_owned() + &listed(list)
 }
 

@@ -167,7 +167,36 @@ fn every_kind_of_sink_keeps_the_contract() {
                 brokers_also_receive_the_audit_log(&fixture, server).await;
             }
         }
+        let partitions = fixture.create_with("--file parts --partitioned --from-earliest");
+        let all = Vec::from_iter(ids(&sinks).chain(&files).chain([&partitions]));
+        a_change_of_the_settings_leaves_no_gap_unannounced(&fixture, &all).await;
     });
+}
+
+async fn a_change_of_the_settings_leaves_no_gap_unannounced(fixture: &Fixture, sinks: &[&String]) {
+    let change = async |options: &str, head: u64| {
+        for sink in sinks {
+            fixture.wait_cursor(sink, head, 0).await;
+            fixture.change(sink, options).await;
+        }
+    };
+    change("--collection other", 4 * DOCUMENTS + 1).await;
+    fixture.write(2, 5);
+    fixture.field.delete("sensors:2");
+    change("--collection other,sensors", 4 * DOCUMENTS + 4).await;
+    for sink in sinks {
+        fixture
+            .wait_warnings(sink, &["kept from the destination: 1;", "since the filter was widened"])
+            .await;
+        fixture.sink(&format!("backfill {sink}")).failed(0);
+    }
+    for sink in sinks {
+        fixture.wait_warnings(sink, &[]).await;
+    }
+    change("--drop-field value", 4 * DOCUMENTS + 4).await;
+    for sink in sinks {
+        fixture.wait_warnings(sink, &["an earlier redaction, payload or decoding: 19;"]).await;
+    }
 }
 
 async fn brokers_also_receive_the_audit_log(fixture: &Fixture, server: &Server) {

@@ -1,15 +1,18 @@
 //! Delivery from a real device through a real cluster to real servers.
 
 mod backfills;
+mod buckets;
 mod catching_up;
 mod consumer;
 mod contract;
 mod dead_letters;
+mod gaps;
 mod isolation;
 mod kafka_admin;
 mod kafka_connect;
 mod kafka_losses;
 mod kafka_options;
+mod kafka_tokens;
 mod kafka_topics;
 mod limits;
 mod nats_domains;

@@ -56,3 +56,44 @@ fn streams_are_created_in_the_domain_with_the_required_limit() {
         }
     });
 }
+
+#[test]
+fn only_the_acknowledgment_of_the_sinks_own_domain_counts() {
+    let (hub, leaf) = (Server::prepare(Kind::Nats), Server::prepare(Kind::Nats));
+    let link = format!("127.0.0.1:{}", hub.second_port);
+    let hub_settings =
+        format!("server_name: hub\njetstream {{ domain: hub }}\nleafnodes {{ listen: {link} }}");
+    let leaf_settings = format!(
+        "server_name: leaf\njetstream {{ domain: leaf }}\nleafnodes {{ remotes: [{{ url: \"nats://{link}\" }}] }}"
+    );
+    let started = runtime().block_on(async {
+        hub.started(&hub_settings).await.zip(leaf.started(&leaf_settings).await)
+    });
+    let Some((mut hub, leaf)) = started else { return };
+    run_paced(1, Pacing::Stock, &[], async |fixture| {
+        let sink = &fixture
+            .create_with(&format!("--nats peat --nats-url {}", Kind::Nats.address(leaf.port)));
+        fixture.write(10, 1);
+        fixture.wait_cursor(sink, 10, 0).await;
+        fixture.change(sink, "--domain hub").await;
+        fixture.write(10, 2);
+        fixture.wait_warnings(sink, &["another JetStream domain, \"leaf\""]).await;
+        fixture.wait_cursor(sink, 20, 0).await;
+
+        // The leaf keeps acknowledging.
+        hub.kill();
+        fixture.write(10, 3);
+        fixture
+            .until(sink, "status", |status| {
+                status["state"] == "waiting" && status["behind_events"] == 10
+            })
+            .await;
+        hub.restart().await;
+        fixture.wait_cursor(sink, 30, 0).await;
+        let status = fixture.wait_state(sink, "running").await;
+        assert_eq!(
+            (hub.events().await.len(), status["repairs"].as_array().map(Vec::len)),
+            (30, Some(1))
+        );
+    });
+}

@@ -7,7 +7,7 @@ use std::process::Command;
 use peat_gateway_mesh::node::Pacing;
 use serde_json::json;
 
-use super::consumer::{fail_over, wait_delivered};
+use super::consumer::{fail_over, start_devices, wait_delivered, write};
 use super::{TIMEOUT, run_in_bursts, run_paced};
 use crate::support::cluster::command;
 use crate::support::deliveries::text;
@@ -15,10 +15,16 @@ use crate::support::key_servers::program;
 use crate::support::object_store::ObjectStore;
 use crate::support::{cli, ports, root, wait_for};
 
-/// Runs the manual's query on a sink's folder, and returns each collection's numbers of documents and events.
+/// Runs the manual's view of a sink's folder, and returns each collection's numbers of documents and events.
 fn count(duckdb: &Path, folder: &Path) -> String {
+    query(duckdb, folder, 1)
+}
+
+/// Runs the manual's view of a sink's folder, and the query with this number.
+fn query(duckdb: &Path, folder: &Path, number: usize) -> String {
     let page = fs::read_to_string(root().join("docs/reference/sinks/files.md")).expect("the page");
-    let query = page.split("```").find_map(|block| block.strip_prefix("sql")).expect("a query");
+    let blocks = Vec::from_iter(page.split("```").filter_map(|block| block.strip_prefix("sql")));
+    let query = [blocks[0], blocks[number]].concat();
     let query = query.replace("s3://lake/peat/acme/events", folder.to_str().expect("text"));
     let output = Command::new(duckdb)
         .args(["-csv", "-noheader", "-c", &query])
@@ -144,5 +150,52 @@ fn file_sinks_write_the_same_layout_and_delete_only_their_own_expired_files() {
             "sensors,1,1\n",
             "events accumulate"
         );
+    });
+}
+
+#[test]
+fn the_manuals_queries_return_the_latest_state_in_both_layouts() {
+    let files = tempfile::tempdir().expect("a temporary directory");
+    let settings = [("PEAT_FILE_SINK_DIR", files.path().to_str().expect("text"))];
+    run_paced(1, Pacing::Unlimited, &settings, async |fixture| {
+        let Some(duckdb) = program("conda duckdb", "reading partitioned files") else { return };
+        fixture.sink("create --file plain --partition-by date").failed(4);
+        let sinks = ["collection", "date"].map(|layout| {
+            let options =
+                format!("--file {layout} --partitioned --partition-by {layout} --rotate-after 1s");
+            (layout, fixture.create_with(&format!("{options} --payload state --test")))
+        });
+        let [device] = start_devices(&fixture, "north").await;
+        let writes = [
+            ("fleet/1/position:now", json!({ "lat": 1, "Lat": "north", "lon": 5 })),
+            ("fleet/2/position:now", json!({ "lat": 2 })),
+            ("fleet/1/position:now", json!({ "lat": 3, "Lat": "south", "lon": 6 })),
+            ("fleet/2/position:now", json!(null)),
+        ];
+        for (head, (key, content)) in (1..).zip(writes) {
+            write(&device, key, &content);
+            fixture.until(&sinks[0].1, "cursor", |cursor| cursor["head"] == head).await;
+        }
+        for (layout, sink) in &sinks {
+            fixture.wait_cursor(sink, 4, 0).await;
+            let folder = files.path().join("acme").join(layout);
+            assert_eq!(count(&duckdb, &folder), "fleet/1/position,1,2\nfleet/2/position,1,2\n");
+            assert_eq!(query(&duckdb, &folder, 2), "north,fleet/1/position:now,3.0,6.0\n");
+            let names =
+                fs::read_dir(&folder).expect("the folder").flatten().map(|entry| entry.file_name());
+            assert!(names.into_iter().all(|name| name.to_string_lossy().starts_with(layout)));
+        }
+        // The snapshot has the sequence of the event that it replaces.
+        for (layout, sink) in &sinks {
+            fixture.change(sink, "--drop-field lon").await;
+            let folder = files.path().join("acme").join(layout);
+            Command::new("find")
+                .arg(&folder)
+                .args(["-exec", "touch", "-d", "-1 minute", "{}", "+"])
+                .status()
+                .expect("it runs");
+            fixture.sink(&format!("backfill {sink}")).failed(0);
+            assert_eq!(query(&duckdb, &folder, 2), "north,fleet/1/position:now,3.0,NULL\n");
+        }
     });
 }

@@ -138,3 +138,74 @@ fn older_tables_keep_their_rows_and_get_the_collection_and_a_new_schema_is_backf
         assert_eq!(psql(&url, "SELECT count(*) FROM filled.documents"), "2\n");
     });
 }
+
+#[test]
+fn the_newest_rows_are_restored_only_if_an_operator_says_that_they_were_lost() {
+    run_in_bursts(1, async |fixture| {
+        let Some(postgres) = Server::prepare(Kind::Postgres).started("fsync=off").await else {
+            return;
+        };
+        let url = url("postgres", postgres.port, "postgres");
+        let id = &fixture.create(sink(&url, "peat", "state")).await;
+        fixture.write(3, 1);
+        fixture.wait_cursor(id, 3, 0).await;
+        let people = ["people:ada", "people:bob"];
+        people.iter().for_each(|key| fixture.field.put(key, "555-0100"));
+        fixture.wait_cursor(id, 5, 0).await;
+        people.iter().for_each(|key| fixture.field.delete(key));
+        fixture.wait_cursor(id, 7, 0).await;
+        psql(&url, "DELETE FROM peat.events WHERE collection = 'people'");
+        fixture.write(3, 2);
+        fixture.wait_cursor(id, 10, 0).await;
+        let events = "SELECT count(*) FROM peat.events";
+        assert_eq!((psql(&url, events).as_str(), repairs(&fixture, id).await), ("6\n", 0));
+
+        psql(&url, "DELETE FROM peat.events WHERE sequence > 8");
+        fixture
+            .until(id, "status", |status| {
+                status["reason"].to_string().contains("deleted on purpose")
+            })
+            .await;
+        assert_eq!(psql(&url, events), "4\n");
+        fixture.sink(&format!("repair {id}")).failed(0);
+        fixture.until(id, "status", |status| !status["repairs"][0].is_null()).await;
+        wait_delivered(&fixture, id).await;
+        assert_eq!(psql(&url, events), "6\n", "the repair leaves the earlier cleanup alone");
+    });
+}
+
+#[test]
+fn an_unfinished_migration_has_warnings_whose_statements_finish_it() {
+    run_in_bursts(1, async |fixture| {
+        let Some(postgres) = Server::prepare(Kind::Postgres).started("fsync=off").await else {
+            return;
+        };
+        let (owner, user) =
+            (url("postgres", postgres.port, "postgres"), url("peat", postgres.port, "postgres"));
+        let released = "ALTER TABLE old.events DROP collection; ALTER TABLE old.documents DROP collection; CREATE USER peat;
+            GRANT USAGE ON SCHEMA old TO peat; GRANT SELECT, INSERT, UPDATE ON ALL TABLES IN SCHEMA old TO peat";
+        psql(&owner, &format!("{} {released}", tables("old")));
+        let id = &fixture.create(sink(&user, "old", "state")).await;
+        fixture.write(2, 1);
+        fixture.wait_cursor(id, 2, 0).await;
+        let follow = |warning: &String| {
+            let statements = warning.split_once("run: ").expect("a remedy").1.split_inclusive(';');
+            statements.for_each(|statement| drop(postgres.query(&[statement])));
+        };
+        follow(
+            &fixture
+                .wait_warnings(id, &["events lacks the column", "documents lacks the column"])
+                .await[0],
+        );
+        psql(&owner, "ALTER TABLE old.documents ADD collection text");
+        let warnings = fixture.wait_warnings(id, &["documents lack their collection"]).await;
+        fixture.write(1, 2);
+        fixture.wait_cursor(id, 3, 0).await;
+        let counts =
+            "SELECT count(collection) FROM old.events; SELECT count(collection) FROM old.documents";
+        assert_eq!(psql(&owner, counts), "3\n1\n");
+        follow(&warnings[0]);
+        fixture.wait_warnings(id, &[]).await;
+        assert_eq!(psql(&owner, counts), "3\n2\n");
+    });
+}

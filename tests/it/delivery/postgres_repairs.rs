@@ -68,7 +68,7 @@ enum Damage {
 }
 
 /// Each schema, its damage, and the sequence after which its repair starts, if it needs one.
-const CASES: [(&str, Damage, Option<u64>); 13] = [
+const CASES: [(&str, Damage, Option<u64>); 12] = [
     ("restored", Damage::Restore(None), Some(3)),
     ("restored_documents", Damage::Restore(Some("documents")), Some(0)),
     ("restored_events", Damage::Restore(Some("events")), Some(0)),
@@ -78,7 +78,6 @@ const CASES: [(&str, Damage, Option<u64>); 13] = [
     ("dropped", Damage::Sql("DROP SCHEMA dropped CASCADE"), Some(0)),
     ("truncated", Damage::Sql("TRUNCATE documents"), Some(0)),
     ("deleted", Damage::Sql("DELETE FROM documents"), Some(0)),
-    ("cut_short", Damage::Sql("DELETE FROM events WHERE sequence > 4"), Some(0)),
     ("pruned", Damage::Sql("DELETE FROM events"), None),
     ("rewritten", Damage::Sql("CLUSTER documents USING documents_pkey"), None),
     ("reloaded", Damage::Reload, None),

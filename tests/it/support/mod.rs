@@ -2,6 +2,7 @@
 
 pub mod api;
 pub mod browser;
+pub mod bucket_front;
 pub mod certificates;
 pub mod cli;
 pub mod cluster;

@@ -5,6 +5,7 @@ use super::{cursors, sink_row, version};
 use crate::codec::take_text;
 use crate::command::{COVERAGE_FROM, CoverageUpdate, ReportCoverage};
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
+use crate::internal::SINK_ROUTES_FROM;
 use crate::outcome::Outcome;
 use crate::record::{
     BackfillScope, Coverage, DeadLetter, EventKind, PendingRepair, Sink, SinkFilter, SkipReason,
@@ -110,7 +111,14 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportCoverage) -> De
                 coverage.reformatted_through =
                     if opening.format == Some(format) { through } else { head };
             }
+            let is_reformatted = opening.format.is_some() && opening.format != coverage.format;
             coverage.open(&sink.filter, opening, head, work.entry.now);
+            if is_reformatted && version::current(&work.rows)? >= SINK_ROUTES_FROM {
+                let skips = coverage.skips.iter_mut();
+                for skip in skips.filter(|skip| skip.reason == SkipReason::Reformatted) {
+                    skip.is_accepted = false;
+                }
+            }
         }
         CoverageUpdate::Backfilled { index, position, sent } => {
             let Some(running) = coverage.backfills.first_mut().filter(|one| one.index == index)

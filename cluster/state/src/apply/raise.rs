@@ -5,7 +5,7 @@ use super::{audit, documents, formation, settings, slots};
 use crate::command::{
     ACCESS_FROM, Actor, COVERAGE_FROM, DELIVERY_FROM, POLICIES_FROM, RECOVERY_FROM, RaiseVersion,
 };
-use crate::internal::ERASURE_RECORDS_FROM;
+use crate::internal::{ERASURE_RECORDS_FROM, SINK_ROUTES_FROM};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
@@ -44,6 +44,9 @@ pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseV
     }
     if passed.contains(&ERASURE_RECORDS_FROM) {
         super::erased::remember_all(work)?;
+    }
+    if passed.contains(&SINK_ROUTES_FROM) {
+        work.rows.put_record(Space::Cluster, keys::proxied_sinks_from(), &(work.entry.now + 1))?;
     }
     settings::write(work, &ClusterSettings { version: command.version, ..settings })?;
     let target = format!("version/{}", command.version);

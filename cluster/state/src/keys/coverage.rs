@@ -29,6 +29,11 @@ pub fn bound_ids_from() -> Vec<u8> {
     Key::new().text("bound_ids_from").into_bytes()
 }
 
+/// Returns the key of [`crate::internal::proxied_sinks_from`] in [`crate::Space::Cluster`].
+pub(crate) fn proxied_sinks_from() -> Vec<u8> {
+    Key::new().text("proxied_sinks_from").into_bytes()
+}
+
 /// Returns the key in [`crate::Space::EventIndex`] of the `format` and `reformatted_through` of the sink that was last
 /// deleted with this [`crate::record::Coverage::destination`].
 pub fn deleted_sink(org: &OrgId, destination: u32) -> Vec<u8> {

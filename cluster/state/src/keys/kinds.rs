@@ -29,6 +29,7 @@ fn guest(space: Space, key: &[u8]) -> Option<&'static str> {
             "restore_state" => "restore_state",
             "recovery_destinations" => "recovery_destinations",
             "bound_ids_from" => "bound_ids_from",
+            "proxied_sinks_from" => "proxied_sinks_from",
             _ => return None,
         },
         Space::Peer => match text(2).map(|(marker, rest)| (marker, rest.is_empty()))? {

@@ -62,3 +62,15 @@ pub fn uptime(
 pub fn limits_versions(reader: &dyn Reader, org: &OrgId) -> Result<bool, ReadError> {
     reader.has(Space::Cluster, &OwnedRow::VersionLimit.key(Some(org)))
 }
+
+/// Returns the Unix time in ms from which new sinks use the node's proxy. An upgrade doesn't reroute the earlier ones.
+///
+/// # Errors
+/// The state can't be read.
+pub fn proxied_sinks_from(reader: &dyn Reader) -> Result<u64, ReadError> {
+    let version = super::settings(reader)?.map_or(0, |settings| settings.version);
+    if version < crate::internal::SINK_ROUTES_FROM {
+        return Ok(u64::MAX);
+    }
+    Ok(record(reader, Space::Cluster, &crate::keys::proxied_sinks_from())?.unwrap_or(0))
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use peat_gateway_state::apply::ApplyError;
 use peat_gateway_state::command::*;
+use peat_gateway_state::internal::proxied_sinks_from;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{AuditAction, ClusterSettings, Peer, PeerDialect};
@@ -178,4 +179,20 @@ fn build_without_the_new_version_stops_at_the_entry_that_raises_it() {
     let command = Command::InitializeCluster(InitializeCluster { term: 1, settings });
     let envelope = Envelope::new(make::actor("admin"), command);
     assert!(Cluster::empty().apply_bytes(codec::encode(&envelope)).is_err());
+}
+
+#[test]
+fn only_sinks_that_are_created_after_the_upgrade_use_a_proxy_by_default() {
+    let mut cluster = Cluster::with_acme_at(9);
+    let is_proxied = |cluster: &Cluster, id| {
+        let sink =
+            query::sink(&cluster.rows, &make::org("acme"), &make::sink_id(id)).unwrap().unwrap();
+        sink.created_at >= proxied_sinks_from(&cluster.rows).unwrap()
+    };
+    cluster.done(make::create_sink("acme", "OLD"));
+    assert!(!is_proxied(&cluster, "OLD"));
+    cluster.done(Command::RaiseVersion(RaiseVersion { fence: cluster.fence(), version: 10 }));
+    cluster.now += 1000;
+    cluster.done(make::create_sink("acme", "NEW"));
+    assert_eq!(["OLD", "NEW"].map(|id| is_proxied(&cluster, id)), [false, true]);
 }

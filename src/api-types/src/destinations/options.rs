@@ -1,4 +1,4 @@
-//! The settings of sinks that require cluster version 9. The released settings structs can't gain fields.
+//! The settings of sinks that require at least cluster version 9. The released settings structs can't gain fields.
 
 use std::collections::BTreeMap;
 use std::ops::Not;
@@ -35,6 +35,13 @@ pub struct SinkOptions {
     /// of its own credentials. Only a platform administrator can save such a sink.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub aws_node_identity: bool,
+    /// How a sink with `s3` or `kafka.oauth_token_url` reaches that server. The default is `proxy`, or `direct` for a sink
+    /// that predates cluster version 10. Requires that version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route: Option<SinkRoute>,
+    /// The folders of a sink with `s3` or `file.partitioned`. Defaults to `collection`. Requires cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition_by: Option<Partitioning>,
     /// For a `Kafka` sink.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka: Option<KafkaOptions>,
@@ -96,6 +103,43 @@ impl SinkOptions {
     }
 }
 
+/// How a sink reaches an HTTP server that its options name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum SinkRoute {
+    /// Through the nodes' proxy, if they have one for that server.
+    Proxy,
+    /// Without a proxy.
+    Direct,
+}
+
+/// The folders into which a sink divides its events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Partitioning {
+    /// `collection=…/date=…/`
+    Collection,
+    /// `date=…/`, which all collections share.
+    Date,
+}
+
+/// The server-side encryption that an upload requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub enum S3Encryption {
+    /// With keys that the server manages.
+    #[serde(rename = "AES256")]
+    Aes256,
+    /// With a KMS key.
+    #[serde(rename = "aws:kms")]
+    Kms,
+    /// In two layers, with a KMS key.
+    #[serde(rename = "aws:kms:dsse")]
+    KmsDsse,
+}
+
 /// Further settings of a Kafka sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
@@ -107,6 +151,13 @@ pub struct KafkaOptions {
     /// The scope to request from `oauth_token_url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oauth_scope: Option<String>,
+    /// The audience to request from `oauth_token_url`. Requires cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oauth_audience: Option<String>,
+    /// SASL extensions that accompany the token, such as Confluent Cloud's `logicalCluster` and `identityPoolId`.
+    /// Requires cluster version 10.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub oauth_extensions: BTreeMap<String, String>,
     /// Enables IAM authentication to Amazon MSK in this region, which implies TLS. The credentials' `user`, `password`
     /// and `token` are the access key ID, the secret access key and an optional session token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -165,4 +216,10 @@ pub struct S3Options {
     /// The bucket's region. Defaults to `us-east-1`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
+    /// The server-side encryption to request. By default, the bucket's own setting applies. Requires cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sse: Option<S3Encryption>,
+    /// The ID, alias or ARN of the KMS key for server-side encryption, which implies `aws:kms`. Requires cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kms_key_id: Option<String>,
 }

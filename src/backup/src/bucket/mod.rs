@@ -93,14 +93,11 @@ pub(super) fn save(
     })?;
     newest.saved_at = unix_ms().cast_signed();
     let (bytes, removed) = (newest.bytes, snapshots.len().saturating_sub(keep));
-    for old in snapshots.drain(..removed).filter(|old| old.name != name) {
-        client.delete(&old.name).map_err(|error| {
-            io::Error::other(format!(
-                "the snapshot was saved, but {} couldn't be deleted: {error}",
-                old.name
-            ))
-        })?;
-    }
+    let mut old = snapshots[..removed].iter().filter(|old| old.name != name);
+    let deleted = old.try_for_each(|old| {
+        client.delete(&old.name).map_err(|error| format!("{} in {url}: {error}", old.name))
+    });
+    let removed = deleted.map(|()| snapshots.drain(..removed).len());
     Ok((Saved { path: format!("{url}/{name}").into(), bytes, removed }, snapshots))
 }
 

@@ -1,5 +1,7 @@
 //! The AWS identity with which a sink signs its requests: its own access key, or that of the node.
 
+use std::sync::Arc;
+
 use aws_credential_types::Credentials;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_keys::AwsIdentity;
@@ -10,7 +12,7 @@ use super::{Failure, Invalid};
 
 /// Provides AWS credentials.
 #[derive(Debug)]
-pub(super) struct Identity(AwsIdentity);
+pub(super) struct Identity(pub(super) Arc<AwsIdentity>);
 
 impl Identity {
     /// Builds the identity without any request. The node's is used only if the options say so.
@@ -27,7 +29,7 @@ impl Identity {
             }
             (false, None) => return Err(Invalid::of("user", "and password are required")),
         };
-        Ok(Self(AwsIdentity::new(region, own)))
+        Ok(Self(Arc::new(AwsIdentity::new(region, own))))
     }
 
     /// Returns credentials that are valid now.

@@ -72,6 +72,9 @@ pub struct DeliveryLimits {
     pub batch_events: usize,
     /// Maximum bytes per attempt. A single larger event is still sent.
     pub batch_bytes: usize,
+    /// Whether each batch becomes objects that are named after their content. Each collection then has a lane, new
+    /// events accumulate for [`Destination::linger`], and a failed batch is retried as it was.
+    pub(crate) writes_objects: bool,
 }
 
 /// Confirms that a destination has durably stored a whole batch.
@@ -157,6 +160,15 @@ pub(crate) struct Loss {
     pub(crate) from: RepairFrom,
     /// The [`Destination::checkpoint`] for what the destination still has, if anything.
     pub(crate) checkpoint: Option<String>,
+    /// Whether someone may have deleted the data on purpose, so that only an operator can decide on the repair.
+    pub(crate) may_be_cleanup: bool,
+}
+
+impl Loss {
+    /// Describes a loss that can't be mistaken for cleanup.
+    pub(crate) fn new(from: RepairFrom, checkpoint: Option<String>) -> Self {
+        Self { from, checkpoint, may_be_cleanup: false }
+    }
 }
 
 impl Failure {
@@ -246,7 +258,7 @@ pub trait Destination: Send + Sync {
     /// If the future is dropped, the events may or may not have arrived.
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>>;
 
-    /// Returns how long events accumulate after a batch that left nothing queued.
+    /// Returns how long new events accumulate, for a destination that writes objects.
     fn linger(&self) -> Duration {
         Duration::ZERO
     }

@@ -3,8 +3,11 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use peat_gateway_api_types::SinkRoute;
+use peat_gateway_config::{Environment, Process, Secret};
 use peat_gateway_net::guard::{Fallback, Guard};
-use reqwest::{Client, ClientBuilder, Url};
+use peat_gateway_net::internal::proxy_for;
+use reqwest::{Client, ClientBuilder, Proxy, Url};
 use tokio::time::Instant;
 
 use super::destination::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT};
@@ -37,31 +40,49 @@ impl NodeSettings {
 }
 
 /// A client for one HTTP server that a sink's options name.
-#[derive(Clone)]
 pub(super) struct HttpClient {
     pub(super) url: Url,
     pub(super) client: Client,
     guard: Guard,
+    /// A proxy resolves the server's name, so the client's own resolver never sees it.
+    proxied: Option<PeriodicCheck>,
 }
 
 impl HttpClient {
-    /// Builds the client without connecting.
+    /// Builds the client without connecting. `timeout` applies to each request.
     pub(super) fn new(
-        url: Url,
+        (url, route): (Url, Option<SinkRoute>),
         tls: rustls::ClientConfig,
+        timeout: Duration,
         context: &OpenContext<'_>,
     ) -> Result<Self, Invalid> {
-        let guard = context.node.server_guard(context.org.as_str());
-        let client = http_client(&url, tls, &guard).build();
-        let client = client.map_err(|error| {
-            Invalid::new("", format!("could not build the HTTP client: {error}"))
-        })?;
-        Ok(Self { url, client, guard })
+        let webhook_proxy = context.node.webhook_proxy.as_ref().map(Secret::expose);
+        let proxy = match route {
+            Some(SinkRoute::Direct) => None,
+            _ => proxy_for(&url, webhook_proxy, &Process.variables())
+                .map_err(|error| Invalid::new("", error.to_string()))?,
+        };
+        let server = url.host_str().map(str::to_owned).zip(url.port_or_known_default());
+        let proxied =
+            proxy.as_ref().and_then(|_| PeriodicCheck::new(context, Vec::from_iter(server)));
+        let proxy_host = proxy.as_ref().and_then(Url::host_str).map(str::to_owned);
+        let guard = context.node.server_guard(context.org.as_str()).through(proxy_host);
+        let failed = |error: reqwest::Error| {
+            Invalid::new("", format!("could not build the HTTP client: {}", error.without_url()))
+        };
+        let mut client = http_client(&url, tls, &guard).timeout(timeout);
+        if let Some(proxy) = proxy {
+            client = client.proxy(Proxy::all(proxy).map_err(failed)?);
+        }
+        Ok(Self { url, client: client.build().map_err(failed)?, guard, proxied })
     }
 
     /// Returns the client, if the outbound policy allows its server. The client checks only names that it resolves.
-    pub(super) fn permitted(&self) -> Result<&Client, Failure> {
+    pub(super) async fn permitted(&self) -> Result<&Client, Failure> {
         self.guard.check_url(&self.url).map_err(|denied| Failure::down(denied.to_string()))?;
+        if let Some(check) = &self.proxied {
+            check.run(std::future::ready(Ok(Vec::new()))).await?;
+        }
         Ok(&self.client)
     }
 }
@@ -130,5 +151,34 @@ impl PeriodicCheck {
             checked.map_err(|denied| Failure::down(denied.to_string()))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_net::guard::Policy;
+    use peat_gateway_state::ids::OrgId;
+
+    use super::*;
+    use crate::sinks::credentials::SinkCredentials;
+
+    /// Directly, the client checks the addresses when it connects. A proxy would connect to any.
+    #[tokio::test]
+    async fn a_proxy_is_given_no_name_that_only_its_addresses_could_allow() {
+        let node = NodeSettings {
+            outbound: Policy::new(&["10.0.0.0/8".parse().unwrap()]),
+            webhook_proxy: Some(Secret::parse("http://127.0.0.1:9").unwrap()),
+            ..NodeSettings::default()
+        };
+        let (org, credentials) = (OrgId::from_trusted("acme"), SinkCredentials::default());
+        let context = OpenContext::standalone(&org, &credentials, &node);
+        for (route, is_permitted) in
+            [(None, false), (Some(SinkRoute::Proxy), false), (Some(SinkRoute::Direct), true)]
+        {
+            let (url, tls) =
+                ("https://objects.test".parse().unwrap(), peat_gateway_net::trust::settings(None));
+            let client = HttpClient::new((url, route), tls, RESPONSE_TIMEOUT, &context).unwrap();
+            assert_eq!(client.permitted().await.is_ok(), is_permitted, "{route:?}");
+        }
     }
 }

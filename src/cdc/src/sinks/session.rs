@@ -84,6 +84,7 @@ impl<S: Server> Destination for Session<S> {
             attempts_max: 1,
             batch_events: S::BATCH_EVENTS_MAX,
             batch_bytes: BATCH_BYTES_MAX,
+            writes_objects: false,
         }
     }
 

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use peat_gateway_api_types::SinkOptions;
+use peat_gateway_api_types::{Partitioning, SinkOptions, SinkRoute};
 use peat_gateway_state::command::COVERAGE_FROM;
-use peat_gateway_state::internal::DELETION_REASONS_FROM;
-use peat_gateway_state::record::SinkKind;
+use peat_gateway_state::internal::{DELETION_REASONS_FROM, SINK_ROUTES_FROM, proxied_sinks_from};
+use peat_gateway_state::record::{Sink, SinkKind};
+use peat_gateway_state::{ReadError, Reader};
 use serde_json::json;
 
 use super::credentials::SinkCredentials;
@@ -76,6 +77,12 @@ impl Settings {
         if self.options.aws_node_identity && !self.signs_for_aws() {
             return Err(Invalid::of("aws_node_identity", "requires s3 or kafka.msk_iam_region"));
         }
+        if self.options.route.is_some() && self.http_server().is_none() {
+            return Err(Invalid::of("route", "requires s3 or kafka.oauth_token_url"));
+        }
+        if self.options.partition_by.is_some() && !file::is_partitioned(&self.options) {
+            return Err(Invalid::of("partition_by", "requires s3 or file.partitioned"));
+        }
         match &self.sink_type {
             SinkType::Kafka(sink) => {
                 kafka.iter().try_for_each(|options| kafka::check_options(sink, options))?
@@ -116,7 +123,7 @@ impl Settings {
     /// Names the topic, table, stream or folder that the sink fills. It omits the server if the sink notices by itself
     /// that another server lacks its data. Its fingerprint is stored, so the text must not change between releases.
     pub fn place(&self) -> String {
-        match (&self.sink_type, &self.options) {
+        let place = match (&self.sink_type, &self.options) {
             (SinkType::Kafka(sink), _) => format!("{} {}", sink.topic, sink.needs_state_payload()),
             (SinkType::Nats(sink), _) => sink.subject_prefix.clone(),
             (SinkType::Redis(sink), _) => sink.stream.clone(),
@@ -134,7 +141,8 @@ impl Settings {
                     options.file.as_ref().is_some_and(|file| file.partitioned)
                 )
             }
-        }
+        };
+        place + if self.options.partition_by == Some(Partitioning::Date) { " date" } else { "" }
     }
 
     fn signs_for_aws(&self) -> bool {
@@ -150,15 +158,39 @@ impl Settings {
     }
 
     /// Returns the URL of the HTTP server that the options name.
-    fn http_server(&self) -> Option<String> {
+    pub(crate) fn http_server(&self) -> Option<String> {
         self.options.s3.as_ref().map(file::endpoint).or_else(|| self.token_url().cloned())
     }
 }
 
+/// Makes a stored sink that names no route keep the one that it had when it was created.
+///
+/// # Errors
+/// The state can't be read.
+pub fn keep_route(
+    settings: &mut Settings,
+    view: &dyn Reader,
+    sink: &Sink,
+) -> Result<(), ReadError> {
+    if sink.created_at < proxied_sinks_from(view)? {
+        settings.options.route.get_or_insert(SinkRoute::Direct);
+    }
+    Ok(())
+}
+
 impl Kind for Settings {
     fn version(&self) -> u16 {
+        let SinkOptions { route, partition_by, s3, kafka, .. } = &self.options;
         if self.options == SinkOptions::default() {
             self.sink_type.kind().version()
+        } else if route.is_some()
+            || partition_by.is_some()
+            || s3.as_ref().is_some_and(|s3| s3.sse.is_some() || s3.kms_key_id.is_some())
+            || kafka.as_ref().is_some_and(|kafka| {
+                kafka.oauth_audience.is_some() || !kafka.oauth_extensions.is_empty()
+            })
+        {
+            SINK_ROUTES_FROM
         } else if self.options.deletion_reasons {
             DELETION_REASONS_FROM
         } else {

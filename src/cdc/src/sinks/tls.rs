@@ -5,6 +5,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_host::pem;
+use peat_gateway_net::internal::aws_authorities;
 use peat_gateway_net::trust;
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -67,6 +68,14 @@ impl Tls {
                 Arc::new(SingleCertAndKey::from(Arc::clone(certified)));
         }
         settings
+    }
+
+    /// Trusts `AWS_CA_BUNDLE` too, unless the sink has CAs of its own.
+    pub(super) fn or_aws_authorities(mut self) -> Result<Self, Invalid> {
+        if self.ca_bundle.is_none() {
+            self.ca_bundle = aws_authorities().map_err(|why| Invalid::new("", why))?;
+        }
+        Ok(self)
     }
 
     /// Returns a configuration for a server other than the sink's own, whose CA may be the sink's or a public one.

@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use peat_gateway_state::ids::Epoch;
 use peat_gateway_state::record::{Cursor, SinkKind};
 
+use super::faults::Limited;
 use super::memory::sink_id;
 use super::{Flaky, MemoryJournal, Rejecting, Run, eventually, seeded_rng};
 use crate::journal::Journal;
@@ -52,6 +53,7 @@ pub(crate) async fn check_contract<T: Target>(name: &str, mut fresh: impl AsyncF
     everything_arrives_in_order_despite_failures_and_crashes(name, &fresh().await).await;
     acknowledged_ranges_are_not_redelivered(&fresh().await).await;
     rejected_documents_are_dead_lettered_and_arrive_after_a_redrive(&fresh().await).await;
+    retry_after_delays_every_attempt(&fresh().await).await;
 }
 
 fn random_documents(random: &mut Rng, count: u64) -> Vec<String> {
@@ -204,4 +206,22 @@ async fn rejected_documents_are_dead_lettered_and_arrive_after_a_redrive<T: Targ
     let arrivals = first_arrivals(&target.received().await);
     assert_document_order(&arrivals);
     assert_eq!(arrivals.len(), 60);
+}
+
+async fn retry_after_delays_every_attempt<T: Target>(target: &T) {
+    let journal = Arc::new(MemoryJournal::new());
+    let sink = journal.put_sink(SinkKind::File { name: "unused".into() }, true, 1);
+    journal.append(&vec!["units:1".to_owned(); 5]);
+    let (inner, delay) = (target.destination(journal.epoch()), Duration::from_millis(300));
+    let limited = Arc::new(Limited { inner, delay, attempts: Mutex::default() });
+    let run = Run::start(&journal, &sink, Arc::clone(&limited) as _);
+    eventually("the cursor reaches the end", async || {
+        let cursor = journal.committed();
+        if cursor.acknowledged == 5 { Ok(()) } else { Err(format!("{cursor:?}")) }
+    })
+    .await;
+    run.stop().await;
+    assert_eq!(target.received().await.len(), 5);
+    let attempts = limited.attempts.lock().unwrap();
+    assert!(attempts[1] - attempts[0] >= delay, "{attempts:?}");
 }

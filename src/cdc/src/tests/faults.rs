@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::future::BoxFuture;
@@ -71,6 +72,31 @@ impl Destination for Rejecting {
     }
 }
 
+/// Responds to the first attempt with 429 and `Retry-After`, and passes the others to the real destination.
+pub(crate) struct Limited {
+    pub(crate) inner: Arc<dyn Destination>,
+    pub(crate) delay: Duration,
+    pub(crate) attempts: Mutex<Vec<Instant>>,
+}
+
+impl Destination for Limited {
+    fn limits(&self) -> DeliveryLimits {
+        self.inner.limits()
+    }
+
+    fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
+        let mut attempts = self.attempts.lock().unwrap();
+        attempts.push(Instant::now());
+        if attempts.len() > 1 {
+            return self.inner.deliver(batch);
+        }
+        let (status, retry_after) = (Some(429), Some(self.delay));
+        Box::pin(async move {
+            Err(Failure { status, retry_after, ..Failure::new(FailureClass::Transient, "429") })
+        })
+    }
+}
+
 type Script =
     Box<dyn Fn(&Delivery, usize) -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
 
@@ -100,6 +126,7 @@ impl Scripted {
                 attempts_max: 64,
                 batch_events: 1,
                 batch_bytes: 1 << 20,
+                writes_objects: false,
             },
             script: Box::new(script),
             tries: Mutex::default(),

@@ -5,6 +5,7 @@ mod dead_letters;
 mod faults;
 mod memory;
 mod outages;
+mod outbox;
 mod parts;
 mod progress;
 mod run;

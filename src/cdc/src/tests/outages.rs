@@ -22,7 +22,13 @@ struct Database {
 
 impl Destination for Database {
     fn limits(&self) -> DeliveryLimits {
-        DeliveryLimits { lanes: 1, attempts_max: 1, batch_events: 64, batch_bytes: 1 << 20 }
+        DeliveryLimits {
+            lanes: 1,
+            attempts_max: 1,
+            batch_events: 64,
+            batch_bytes: 1 << 20,
+            writes_objects: false,
+        }
     }
 
     fn deliver<'a>(&'a self, _: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
@@ -34,7 +40,7 @@ impl Destination for Database {
     }
 
     fn check(&self) -> BoxFuture<'_, Result<Vec<String>, Failure>> {
-        let loss = Loss { from: RepairFrom::After(1), checkpoint: None };
+        let loss = Loss::new(RepairFrom::After(1), None);
         let result = match self.has_lost_data.load(Ordering::SeqCst) {
             true => Err(Failure::lost("restored", loss)),
             false => Ok(Vec::new()),

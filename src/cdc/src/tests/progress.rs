@@ -66,6 +66,7 @@ impl Picky {
                 attempts_max: lanes.min(16),
                 batch_events,
                 batch_bytes: 1 << 20,
+                writes_objects: false,
             },
             bad: BTreeSet::new(),
             delayed: BTreeSet::new(),
@@ -183,6 +184,8 @@ async fn every_acceptable_event_is_delivered_in_order_whatever_else_fails() {
         let shapes = [(1, 1000), (1, 16), (4, 50), (256, 1)];
         let (lanes, batch_events) = shapes[random.usize(..shapes.len())];
         let leading = 1..=random.u64(..4);
+        let mut shape = Picky::new(lanes, batch_events);
+        shape.limits.writes_objects = random.u8(..4) == 0;
         let picky = Arc::new(Picky {
             bad: (0..random.u64(..4)).map(|_| random.u64(1..=count)).chain(leading).collect(),
             delayed: (0..random.u64(..4)).map(|_| random.u64(1..=count)).collect(),
@@ -191,7 +194,7 @@ async fn every_acceptable_event_is_delivered_in_order_whatever_else_fails() {
             events_max: if random.bool() { random.usize(1..40) } else { usize::MAX },
             on_size: FAULTS[random.usize(..4)],
             rate: random.bool().then(|| random.usize(1..50)),
-            ..Picky::new(lanes, batch_events)
+            ..shape
         });
         // In strict order, a patch waits behind its document's rejected one.
         let (mut blocked, mut wanted) = (BTreeSet::new(), BTreeSet::new());

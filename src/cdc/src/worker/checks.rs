@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::{CoverageUpdate, SinkUpdate};
+use peat_gateway_state::command::{COVERAGE_FROM, CoverageUpdate, SinkUpdate};
 use peat_gateway_state::record::PendingRepair;
 use tokio::time::Instant;
 
@@ -99,9 +99,14 @@ impl<J: Journal> Worker<J> {
     /// Has the cluster rewind the sink, if its destination has lost data. If that fails, the next worker finds the
     /// loss again, because the checkpoint is unchanged.
     pub(super) async fn request_repair(&mut self) {
-        let Some((reason, Loss { from, checkpoint })) = self.checks.loss.take() else { return };
+        let Some((reason, Loss { from, checkpoint, may_be_cleanup })) = self.checks.loss.take()
+        else {
+            return;
+        };
         let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
-        if SinkOptions::of(&self.sink.sink_type).confirm_repairs {
+        if SinkOptions::of(&self.sink.sink_type).confirm_repairs
+            || may_be_cleanup && self.journal.version() >= COVERAGE_FROM
+        {
             return self
                 .await_confirmation(PendingRepair::new(
                     self.sink.revision,

@@ -25,7 +25,7 @@ const AMBIGUOUS_STRIKES_MAX: u32 = 5;
 
 /// What was known when an attempt started.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Start {
+pub(crate) struct Start {
     /// The attempt's number, from 1.
     number: u64,
     /// The highest number of an attempt that had succeeded.
@@ -69,7 +69,7 @@ impl Suspect {
 
 /// The outcomes of one sink's attempts, by lane.
 #[derive(Default)]
-pub(super) struct Evidence {
+pub(crate) struct Evidence {
     now: Start,
     suspects: HashMap<usize, Suspect>,
     /// Each lane's rejected batch that is still being split. Its failure was the first one for all of its events.
@@ -80,30 +80,41 @@ pub(super) struct Evidence {
 
 impl Evidence {
     /// Starts with what the cursor of an earlier worker shows.
-    pub(super) fn resume(cursor: &Cursor) -> Self {
+    pub(crate) fn resume(cursor: &Cursor) -> Self {
         Self { settled_before: cursor.ahead.last().map_or(0, |(_, last)| *last), ..Self::default() }
     }
 
     /// Numbers a new attempt.
-    pub(super) fn start(&mut self) -> Start {
+    pub(crate) fn start(&mut self) -> Start {
         self.now.number += 1;
         self.now
     }
 
     /// Records that the destination accepted an attempt.
-    pub(super) fn record_success(&mut self, start: Start) {
+    pub(crate) fn record_success(&mut self, start: Start) {
         self.now.newest_success = self.now.newest_success.max(start.number);
         self.now.successes += 1;
     }
 
     /// Records that a batch was rejected and will be split. `through` is its highest sequence.
-    pub(super) fn record_split(&mut self, lane: usize, start: Start, through: u64) {
-        let first = self.first_failure(lane, start, through);
+    pub(crate) fn record_split(&mut self, lane: usize, start: Start, through: u64) {
+        // A batch that was repeated as a whole already has a record.
+        let repeated = self
+            .suspects
+            .get(&lane)
+            .map(|suspect| suspect.first)
+            .filter(|first| through <= first.through);
+        let first = repeated.unwrap_or_else(|| self.first_failure(lane, start, through));
         self.batches.insert(lane, first);
     }
 
+    /// Whether a rejected batch of a lane is being split.
+    pub(crate) fn is_splitting(&self, lane: usize) -> bool {
+        self.batches.contains_key(&lane)
+    }
+
     /// Records a failure of a lane's first events, and returns their number of consecutive failures.
-    pub(super) fn record_failure(
+    pub(crate) fn record_failure(
         &mut self,
         (lane, start): (usize, Start),
         through: u64,
@@ -125,7 +136,7 @@ impl Evidence {
     }
 
     /// Whether a lane's first event has failed before.
-    pub(super) fn is_suspect(&self, lane: usize) -> bool {
+    pub(crate) fn is_suspect(&self, lane: usize) -> bool {
         self.suspects.contains_key(&lane)
     }
 
@@ -141,19 +152,19 @@ impl Evidence {
     }
 
     /// Whether another failure of a lane's first event would be a strike.
-    pub(super) fn implicates(&self, lane: usize) -> bool {
+    pub(crate) fn implicates(&self, lane: usize) -> bool {
         self.suspects
             .get(&lane)
             .is_some_and(|suspect| suspect.is_implicated_by(self.now.newest_success))
     }
 
     /// Returns the number of strikes against a lane's first event.
-    pub(super) fn strikes(&self, lane: usize) -> u32 {
+    pub(crate) fn strikes(&self, lane: usize) -> u32 {
         self.suspects.get(&lane).map_or(0, |suspect| suspect.strikes)
     }
 
     /// Whether a lane's first event fails while others succeed.
-    pub(super) fn is_bad(&self, lane: usize) -> bool {
+    pub(crate) fn is_bad(&self, lane: usize) -> bool {
         self.suspects.get(&lane).is_some_and(|suspect| {
             suspect.strikes >= suspect.ambiguous_at.map_or(STRIKES_MAX, |_| AMBIGUOUS_STRIKES_MAX)
         })
@@ -164,7 +175,7 @@ impl Evidence {
     ///
     /// After a burst, there may be no later event to try. An outage looks the same only if it began during the burst's
     /// last requests, because any later event would fail without overlapping a success.
-    pub(super) fn presume_bad(&mut self, wait: Duration) -> bool {
+    pub(crate) fn presume_bad(&mut self, wait: Duration) -> bool {
         let (successes, settled_before) = (self.now.successes, self.settled_before);
         let qualifies = |suspect: &Suspect| {
             let FirstFailure { start, at, through, .. } = suspect.first;
@@ -181,19 +192,19 @@ impl Evidence {
     }
 
     /// Moves a lane's record along with its document.
-    pub(super) fn transfer(&mut self, from: usize, to: usize) {
+    pub(crate) fn transfer(&mut self, from: usize, to: usize) {
         if let Some(suspect) = self.suspects.remove(&from) {
             self.suspects.insert(to, suspect);
         }
     }
 
     /// Passes a dead letter's strikes on to the next event of its document, which is in the same lane.
-    pub(super) fn inherit(&mut self, lane: usize) {
+    pub(crate) fn inherit(&mut self, lane: usize) {
         self.suspects.entry(lane).and_modify(|suspect| suspect.failures = 0);
     }
 
     /// Forgets a lane's failures, because its events up to sequence `through` are settled.
-    pub(super) fn clear(&mut self, lane: usize, through: u64) {
+    pub(crate) fn clear(&mut self, lane: usize, through: u64) {
         self.suspects.remove(&lane);
         if self.batches.get(&lane).is_some_and(|batch| through >= batch.through) {
             self.batches.remove(&lane);
@@ -201,7 +212,7 @@ impl Evidence {
     }
 
     /// Whether any lane's first event is failing.
-    pub(super) fn has_suspects(&self) -> bool {
+    pub(crate) fn has_suspects(&self) -> bool {
         !self.suspects.is_empty()
     }
 }

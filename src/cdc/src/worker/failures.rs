@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::HaltCause;
 use tokio::time::Instant;
 
@@ -46,8 +47,8 @@ impl<J: Journal> Worker<J> {
                 self.fail_in_lane((lane, start), batch, failure)
             }
         };
-        if let Some(retry_delay) = failure.retry_after.filter(|_| !is_local) {
-            self.breaker.open_for(retry_delay.min(self.policy.retry_after_max), now);
+        if let Some(retry_delay) = self.policy.requested_delay(failure).filter(|_| !is_local) {
+            self.breaker.open_for(retry_delay, now);
         }
         let open_for = self.breaker.half_opens_at(now).map_or(Duration::ZERO, |at| at - now);
         match delay {
@@ -136,6 +137,14 @@ impl<J: Journal> Worker<J> {
         failure: &Failure,
     ) -> Option<Duration> {
         let through = batch.iter().map(|delivery| delivery.sequence).max().unwrap_or(0);
+        let first = batch.first().map(|delivery| (delivery.sequence, delivery.event_id));
+        if self.lanes.repeats(lane).is_some() {
+            let failures = self.evidence.record_failure((lane, start), through, false);
+            self.lanes.park(lane, batch);
+            let delay = self.hold(lane);
+            self.log_retry(first, failure, failures, delay);
+            return Some(delay);
+        }
         if failure.class == FailureClass::Rejected && batch.len() > 1 {
             self.evidence.record_split(lane, start, through);
             self.lanes.requeue(lane, batch);
@@ -172,7 +181,6 @@ impl<J: Journal> Worker<J> {
         if failure.class == FailureClass::Gone {
             backoff = self.policy.rejected;
         }
-        let first = batch.first().map(|delivery| (delivery.sequence, delivery.event_id));
         self.lanes.park(lane, batch);
         let may_be_outage = self.lanes.is_isolated(lane)
             && !self.evidence.implicates(lane)
@@ -186,11 +194,21 @@ impl<J: Journal> Worker<J> {
         let delay = if may_be_outage {
             self.hold(lane)
         } else {
-            let requested =
-                failure.retry_after.unwrap_or_default().min(self.policy.retry_after_max);
+            let requested = self.policy.requested_delay(failure).unwrap_or_default();
             self.wake_after(lane, backoff.delay(step).max(requested))
         };
-        // Log at exponentially growing intervals, so that a long outage doesn't flood the log.
+        self.log_retry(first, failure, failures, delay);
+        Some(delay)
+    }
+
+    /// Logs at exponentially growing intervals, so that a long outage doesn't flood the log.
+    fn log_retry(
+        &mut self,
+        first: Option<(u64, Hash32)>,
+        failure: &Failure,
+        failures: u32,
+        delay: Duration,
+    ) {
         self.failed_attempts += 1;
         if self.failed_attempts.is_power_of_two() {
             let (sequence, event_id) = first.unwrap_or_default();
@@ -201,7 +219,6 @@ impl<J: Journal> Worker<J> {
                 "delivery failed; retrying"
             );
         }
-        Some(delay)
     }
 
     fn wake_after(&mut self, lane: usize, delay: Duration) -> Duration {

@@ -2,14 +2,17 @@
 //!
 //! If the window is full of rejected events, such as the backlog of a formation whose topic is missing, no event in it
 //! can show that the destination works. A probe is the next event of its document, so it keeps that document's order.
-//! It is delivered again when the feed reaches it.
+//! It is delivered again when the feed reaches it. The same holds for a backfill, whose next chunk is read only once the
+//! current one is settled.
 
 use std::collections::HashSet;
 
 use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::AppId;
+use peat_gateway_state::record::{Backfill, Coverage};
 
-use crate::content::Contents;
+use crate::content::{self, Contents};
+use crate::coverage;
 use crate::feed::Source;
 use crate::journal::Journal;
 use crate::lanes::DocumentId;
@@ -19,6 +22,8 @@ use crate::sinks::Delivery;
 const READS_MAX: usize = 64;
 /// Maximum number of documents that are remembered. At the limit, the search ends.
 const DOCUMENTS_MAX: usize = 200_000;
+/// Maximum number of a backfill's documents that are examined per probe. The next probe continues after them.
+const EXAMINED_MAX: usize = 100_000;
 
 /// A search through the events that the worker hasn't taken yet.
 pub(super) struct Lookahead {
@@ -85,6 +90,69 @@ impl Lookahead {
             self.after = through;
         }
         Ok(fallback.map(|stored| source.renderer.delivery(&stored, true)))
+    }
+}
+
+/// A search through the documents that a sink's backfills have yet to send.
+#[derive(Default)]
+pub(super) struct BackfillSearch {
+    /// Counts the searches that have reached the end of a backfill. Each continues with the next one.
+    passes: usize,
+    /// The document after which the search continues.
+    position: Option<DocumentId>,
+    /// See [`Lookahead::tried`].
+    tried: HashSet<(AppId, String)>,
+}
+
+impl BackfillSearch {
+    /// Returns the next probe: from a collection that hasn't been tried, or else a random one, because similar documents
+    /// tend to be neighbors. A snapshot must not overtake an event, so its document has none that is `blocked` or follows
+    /// the sequence `acknowledged`. Blocks the calling thread.
+    pub(super) fn next<J: Journal>(
+        &mut self,
+        journal: &J,
+        (source, record): (&Source, &Coverage),
+        blocked: &HashSet<DocumentId>,
+        acknowledged: u64,
+    ) -> Result<Option<Delivery>, ReadError> {
+        let (sink, view) = (&source.sink, journal.view());
+        let next = record.backfills.iter().cycle().nth(self.passes % record.backfills.len().max(1));
+        let Some(mut backfill): Option<Backfill> = next.cloned() else { return Ok(None) };
+        if !journal.is_current(sink)? {
+            return Ok(None);
+        }
+        backfill.position = backfill.position.take().max(self.position.take());
+        self.tried.extend(blocked.iter().map(collection));
+        let (mut chosen, mut candidates, mut examined) = (None, 0_usize, 0);
+        coverage::scan(view.as_ref(), sink, &backfill, &mut |app, key, head| {
+            let document = (app.clone(), key);
+            examined += 1;
+            if head.sequence.unwrap_or(0) <= acknowledged
+                && !blocked.contains(&document)
+                && coverage::is_sent(
+                    view.as_ref(),
+                    (sink, record),
+                    &backfill,
+                    (app, &document.1),
+                    head,
+                )?
+            {
+                candidates += 1;
+                if self.tried.insert(collection(&document)) {
+                    chosen = Some(document);
+                    return Ok(false);
+                }
+                if fastrand::usize(..candidates) == 0 {
+                    chosen = Some(document.clone());
+                }
+            }
+            self.position = (examined >= EXAMINED_MAX).then_some(document);
+            Ok(self.position.is_none())
+        })?;
+        self.passes += usize::from(self.position.is_none());
+        let Some((app, key)) = chosen else { return Ok(None) };
+        let snapshot = content::document(view.as_ref(), &sink.org_id, &app, &key)?;
+        Ok(snapshot.map(|snapshot| source.renderer.delivery(&snapshot, true)))
     }
 }
 

@@ -9,10 +9,11 @@
 //! ```
 
 mod checks;
-mod evidence;
+pub(super) mod evidence;
 pub(super) mod failures;
 mod lookahead;
 mod monitoring;
+mod objects;
 mod probes;
 mod restatement;
 mod spans;
@@ -140,7 +141,7 @@ struct Worker<J> {
     lanes: Lanes,
     breaker: CircuitBreaker,
     throttle: Throttle,
-    /// Until when events accumulate for the next batch.
+    /// Until when new events accumulate, if the destination writes objects.
     lingers_until: Option<Instant>,
     /// The newest event that the destination accepted, and when.
     last_accepted: Option<(Delivery, Instant)>,
@@ -229,7 +230,7 @@ impl<J: Journal> Worker<J> {
             self.lanes_charge.iter_mut().for_each(|charge| charge.set(self.lanes.bytes()));
             let paced_until = self.start();
             let half_opens_at = self.breaker.half_opens_at(Instant::now());
-            self.dead_letters.start_operations(half_opens_at.is_none() && self.lanes.has_room(0));
+            self.dead_letters.start_operations(half_opens_at.is_none() && self.has_room(0));
             tokio::select! {
                 () = stop.cancelled() => return,
                 Some(attempt) = self.attempts.next() => self.finish(attempt),
@@ -299,13 +300,19 @@ impl<J: Journal> Worker<J> {
             if !is_backfill {
                 self.progress.skip_through(next.sequence.saturating_sub(1));
             }
-            let queue = &mut self.dead_letters.queue;
-            let (is_blocked, bytes) = (queue.blocks(next), next.body.len());
-            let has_room =
-                if is_blocked { queue.has_room(bytes) } else { self.lanes.has_room(bytes) };
-            if !has_room || !(is_backfill || self.progress.may_take(next.sequence)) {
+            let (is_blocked, bytes) = (self.dead_letters.queue.blocks(next), next.body.len());
+            let has_room = if is_blocked {
+                self.dead_letters.queue.has_room(bytes)
+            } else {
+                self.has_room(bytes)
+            };
+            // One folder that fails leaves more gaps than a cursor can store, and must not delay the others.
+            let may_take =
+                is_backfill || self.limits.writes_objects || self.progress.may_take(next.sequence);
+            if !has_room || !may_take {
                 return;
             }
+            let queue = &mut self.dead_letters.queue;
             let Some(delivery) = self.pending.pop_front() else { return };
             let sequence = delivery.sequence;
             if is_backfill || !self.progress.is_acknowledged(sequence) && !queue.contains(sequence)
@@ -316,6 +323,7 @@ impl<J: Journal> Worker<J> {
                 if is_blocked {
                     queue.dead_letter(&delivery, 0, None);
                 } else {
+                    self.note_backlog(&delivery);
                     self.lanes.push(delivery);
                 }
             }
@@ -330,19 +338,17 @@ impl<J: Journal> Worker<J> {
     /// attempt has to wait for its turn.
     fn start(&mut self) -> Option<Instant> {
         let now = Instant::now();
+        let lingers_until = self.release_objects(now);
         while self.lanes.has_ready()
             && self.attempts.len() < self.limits.attempts_max
             && self.breaker.admits(self.attempts.len(), now)
             && self.probes.ahead.is_empty()
         {
-            let lingers_until = self.lingers_until.filter(|_| !self.lanes.has_full_batch());
-            if let Some(at) = self.throttle.next_at().max(lingers_until).filter(|at| *at > now) {
+            if let Some(at) = self.throttle.next_at().filter(|at| *at > now) {
                 return Some(at);
             }
             let (lane, batch) = self.lanes.next_attempt()?;
             self.throttle.record_start(now);
-            self.lingers_until =
-                (self.lanes.queued(lane) == 0).then(|| now + self.destination.linger());
             self.metrics.in_flight.add(count(batch.len()));
             #[cfg(feature = "mutants")]
             if is_injected(Bug::CursorBeforeDelivery) {
@@ -358,7 +364,7 @@ impl<J: Journal> Worker<J> {
                 Attempt { lane, start, batch, result, duration: now.elapsed(), trace }
             }));
         }
-        None
+        lingers_until
     }
 
     fn finish(&mut self, attempt: Attempt) {
@@ -371,7 +377,12 @@ impl<J: Journal> Worker<J> {
             Err(_) if is_injected(Bug::RefusalAsDelivery) => Ok(Receipt::default()),
             result => result,
         };
-        self.lanes.resize(lane, batch.len(), duration, result.is_ok());
+        match &result {
+            Err(failure) if self.repeats_objects(lane, &batch, failure) => {
+                self.lanes.repeat(lane, batch.len(), failure.is_ambiguous)
+            }
+            _ => self.lanes.resize(lane, batch.len(), duration, result.is_ok()),
+        }
         match result {
             Ok(receipt) => {
                 self.metrics.duplicates.inc_by(receipt.duplicates);

@@ -14,9 +14,10 @@ use tokio::time::Instant;
 
 use super::Worker;
 use super::evidence::Start;
-use super::lookahead::Lookahead;
+use super::lookahead::{BackfillSearch, Lookahead};
 use crate::journal::{Journal, read_blocking};
-use crate::sinks::Delivery;
+use crate::lanes::{self, DocumentId};
+use crate::sinks::{Delivery, Failure, Receipt};
 
 /// Maximum number of documents that are isolated after transient failures without a success in between. Trying each
 /// document of the window would flood a destination that is overloaded.
@@ -34,7 +35,7 @@ pub(super) struct Probes {
     searched: u32,
     /// The collections that have failed since the last success.
     pub(super) tried: HashSet<(AppId, String)>,
-    lookahead: Option<Lookahead>,
+    search: Search,
     /// At most one probe with an event outside the window. No attempt starts meanwhile, so none can be overtaken.
     pub(super) ahead: FuturesUnordered<BoxFuture<'static, ProbeAhead>>,
 }
@@ -47,11 +48,19 @@ impl Probes {
     }
 }
 
+/// How far the searches for an event beyond the window have come.
+#[derive(Default)]
+struct Search {
+    journal: Option<Lookahead>,
+    backfills: BackfillSearch,
+}
+
 /// The result of probing with an event beyond the window.
 pub(super) struct ProbeAhead {
     start: Start,
-    is_accepted: bool,
-    lookahead: Option<Lookahead>,
+    /// `None` if there was nothing to probe with.
+    result: Option<Result<Receipt, Failure>>,
+    search: Search,
 }
 
 impl<J: Journal> Worker<J> {
@@ -79,7 +88,6 @@ impl<J: Journal> Worker<J> {
             && !self.lanes.has_ready()
         {
             self.probe_ahead();
-            self.probe_behind();
         }
         if let Some(lane) = self.probes.held.pop_front() {
             self.lanes.wake(lane);
@@ -96,69 +104,98 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    /// Repeats the last accepted event, if a newer state waits behind a held one and nothing else can be tried. The
-    /// newer state can't be the probe, because its success would overtake an event that only an outage had failed.
-    fn probe_behind(&mut self) {
+    /// Returns the last accepted event, if a newer state waits behind a held one. The newer state can't be the probe,
+    /// because its success would overtake an event that only an outage had failed.
+    fn repeated_event(&self) -> Option<Delivery> {
         let queue = &self.dead_letters.queue;
         // If the held state is a dead letter, the newer ones wait in that queue instead of its lane.
         let has_newer = || {
             self.probes.held.iter().any(|lane| self.lanes.queued(*lane) > 1)
                 || self.lanes.documents().any(|document| queue.has_waiting_state(&document))
         };
-        let is_useful = self.probes.ahead.is_empty() && queue.has_states() && has_newer();
-        let is_due =
-            |(_, at): &&(_, Instant)| is_useful && at.elapsed() >= self.policy.overlap_wait;
-        let Some((accepted, _)) = self.last_accepted.as_ref().filter(is_due) else { return };
-        let probe = Delivery { is_letter: true, ..accepted.clone() };
-        let (destination, start) = (Arc::clone(&self.destination), self.evidence.start());
-        let lookahead = self.probes.lookahead.take();
-        self.probes.ahead.push(Box::pin(async move {
-            ProbeAhead {
-                start,
-                is_accepted: destination.deliver(&[probe]).await.is_ok(),
-                lookahead,
-            }
-        }));
+        let (accepted, at) = self.last_accepted.as_ref()?;
+        let is_useful =
+            at.elapsed() >= self.policy.overlap_wait && queue.has_states() && has_newer();
+        is_useful.then(|| Delivery { is_letter: true, ..accepted.clone() })
     }
 
-    /// Sends an event from beyond the window, if the window is full.
+    /// Returns the documents with undelivered events up to the end of the window.
+    fn blocked_documents(&self) -> HashSet<DocumentId> {
+        let snapshots = self.pending.iter().filter(|one| one.is_backfill()).map(lanes::document);
+        let letters = self.dead_letters.queue.documents().cloned();
+        self.lanes.documents().chain(letters).chain(snapshots).collect()
+    }
+
+    /// Starts a search of the journal, if the window is full.
+    fn lookahead(&self) -> Option<Lookahead> {
+        let next = self.pending.front()?;
+        let after = if next.is_backfill() { self.pending_through } else { next.sequence - 1 };
+        let cursor = self.journal.cursor(&self.sink.org_id, &self.sink.sink_id);
+        let through = cursor.ok().and_then(|cursor| cursor.by_content_through);
+        Some(Lookahead::new(
+            after,
+            self.blocked_documents(),
+            through.filter(|through| after < *through),
+        ))
+    }
+
+    /// Sends an event from beyond the window, in the journal or in a backfill, or else one out of turn.
     fn probe_ahead(&mut self) {
-        let Some(next) = self.pending.front().filter(|next| !next.is_backfill()) else { return };
-        let mut lookahead = self.probes.lookahead.take().unwrap_or_else(|| {
-            let blocked = self
-                .lanes
-                .documents()
-                .chain(self.dead_letters.queue.documents().cloned())
-                .collect();
-            let cursor = self.journal.cursor(&self.sink.org_id, &self.sink.sink_id);
-            let through = cursor.ok().and_then(|cursor| cursor.by_content_through);
-            let catch_up = through.filter(|through| next.sequence <= *through);
-            Lookahead::new(next.sequence - 1, blocked, catch_up)
+        let mut search = std::mem::take(&mut self.probes.search);
+        let searches_journal = !self.pending.is_empty();
+        if search.journal.is_none() {
+            search.journal = self.lookahead();
+        }
+        let coverage = self.journal.coverage(&self.sink).ok().flatten();
+        let backfills = coverage.filter(|coverage| !coverage.backfills.is_empty());
+        let backfills = backfills.map(|coverage| (coverage, self.blocked_documents()));
+        let repeated = self
+            .repeated_event()
+            .or_else(|| self.object_probe(self.probes.held.iter().copied(), self.probes.count));
+        if !searches_journal && backfills.is_none() && repeated.is_none() {
+            self.probes.search = search;
+            return;
+        }
+        let (source, acknowledged) = (Arc::clone(&self.source), self.progress.acknowledged());
+        let searching = read_blocking(&self.journal, move |journal| {
+            let mut probe = match search.journal.as_mut().filter(|_| searches_journal) {
+                Some(lookahead) => lookahead.next(journal, &source)?,
+                None => None,
+            };
+            if let Some((coverage, blocked)) = backfills.filter(|_| probe.is_none()) {
+                probe =
+                    search.backfills.next(journal, (&source, &coverage), &blocked, acknowledged)?;
+            }
+            Ok((probe, search))
         });
-        let (source, destination) = (Arc::clone(&self.source), Arc::clone(&self.destination));
-        let search = read_blocking(&self.journal, move |journal| {
-            Ok((lookahead.next(journal, &source)?, lookahead))
-        });
-        let start = self.evidence.start();
+        let (destination, start) = (Arc::clone(&self.destination), self.evidence.start());
         self.probes.ahead.push(Box::pin(async move {
             // The feed reports a journal that can't be read.
-            let (probe, lookahead) = search.await.ok().unzip();
-            let is_accepted = match probe.flatten() {
-                Some(probe) => destination.deliver(&[probe]).await.is_ok(),
-                None => false,
+            let (probe, search) = searching.await.unwrap_or_default();
+            let result = match probe.or(repeated) {
+                Some(probe) => Some(destination.deliver(&[probe]).await),
+                None => None,
             };
-            ProbeAhead { start, is_accepted, lookahead }
+            ProbeAhead { start, result, search }
         }));
     }
 
     /// Handles the result of a probe with an event outside the window.
     pub(super) fn finish_probe_ahead(&mut self, probe: ProbeAhead) {
-        self.probes.lookahead = probe.lookahead;
-        if probe.is_accepted {
-            self.evidence.record_success(probe.start);
-            self.breaker.record_response(Instant::now());
-            self.failed_attempts = 0;
-            self.release_held();
+        self.probes.search = probe.search;
+        match probe.result {
+            Some(Ok(_)) => {
+                self.evidence.record_success(probe.start);
+                self.breaker.record_response(Instant::now());
+                self.failed_attempts = 0;
+                self.release_held();
+            }
+            Some(Err(failure)) => {
+                if let Some(delay) = self.policy.requested_delay(&failure) {
+                    self.breaker.open_for(delay, Instant::now());
+                }
+            }
+            None => {}
         }
     }
 }

@@ -17,9 +17,10 @@ pub(super) fn fill_in(sink: &mut Value) {
         effective.as_object().and_then(|kinds| kinds.values().next()).cloned().into();
     name_bucket(sink);
     let has = |pointer: &str| sink.pointer(pointer).is_some();
+    let writes_objects = has("/options/s3") || has("/options/file/partitioned");
     let replaced = [
         ("compression", has("/options/kafka/zstd")),
-        ("rotate_bytes", has("/options/s3") || has("/options/file/partitioned")),
+        ("rotate_bytes", writes_objects && !has("/sink_type/File/rotate_bytes")),
     ];
     if let Some(settings) = sink["settings"].as_object_mut() {
         settings.retain(|name, _| !replaced.contains(&(name, true)));

@@ -1,8 +1,11 @@
 //! The flags that set a destination's options. Like all others, an omitted one keeps its stored value.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
-use peat_gateway_api_types::{SinkOptions, SinkType};
+use peat_gateway_api_types::{KafkaOptions, SinkOptions, SinkType};
 use peat_gateway_host::saved_text::trim;
+use serde::de::DeserializeOwned;
 
 use crate::input::invalid;
 use crate::{Failure, amount};
@@ -19,6 +22,18 @@ pub(super) struct DestinationOptions {
     /// S3: the bucket's region; defaults to us-east-1
     #[arg(long, value_name = "REGION")]
     s3_region: Option<String>,
+    /// S3: request server-side encryption: AES256, aws:kms or aws:kms:dsse
+    #[arg(long, value_name = "KIND")]
+    s3_sse: Option<String>,
+    /// S3: encrypt objects with this KMS key: its ID, alias or ARN
+    #[arg(long, value_name = "KEY")]
+    s3_kms_key_id: Option<String>,
+    /// S3 and partitioned files: `collection` for collection=…/date=…/ folders, or `date` for date=…/ only
+    #[arg(long, value_name = "KEY")]
+    partition_by: Option<String>,
+    /// S3 and OAuth: reach that server through the nodes' `proxy`, or `direct`
+    #[arg(long, value_name = "ROUTE")]
+    route: Option<String>,
     /// S3 and MSK: sign requests with the AWS identity of the nodes. Requires a platform administrator
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     aws_node_identity: Option<bool>,
@@ -41,6 +56,13 @@ pub(super) struct DestinationOptions {
     /// Kafka: the scope to request from --oauth-token-url
     #[arg(long, value_name = "SCOPE")]
     oauth_scope: Option<String>,
+    /// Kafka: the audience to request from --oauth-token-url
+    #[arg(long, value_name = "AUDIENCE")]
+    oauth_audience: Option<String>,
+    /// Kafka: send a SASL extension with the token, such as logicalCluster=lkc-1; an empty value removes it. Can be
+    /// repeated
+    #[arg(long = "oauth-extension", value_name = "NAME=VALUE")]
+    oauth_extensions: Vec<String>,
     /// Kafka: authenticate to Amazon MSK in this region with IAM
     #[arg(long, value_name = "REGION", conflicts_with = "sasl")]
     msk_iam_region: Option<String>,
@@ -62,7 +84,9 @@ impl DestinationOptions {
         sink_type: &mut SinkType,
         options: &mut SinkOptions,
     ) -> Result<(), Failure> {
-        if self.s3.is_some() || self.s3_endpoint.is_some() || self.s3_region.is_some() {
+        let of_bucket =
+            [&self.s3, &self.s3_endpoint, &self.s3_region, &self.s3_sse, &self.s3_kms_key_id];
+        if of_bucket.into_iter().any(Option::is_some) {
             let s3 = match self.s3 {
                 Some(url) => {
                     let s3 = options.s3.get_or_insert_default();
@@ -72,11 +96,23 @@ impl DestinationOptions {
                 None => options
                     .s3
                     .as_mut()
-                    .ok_or_else(|| invalid("--s3-endpoint and --s3-region require --s3"))?,
+                    .ok_or_else(|| invalid("the flags that start with --s3- require --s3"))?,
             };
             set_text(&mut s3.endpoint, self.s3_endpoint);
             set_text(&mut s3.region, self.s3_region);
+            set_choice(
+                &mut s3.sse,
+                ("--s3-sse", self.s3_sse),
+                &["AES256", "aws:kms", "aws:kms:dsse"],
+            )?;
+            set_text(&mut s3.kms_key_id, self.s3_kms_key_id);
         }
+        set_choice(
+            &mut options.partition_by,
+            ("--partition-by", self.partition_by),
+            &["collection", "date"],
+        )?;
+        set_choice(&mut options.route, ("--route", self.route), &["proxy", "direct"])?;
         options.aws_node_identity = self.aws_node_identity.unwrap_or(options.aws_node_identity);
 
         let file = options.file.get_or_insert_default();
@@ -96,21 +132,56 @@ impl DestinationOptions {
             (kafka.oauth_token_url, kafka.msk_iam_region) = (None, None);
             set_text(&mut kafka.oauth_token_url, self.oauth_token_url);
             set_text(&mut kafka.msk_iam_region, self.msk_iam_region);
-            kafka.oauth_scope.take_if(|_| kafka.oauth_token_url.is_none());
+            if kafka.oauth_token_url.is_none() {
+                remove_oauth(kafka);
+            }
         }
         set_text(&mut kafka.oauth_scope, self.oauth_scope);
+        set_text(&mut kafka.oauth_audience, self.oauth_audience);
+        set_pairs(&mut kafka.oauth_extensions, "--oauth-extension", &self.oauth_extensions)?;
         set_amount(&mut kafka.request_bytes_max, self.request_bytes_max);
         kafka.omit_schema = self.omit_schema.unwrap_or(kafka.omit_schema);
-        for property in &self.properties {
-            let parts =
-                property.split_once('=').ok_or_else(|| invalid("--property must be NAME=VALUE"))?;
-            match (trim(parts.0), trim(parts.1)) {
-                (name, "") => kafka.properties.remove(name),
-                (name, value) => kafka.properties.insert(name.to_owned(), value.to_owned()),
-            };
-        }
+        set_pairs(&mut kafka.properties, "--property", &self.properties)?;
         options.normalize();
         Ok(())
+    }
+}
+
+/// Removes the options of OAUTHBEARER, for a sink that now authenticates in another way.
+pub(super) fn remove_oauth(kafka: &mut KafkaOptions) {
+    (kafka.oauth_token_url, kafka.oauth_scope, kafka.oauth_audience) = (None, None, None);
+    kafka.oauth_extensions.clear();
+}
+
+/// Sets the entries that a repeated flag names. An empty value removes one.
+fn set_pairs(
+    map: &mut BTreeMap<String, String>,
+    flag: &str,
+    pairs: &[String],
+) -> Result<(), Failure> {
+    for pair in pairs {
+        let parts =
+            pair.split_once('=').ok_or_else(|| invalid(format!("{flag} must be NAME=VALUE")))?;
+        match (trim(parts.0), trim(parts.1)) {
+            (name, "") => map.remove(name),
+            (name, value) => map.insert(name.to_owned(), value.to_owned()),
+        };
+    }
+    Ok(())
+}
+
+/// Sets an option to the choice that its flag names, in any letter case. An empty text removes it.
+fn set_choice<T: DeserializeOwned>(
+    option: &mut Option<T>,
+    (flag, text): (&str, Option<String>),
+    choices: &[&str],
+) -> Result<(), Failure> {
+    let Some(text) = text.as_deref().map(trim) else { return Ok(()) };
+    let choice = choices.iter().find(|choice| choice.eq_ignore_ascii_case(text));
+    *option = choice.and_then(|choice| serde_json::from_value((*choice).into()).ok());
+    match option.is_some() || text.is_empty() {
+        true => Ok(()),
+        false => Err(invalid(format!("{flag} must be one of: {}", choices.join(", ")))),
     }
 }
 

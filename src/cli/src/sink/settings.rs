@@ -46,7 +46,7 @@ pub(super) struct SinkSettings {
     /// NATS: server URL; defaults to PEAT_CDC_NATS_URL
     #[arg(long, value_name = "URL", requires = "nats")]
     nats_url: Option<String>,
-    /// File: rotate at this size, such as 64MiB
+    /// File: rotate at this size, such as 64MiB. S3: upload once this much has accumulated
     #[arg(long, value_name = "SIZE", value_parser = amount::bytes)]
     rotate_bytes: Option<u64>,
     /// File: rotate at this age, such as 1h
@@ -158,7 +158,8 @@ impl SinkSettings {
                 let own = options.kafka.get_or_insert_default();
                 if let Some(mechanism) = self.sasl.take() {
                     kafka.sasl = Some(mechanism);
-                    (own.oauth_token_url, own.oauth_scope, own.msk_iam_region) = (None, None, None);
+                    own.msk_iam_region = None;
+                    super::options::remove_oauth(own);
                 }
                 match self.compression.take() {
                     Some(Codec::Released(codec)) => {

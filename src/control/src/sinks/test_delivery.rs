@@ -2,12 +2,14 @@
 
 use std::time::Instant;
 
-use peat_gateway_api_types::{SinkSpec, SpecUsage};
+use peat_gateway_api_types::{SinkRoute, SinkSpec, SpecUsage};
+use peat_gateway_cdc::internal::keep_route;
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_cdc::sinks::{Failure, Kind as _, OpenContext, Settings};
 use peat_gateway_cdc::{attempt_log, test_event_with};
 use peat_gateway_state::audit::destination;
 use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::internal::SINK_ROUTES_FROM;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Attempt, AuditAction, Payload, SinkFilter};
 
@@ -30,7 +32,8 @@ impl Sinks {
         let org = org_id(org)?;
         let stored = self.read_stored(call, &org, &sink_id(sink)?).await?;
         let stored = stored.ok_or_else(|| Error::not_found("sink", sink))?;
-        let settings = Settings::read(&stored.sink.sink_type).map_err(Error::internal)?;
+        let mut settings = Settings::read(&stored.sink.sink_type).map_err(Error::internal)?;
+        keep_route(&mut settings, self.store.read_local().await?.reader(), &stored.sink)?;
         let credentials = self.decrypt(&stored).await?;
         let events = (&stored.sink.filter, stored.sink.payload.unwrap_or_default());
         self.send_test(call, (&org, sink), &settings, credentials, events).await
@@ -58,7 +61,10 @@ impl Sinks {
     ) -> Result<Reply<Attempt>, Error> {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let org = org_id(org)?;
-        let (settings, _) = self.prepare(call, &org, &mut new).await?;
+        let (mut settings, _) = self.prepare(call, &org, &mut new).await?;
+        if self.store.cluster_version() < SINK_ROUTES_FROM {
+            settings.options.route = Some(SinkRoute::Direct);
+        }
         let events = (&new.filter.unwrap_or_default(), new.spec.payload.unwrap_or_default().into());
         self.send_test(call, (&org, "new"), &settings, new.credentials, events).await
     }

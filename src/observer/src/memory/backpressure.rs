@@ -139,6 +139,10 @@ impl DeliveryMemory for MemoryBudget {
         Box::new(MemoryBudget::charge(self, Usage::Deliveries, bytes))
     }
 
+    fn has_spare(&self) -> bool {
+        self.has_room(Usage::Deliveries, self.input_share() / 2)
+    }
+
     fn admit(&self) -> BoxFuture<'_, Turn> {
         let Backpressure { deliveries, decoders, .. } = &self.0.backpressure;
         // A sink's own window bounds what it can add.

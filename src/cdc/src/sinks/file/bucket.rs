@@ -1,39 +1,33 @@
 //! Stores the objects of the partitioned layout in an S3-compatible bucket.
 
-use std::error::Error;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
-use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential};
-use object_store::client::{HttpConnector, HttpError, HttpErrorKind};
 use object_store::path::Path;
-use object_store::{ClientOptions, CredentialProvider, ObjectStoreExt, RetryConfig};
 use peat_gateway_api_types::{S3Options, SinkOptions};
-use peat_gateway_host::causes::chain;
+use peat_gateway_s3::internal::{self as s3, Cause};
+use serde_json::json;
 
 use super::config::{self, DEFAULT_REGION};
 use super::partitions::Store;
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::outbound::HttpClient;
 use crate::sinks::tls::Tls;
-use crate::sinks::{Failure, Invalid, OpenContext, aws, server_url};
+use crate::sinks::{
+    Failure, FailureClass, Invalid, OpenContext, RESPONSE_TIMEOUT, aws, retry_after, server_url,
+};
 
-/// Remedies for S3's error codes.
-const REMEDIES: [(&str, &str); 7] = [
-    ("NoSuchBucket", "create the bucket"),
-    ("InvalidAccessKeyId", "check the sink's user, which is the access key ID"),
-    ("SignatureDoesNotMatch", "check the sink's password, which is the secret access key"),
-    ("ExpiredToken", "give the sink new credentials"),
-    ("AccessDenied", "allow s3:PutObject on the prefix"),
-    ("AuthorizationHeaderMalformed", "set the sink's region to the bucket's"),
-    ("redirect", "set the sink's region to the bucket's"),
-];
+/// An upload gets the usual time for a response, and one more second for each this many bytes.
+const BYTES_PER_SECOND_MIN: usize = 256 << 10;
+/// Maximum time for an upload of any size.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A folder in a bucket.
 pub(super) struct Bucket {
-    store: AmazonS3,
+    bucket: s3::Bucket,
     folder: String,
     client: HttpClient,
-    identity: Arc<aws::Identity>,
+    identity: aws::Identity,
     /// The secrets to mask in responses.
     credentials: SinkCredentials,
 }
@@ -47,76 +41,84 @@ impl Bucket {
     ) -> Result<Self, Invalid> {
         let ((name, prefix), endpoint) = (config::bucket(s3)?, config::endpoint(s3));
         let region = s3.region.as_deref().unwrap_or(DEFAULT_REGION);
-        let url = server_url::parse(&endpoint, &["http", "https"])?;
-        let client = HttpClient::new(url, Tls::read(context.credentials)?.rustls(), context)?;
-        let identity = Arc::new(aws::Identity::new(region, options, context.credentials)?);
-        let store = AmazonS3Builder::new()
-            .with_bucket_name(name)
-            .with_region(region)
-            .with_endpoint(endpoint.trim_end_matches('/'))
-            .with_virtual_hosted_style_request(config::is_virtual_hosted(s3))
-            .with_allow_http(true)
-            .with_credentials(Arc::clone(&identity) as _)
+        let (url, tls) =
+            (server_url::parse(&endpoint, &["http", "https"])?, Tls::read(context.credentials)?);
+        let tls = if url.scheme() == "https" { tls.or_aws_authorities()? } else { tls };
+        let client = HttpClient::new((url, options.route), tls.rustls(), UPLOAD_TIMEOUT, context)?;
+        let (identity, encryption) =
+            (aws::Identity::new(region, options, context.credentials)?, json!(s3.sse));
+        let settings = s3::Settings {
+            name,
+            region,
+            endpoint: Some(&endpoint),
+            is_virtual_hosted: config::is_virtual_hosted(s3),
+            encryption: encryption.as_str(),
+            kms_key_id: s3.kms_key_id.as_deref(),
             // The worker retries.
-            .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
-            .with_http_connector(client.clone())
-            .build()
+            retries: 0,
+        };
+        let bucket = s3::Bucket::new(&settings, client.client.clone(), Arc::clone(&identity.0))
             .map_err(|error| Invalid::new("", format!("could not build the S3 client: {error}")))?;
         let folder = format!("{prefix}/{folder}");
-        Ok(Self { store, folder, client, identity, credentials: context.credentials.clone() })
+        Ok(Self { bucket, folder, client, identity, credentials: context.credentials.clone() })
     }
 
-    fn failure(&self, error: &object_store::Error) -> Failure {
-        let mut causes = std::iter::successors(Some(error as &dyn Error), |&cause| cause.source());
-        let transport = causes.find_map(|cause| cause.downcast_ref::<HttpError>());
-        let text = self
-            .credentials
-            .redact(&transport.map_or_else(|| error.to_string(), |error| chain(error)));
-        // The library's message starts with the object's path and URL, which would crowd out the cause.
-        let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>"));
-        let status = text.split_once("status code: ").map(|(_, status)| status);
-        let cause = code.map(|(code, _)| code).or(status).unwrap_or(&text);
-        let remedy = REMEDIES.iter().find(|(part, _)| cause.contains(part));
-        let remedy = remedy.map(|(_, remedy)| format!("; {remedy}")).unwrap_or_default();
-        // A bucket's policy may deny one collection's folder.
-        let is_ambiguous = match transport {
-            Some(error) => error.kind() != HttpErrorKind::Connect,
-            None => remedy.is_empty() || cause == "AccessDenied",
+    fn failure(&self, error: s3::Error) -> Failure {
+        use FailureClass::{Down, Rejected};
+        let (class, remedy) = match error.cause {
+            Cause::NoBucket => (Down, "; create the bucket"),
+            Cause::WrongRegion => (Down, "; set the sink's region to the bucket's"),
+            Cause::UnknownKey => (Down, "; check the sink's user, which is the access key ID"),
+            Cause::WrongSecret => {
+                (Down, "; check the sink's password, which is the secret access key")
+            }
+            Cause::Expired => (Down, "; give the sink, or the nodes, new credentials"),
+            // A bucket's policy may apply to one folder only.
+            Cause::Denied => (
+                Rejected,
+                "; allow s3:PutObject on the prefix, and set s3.sse or s3.kms_key_id if a policy demands it",
+            ),
+            Cause::Encryption => (
+                Rejected,
+                "; set s3.sse or s3.kms_key_id as the bucket demands, and allow the use of that key",
+            ),
+            Cause::Unreachable
+            | Cause::Busy
+            | Cause::NoObject
+            | Cause::NoChecksum
+            | Cause::Other => (Down, ""),
         };
-        Failure::down(format!("could not upload an object: {cause}{remedy}"))
-            .ambiguous(is_ambiguous)
+        let summary = self.credentials.redact(&error.summary);
+        let failure = Failure {
+            status: error.status,
+            retry_after: error
+                .retry_after
+                .and_then(|text| retry_after::parse(&text, SystemTime::now())),
+            is_ambiguous: error.cause == Cause::Other,
+            ..Failure::new(class, format!("could not upload an object: {summary}{remedy}"))
+        };
+        match error.message {
+            Some(message) => failure.with_response(self.credentials.redact(&message)),
+            None => failure,
+        }
     }
 }
 
 impl Store for Bucket {
     async fn put(&self, path: String, content: Vec<u8>) -> Result<(), Failure> {
-        self.client.permitted()?;
+        self.client.permitted().await?;
         self.identity.credentials().await?;
         let path = Path::parse(format!("{}/{path}", self.folder));
         let path =
             path.map_err(|error| Failure::down(format!("could not name an object: {error}")))?;
-        self.store.put(&path, content.into()).await.map(drop).map_err(|error| self.failure(&error))
-    }
-}
-
-impl HttpConnector for HttpClient {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<object_store::client::HttpClient> {
-        Ok(object_store::client::HttpClient::new(self.client.clone()))
-    }
-}
-
-#[async_trait::async_trait]
-impl CredentialProvider for aws::Identity {
-    type Credential = AwsCredential;
-
-    async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
-        let failed =
-            |failure| object_store::Error::Generic { store: "S3", source: Box::new(failure) };
-        let credentials = self.credentials().await.map_err(failed)?;
-        Ok(Arc::new(AwsCredential {
-            key_id: credentials.access_key_id().to_owned(),
-            secret_key: credentials.secret_access_key().to_owned(),
-            token: credentials.session_token().map(str::to_owned),
-        }))
+        let timeout =
+            RESPONSE_TIMEOUT + Duration::from_secs((content.len() / BYTES_PER_SECOND_MIN) as u64);
+        match tokio::time::timeout(timeout, self.bucket.put(&path, content)).await {
+            Ok(result) => result.map_err(|error| self.failure(error)),
+            Err(_) => {
+                let reason = format!("could not upload an object within {} s", timeout.as_secs());
+                Err(Failure::down(reason).ambiguous(true))
+            }
+        }
     }
 }

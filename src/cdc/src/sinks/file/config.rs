@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::FileSink;
-use peat_gateway_api_types::{S3Options, SinkOptions};
+use peat_gateway_api_types::{S3Encryption, S3Options, SinkOptions};
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
 use peat_gateway_state::ids::AppId;
@@ -16,6 +16,10 @@ use crate::sinks::{Invalid, Kind, NodeSettings, Server, server_url};
 pub(super) const DEFAULT_REGION: &str = "us-east-1";
 /// Maximum time in ms for which the events of an object accumulate. They count as lag meanwhile.
 const INTERVAL_MS_MAX: u64 = 15 * 60_000;
+/// Maximum size in bytes of those events, which the leader keeps in memory.
+const ACCUMULATED_BYTES_MAX: u64 = 256 << 20;
+/// Maximum length of a KMS key's ID, as in the API of AWS KMS.
+const KEY_ID_BYTES_MAX: usize = 2048;
 
 impl Kind for FileSink {
     fn version(&self) -> u16 {
@@ -65,10 +69,11 @@ pub(in crate::sinks) fn check_options(
 ) -> Result<(), Invalid> {
     let file = options.file.clone().unwrap_or_default();
     check_range("file/retention_ms", file.retention_ms, 1_000..=100 * 366 * 86_400_000)?;
-    if (file.partitioned || options.s3.is_some())
-        && (sink.rotate_bytes.is_some() || sink.rotate_ms > Some(INTERVAL_MS_MAX))
+    if is_partitioned(options)
+        && (sink.rotate_bytes > Some(ACCUMULATED_BYTES_MAX)
+            || sink.rotate_ms > Some(INTERVAL_MS_MAX))
     {
-        let why = "in a bucket or with partitions, rotate_bytes doesn't apply, and rotate_ms can be at most 15 minutes";
+        let why = "in a bucket or with partitions, rotate_bytes can be at most 256 MiB, and rotate_ms at most 15 minutes";
         return Err(Invalid::new("", why));
     }
     let Some(s3) = &options.s3 else { return Ok(()) };
@@ -82,9 +87,29 @@ pub(in crate::sinks) fn check_options(
         ));
     }
     bucket(s3)?;
+    if let Some(id) = &s3.kms_key_id {
+        if !(1..=KEY_ID_BYTES_MAX).contains(&id.len()) || !id.bytes().all(|b| b.is_ascii_graphic())
+        {
+            return Err(Invalid::of(
+                "s3/kms_key_id",
+                "must be a key's ID, alias or ARN, without spaces",
+            ));
+        }
+        if s3.sse == Some(S3Encryption::Aes256) {
+            return Err(Invalid::of(
+                "s3/kms_key_id",
+                "requires the sse 'aws:kms' or 'aws:kms:dsse'",
+            ));
+        }
+    }
     check_region("s3/region", s3.region.as_deref())?;
     let url = server_url::parse(&endpoint(s3), &["http", "https"]);
     url.map(drop).map_err(|invalid| Invalid::new("s3/endpoint", format!("s3.endpoint: {invalid}")))
+}
+
+/// Whether a file sink writes compressed objects in folders.
+pub(in crate::sinks) fn is_partitioned(options: &SinkOptions) -> bool {
+    options.s3.is_some() || options.file.as_ref().is_some_and(|file| file.partitioned)
 }
 
 /// Returns the bucket's name and the prefix, without surrounding slashes.

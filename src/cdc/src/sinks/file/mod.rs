@@ -18,8 +18,11 @@ mod config;
 mod directory;
 mod partitions;
 pub(crate) mod retention;
+mod sharing;
 mod writer;
 
+#[cfg(test)]
+mod object_tests;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -33,8 +36,9 @@ use peat_gateway_state::ids::OrgId;
 
 use super::{Delivery, DeliveryLimits, Destination, Failure, Invalid, Open, OpenContext, Receipt};
 pub(crate) use config::FileSink;
-pub(super) use config::{check_options, endpoint};
+pub(super) use config::{check_options, endpoint, is_partitioned};
 use partitions::Partitions;
+pub(crate) use sharing::shared_folder_warning;
 use writer::Writer;
 
 /// Maximum number of events written per `fdatasync`.
@@ -67,7 +71,7 @@ pub(super) fn open(
         #[cfg(feature = "s3")]
         Some(s3) => {
             let bucket = bucket::Bucket::new((s3, options), &folder, context)?;
-            return Ok(Arc::new(Partitions::new(bucket, sink.rotate_ms)));
+            return Ok(Arc::new(Partitions::new(bucket, sink, options)));
         }
         #[cfg(not(feature = "s3"))]
         Some(_) => return Err(super::missing_feature("s3")),
@@ -76,7 +80,7 @@ pub(super) fn open(
     let (directory, file) =
         (context.node.file_sink_root.join(folder), options.file.clone().unwrap_or_default());
     if file.partitioned {
-        return Ok(Arc::new(Partitions::new(directory::Directory(directory), sink.rotate_ms)));
+        return Ok(Arc::new(Partitions::new(directory::Directory(directory), sink, options)));
     }
     // A file expires as a whole, so one that is written indefinitely would never expire.
     let age_ms = [sink.rotate_ms, file.retention_ms.map(|ms| ms / FILES_PER_RETENTION)]
@@ -114,6 +118,7 @@ impl Destination for FileDestination {
             attempts_max: 1,
             batch_events: BATCH_EVENTS_MAX,
             batch_bytes: BATCH_BYTES_MAX,
+            writes_objects: false,
         }
     }
 

@@ -5,16 +5,18 @@
 //!                                   the first sequence   a digest of the content
 //! ```
 //!
-//! Objects are written whole and never change. A retry writes the same name, and no writer can replace other content.
+//! Partitioned by date, the first folder is left out. Objects are written whole and never change. A retry writes the same name, and no writer can replace other content.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Write};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_util::future::BoxFuture;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{StreamExt, stream};
+use peat_gateway_api_types::{FileSink, Partitioning, SinkOptions};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 use time::OffsetDateTime;
@@ -26,8 +28,14 @@ use crate::sinks::{Delivery, DeliveryLimits, Destination, Failure, Receipt};
 pub(super) const SUFFIX: &str = ".ndjson.gz";
 /// How long events accumulate, unless the sink has `rotate_ms`.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
-/// Maximum number of concurrent writes.
+/// How many bytes of events accumulate before compression, unless the sink has `rotate_bytes`.
+const DEFAULT_BYTES: u64 = 64 << 20;
+/// Maximum number of collections with a lane of their own.
+const LANES: usize = 1024;
+/// Maximum number of concurrent batches, and of concurrent writes for one batch.
 const WRITES_MAX: usize = 8;
+/// Maximum number of stored objects that are remembered for retries. Beyond it, they are written again.
+const REMEMBERED_MAX: usize = 10_000;
 /// Maximum size of an escaped collection in a folder's name. A longer one is cut, and ends with a digest.
 const COLLECTION_BYTES_MAX: usize = 200;
 /// The characters that Hive-style paths escape here.
@@ -47,21 +55,56 @@ pub(super) trait Store: Send + Sync {
 pub(super) struct Partitions<S> {
     store: S,
     interval: Duration,
+    bytes: usize,
+    by_collection: bool,
+    /// The objects that were stored although their batch failed.
+    stored: Mutex<HashSet<String>>,
 }
 
-impl<S> Partitions<S> {
-    pub(super) fn new(store: S, interval_ms: Option<u64>) -> Self {
-        Self { store, interval: interval_ms.map_or(DEFAULT_INTERVAL, Duration::from_millis) }
+impl<S: Store> Partitions<S> {
+    pub(super) fn new(store: S, sink: &FileSink, options: &SinkOptions) -> Self {
+        Self {
+            store,
+            interval: sink.rotate_ms.map_or(DEFAULT_INTERVAL, Duration::from_millis),
+            bytes: sink.rotate_bytes.unwrap_or(DEFAULT_BYTES) as usize,
+            by_collection: options.partition_by != Some(Partitioning::Date),
+            stored: Mutex::default(),
+        }
+    }
+
+    /// Writes the objects that an earlier attempt hasn't.
+    async fn write(&self, objects: Vec<(String, Vec<u8>)>) -> Result<(), Failure> {
+        let writes = stream::iter(objects).map(|(path, content)| async move {
+            let is_stored = self.stored().remove(&path);
+            let result =
+                if is_stored { Ok(()) } else { self.store.put(path.clone(), content).await };
+            result.map(|()| path)
+        });
+        let results: Vec<_> = writes.buffer_unordered(WRITES_MAX).collect().await;
+        let Some(failure) = results.iter().find_map(|result| result.clone().err()) else {
+            return Ok(());
+        };
+        let mut stored = self.stored();
+        if stored.len() >= REMEMBERED_MAX {
+            stored.clear();
+        }
+        stored.extend(results.into_iter().flatten());
+        Err(failure)
+    }
+
+    fn stored(&self) -> MutexGuard<'_, HashSet<String>> {
+        self.stored.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl<S: Store> Destination for Partitions<S> {
     fn limits(&self) -> DeliveryLimits {
         DeliveryLimits {
-            lanes: 1,
-            attempts_max: 1,
-            batch_events: super::BATCH_EVENTS_MAX,
-            batch_bytes: super::BATCH_BYTES_MAX,
+            lanes: if self.by_collection { LANES } else { 1 },
+            attempts_max: WRITES_MAX,
+            batch_events: usize::MAX,
+            batch_bytes: self.bytes,
+            writes_objects: true,
         }
     }
 
@@ -70,39 +113,50 @@ impl<S: Store> Destination for Partitions<S> {
     }
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
-        let events = batch.to_vec();
+        let (events, by_collection) = (batch.to_vec(), self.by_collection);
         Box::pin(async move {
-            let objects = tokio::task::spawn_blocking(move || objects(&events)).await;
+            let objects =
+                tokio::task::spawn_blocking(move || objects(&events, by_collection)).await;
             let objects = objects.map_err(io::Error::other).and_then(|objects| objects);
             let objects = objects
                 .map_err(|error| Failure::down(format!("could not compress events: {error}")))?;
             let last = objects.last().map(|(path, _)| format!("stored {path}")).unwrap_or_default();
-            let writes = stream::iter(objects).map(|(path, content)| self.store.put(path, content));
-            writes.buffer_unordered(WRITES_MAX).try_collect::<()>().await?;
+            self.write(objects).await?;
             Ok(Receipt::new(0, last))
         })
     }
 }
 
 /// Returns the paths and contents of a batch's objects.
-fn objects(batch: &[Delivery]) -> io::Result<Vec<(String, Vec<u8>)>> {
-    let mut folders = BTreeMap::<String, (u64, Vec<u8>)>::new();
+fn objects(batch: &[Delivery], by_collection: bool) -> io::Result<Vec<(String, Vec<u8>)>> {
+    let mut folders = BTreeMap::<(Option<&str>, u64), Vec<&Delivery>>::new();
     for event in batch {
-        let (_, lines) = folders.entry(folder(event)).or_insert((event.sequence, Vec::new()));
-        lines.extend_from_slice(&event.body);
-        lines.push(b'\n');
+        let collection = by_collection.then(|| event.document.collection());
+        folders.entry((collection, event.observed_at / 86_400_000)).or_default().push(event);
     }
-    let object = |(folder, (first, lines)): (String, (u64, Vec<u8>))| {
-        let digest = hex::encode(&Sha256::digest(&lines)[..8]);
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-        encoder.write_all(&lines)?;
-        Ok((format!("{folder}/{first:020}-{digest}{SUFFIX}"), encoder.finish()?))
+    let object = |((collection, _), events): ((Option<&str>, u64), Vec<&Delivery>)| {
+        let (mut digest, mut encoder) =
+            (Sha256::new(), GzEncoder::new(Vec::new(), Compression::default()));
+        for part in events.iter().flat_map(|event| [&event.body[..], b"\n"]) {
+            digest.update(part);
+            encoder.write_all(part)?;
+        }
+        let (first, digest) = (events[0], hex::encode(&digest.finalize()[..8]));
+        let time = OffsetDateTime::from_unix_timestamp((first.observed_at / 1000).cast_signed());
+        let (folder, date) = (
+            collection.map(folder).unwrap_or_default(),
+            time.unwrap_or(OffsetDateTime::UNIX_EPOCH).date(),
+        );
+        Ok((
+            format!("{folder}date={date}/{:020}-{digest}{SUFFIX}", first.sequence),
+            encoder.finish()?,
+        ))
     };
     folders.into_iter().map(object).collect()
 }
 
-fn folder(event: &Delivery) -> String {
-    let name = event.document.collection();
+/// Returns the folder of a collection, with its slash.
+fn folder(name: &str) -> String {
     let escape = |text: &str| utf8_percent_encode(text, ESCAPED).to_string();
     let collection = match escape(name) {
         escaped if escaped.is_empty() => "__HIVE_DEFAULT_PARTITION__".to_owned(),
@@ -114,6 +168,5 @@ fn folder(event: &Delivery) -> String {
             fingerprint(name)
         ),
     };
-    let time = OffsetDateTime::from_unix_timestamp((event.observed_at / 1000).cast_signed());
-    format!("collection={collection}/date={}", time.unwrap_or(OffsetDateTime::UNIX_EPOCH).date())
+    format!("collection={collection}/")
 }

@@ -27,8 +27,13 @@ use crate::sinks::{
     Stored, TEST_KIND,
 };
 
-const LIMITS: DeliveryLimits =
-    DeliveryLimits { lanes: 1, attempts_max: 1, batch_events: 2048, batch_bytes: 4 << 20 };
+const LIMITS: DeliveryLimits = DeliveryLimits {
+    lanes: 1,
+    attempts_max: 1,
+    batch_events: 2048,
+    batch_bytes: 4 << 20,
+    writes_objects: false,
+};
 /// Maximum number of unavailable topics that a check names. Further ones appear as these are fixed.
 const TOPIC_WARNINGS_MAX: usize = 3;
 

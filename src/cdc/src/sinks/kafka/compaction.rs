@@ -59,10 +59,6 @@ pub(super) async fn describe(
     settings: &Connection,
     topics: &[Topic],
 ) -> Option<Vec<(String, bool)>> {
-    // The library's admin client never requests a token.
-    if settings.tokens.is_some() {
-        return None;
-    }
     // An admin client never empties its queue of log lines, so it isn't kept.
     let admin = Handle::<AdminClient<Listener>>::start(settings).ok()?;
     let resources: Vec<_> =

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use rdkafka::ClientContext;
-use rdkafka::client::OAuthToken;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::ConsumerContext;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
@@ -190,19 +189,6 @@ impl Listener {
 }
 
 impl ClientContext for Listener {
-    const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
-
-    fn generate_oauth_token(
-        &self,
-        _: Option<&str>,
-    ) -> Result<OAuthToken, Box<dyn std::error::Error>> {
-        Ok(self
-            .tokens
-            .as_ref()
-            .and_then(|tokens| tokens.current())
-            .ok_or("the sink has no token")?)
-    }
-
     fn log(&self, level: RDKafkaLogLevel, facility: &str, line: &str) {
         if facility == "MSGSET"
             && let Some(response) = produce_error(line)
@@ -222,6 +208,9 @@ impl ClientContext for Listener {
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
+        if let (Some(tokens), Code::Authentication) = (&self.tokens, code(&error)) {
+            tokens.reject();
+        }
         self.latest.send_modify(|latest| match code(&error) {
             Code::AllBrokersDown => latest.has_no_broker = true,
             Code::PartitionEOF | Code::GroupAuthorizationFailed => {}

@@ -1,23 +1,25 @@
 //! Owns librdkafka clients, and keeps their blocking calls off the async runtime.
 
 use std::ops::Deref;
+use std::sync::Arc;
 
 use rdkafka::config::FromClientConfigAndContext;
 use rdkafka::error::KafkaError;
 use tokio::sync::oneshot;
 
+use super::bearer::Bearer;
 use super::errors::Listener;
 use super::settings::Connection;
 use crate::sinks::Failure;
 
 /// A running client, which connects in the background.
-pub(super) struct Handle<C: Send + 'static> {
+pub(super) struct Handle<C: Bearer> {
     /// `None` only while the handle is being dropped.
-    client: Option<C>,
+    client: Option<Arc<C>>,
     pub(super) listener: Listener,
 }
 
-impl<C: FromClientConfigAndContext<Listener> + Send + 'static> Handle<C> {
+impl<C: FromClientConfigAndContext<Listener> + Bearer> Handle<C> {
     /// Starts a client.
     pub(super) fn start(settings: &Connection) -> Result<Self, Failure> {
         let listener = Listener::new(settings);
@@ -29,11 +31,15 @@ impl<C: FromClientConfigAndContext<Listener> + Send + 'static> Handle<C> {
             }
             error => Failure::down(format!("could not start a Kafka client: {error}")),
         })?;
+        let client = Arc::<C>::new(client);
+        if let Some(tokens) = &settings.tokens {
+            tokens.supply(Arc::<C>::downgrade(&client));
+        }
         Ok(Self { client: Some(client), listener })
     }
 }
 
-impl<C: Send + 'static> Deref for Handle<C> {
+impl<C: Bearer> Deref for Handle<C> {
     type Target = C;
 
     fn deref(&self) -> &C {
@@ -41,7 +47,7 @@ impl<C: Send + 'static> Deref for Handle<C> {
     }
 }
 
-impl<C: Send + 'static> Drop for Handle<C> {
+impl<C: Bearer> Drop for Handle<C> {
     fn drop(&mut self) {
         // Dropping the client joins the library's threads, which may be blocked in a DNS lookup.
         let client = self.client.take();

@@ -86,7 +86,7 @@ impl Ledger {
     pub(super) fn record_loss(&mut self, reason: &str, from: RepairFrom) {
         // The repair rewrites every topic, so it starts without marks.
         let checkpoint = Some(json(&self.without_marks()));
-        self.lost.get_or_insert_with(|| Failure::lost(reason, Loss { from, checkpoint }));
+        self.lost.get_or_insert_with(|| Failure::lost(reason, Loss::new(from, checkpoint)));
     }
 
     /// Records that late records may have replaced newer values, unless there are none or a loss was already found.
@@ -103,7 +103,7 @@ impl Ledger {
             mark.end = mark.end.max(gap.offsets.end);
         }
         self.through = sequence.saturating_sub(1);
-        let loss = Loss { from: RepairFrom::After(self.through), checkpoint: self.checkpoint() };
+        let loss = Loss::new(RepairFrom::After(self.through), self.checkpoint());
         self.lost = Some(Failure::lost(reason, loss));
     }
 

@@ -14,6 +14,8 @@
 #[cfg(feature = "kafka")]
 mod availability;
 #[cfg(feature = "kafka")]
+mod bearer;
+#[cfg(feature = "kafka")]
 mod client;
 #[cfg(feature = "kafka")]
 mod compaction;

@@ -33,7 +33,14 @@ pub(in crate::sinks) fn check_options(
     sink: &KafkaSink,
     options: &KafkaOptions,
 ) -> Result<(), Invalid> {
-    let KafkaOptions { oauth_token_url, oauth_scope, msk_iam_region, .. } = options;
+    let KafkaOptions {
+        oauth_token_url,
+        oauth_scope,
+        oauth_audience,
+        oauth_extensions,
+        msk_iam_region,
+        ..
+    } = options;
     let methods = [sink.sasl.is_some(), oauth_token_url.is_some(), msk_iam_region.is_some()];
     let conflicts = [
         (
@@ -41,8 +48,9 @@ pub(in crate::sinks) fn check_options(
             "set only one of sasl, oauth_token_url and msk_iam_region",
         ),
         (
-            oauth_scope.is_some() && oauth_token_url.is_none(),
-            "oauth_scope requires oauth_token_url",
+            (oauth_scope.is_some() || oauth_audience.is_some() || !oauth_extensions.is_empty())
+                && oauth_token_url.is_none(),
+            "oauth_scope, oauth_audience and oauth_extensions require oauth_token_url",
         ),
         (options.zstd && sink.compression.is_some(), "set only one of zstd and compression"),
         (
@@ -57,6 +65,16 @@ pub(in crate::sinks) fn check_options(
         server_url::parse(url, &["http", "https"]).map_err(|invalid| {
             Invalid::new("kafka/oauth_token_url", format!("oauth_token_url: {invalid}"))
         })?;
+    }
+    // RFC 7628, 3.1
+    let is_extension = |(name, value): (&String, &String)| {
+        !matches!(name.as_str(), "" | "auth")
+            && name.bytes().all(|b| b.is_ascii_alphabetic())
+            && value.bytes().all(|b| b.is_ascii_graphic() || b == b' ')
+    };
+    if !oauth_extensions.iter().all(is_extension) {
+        let why = "must have names of letters other than 'auth', and values of printable ASCII";
+        return Err(Invalid::of("kafka/oauth_extensions", why));
     }
     check_region("kafka/msk_iam_region", msk_iam_region.as_deref())?;
     check_range("kafka/request_bytes_max", options.request_bytes_max, 4 << 10..=64 << 20)?;

@@ -61,8 +61,6 @@ pub(super) async fn read_back(
         template.clone(),
     );
     let reading = on_thread(move || {
-        // This hands the client its token.
-        inspector::collect_errors(&reader.client);
         let topics = reader.topics(&template, &formations)?.into_iter();
         topics.map(|topic| Ok((reader.read(&topic)?, topic))).collect::<Result<Vec<_>, Failure>>()
     });

@@ -1,9 +1,9 @@
 //! Tokens for SASL/OAUTHBEARER: from an OAuth 2.0 token endpoint, or signed for Amazon MSK.
 //!
-//! librdkafka requests a token in a callback that must not block. Each operation therefore renews the token first, and
-//! the callback only reads it.
+//! Each operation renews the token first, and a new token is given to all of the sink's clients.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_sigv4::http_request::{
@@ -14,24 +14,27 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::causes::chain;
+use peat_gateway_keys::internal::reject_aws_credentials;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use rdkafka::client::OAuthToken;
 use reqwest::Url;
 use reqwest::header::CONTENT_TYPE;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
+use super::bearer::{Bearer, set_token};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::outbound::HttpClient;
 use crate::sinks::tls::Tls;
-use crate::sinks::{Failure, Invalid, OpenContext, aws, server_url};
+use crate::sinks::{Failure, Invalid, OpenContext, RESPONSE_TIMEOUT, aws, server_url};
 
 /// The lifetime of a token for MSK, as in AWS's own signers.
 const MSK_LIFETIME: Duration = Duration::from_secs(900);
-/// The lifetime of a token whose response states none.
+/// The lifetime of a token for which neither the response nor a claim states one.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(300);
 /// Maximum lifetime that is believed.
 const LIFETIME_MAX: Duration = Duration::from_secs(24 * 3600);
+/// Minimum age at which a token is replaced because a broker has rejected it.
+const REPLACEMENT_AGE_MIN: Duration = Duration::from_secs(2);
 /// Maximum size of a token endpoint's response. A larger one is a failure.
 const RESPONSE_BYTES_MAX: usize = 256 << 10;
 /// Maximum number of characters of an error that the endpoint describes.
@@ -42,18 +45,22 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 /// A sink's current token, and where the next one comes from.
 pub(super) struct Tokens {
     issuer: Issuer,
+    extensions: BTreeMap<String, String>,
     current: Mutex<Option<Token>>,
+    clients: Mutex<Vec<Weak<dyn Bearer>>>,
 }
 
 enum Issuer {
-    OAuth { client: HttpClient, scope: Option<String>, credentials: Box<SinkCredentials> },
+    OAuth { client: Box<HttpClient>, form: String, credentials: Box<SinkCredentials> },
     Msk { region: String, identity: aws::Identity },
 }
 
 struct Token {
     value: Zeroizing<String>,
+    issued_at: SystemTime,
     renew_at: SystemTime,
     expires_at: SystemTime,
+    is_rejected: bool,
 }
 
 impl Tokens {
@@ -65,11 +72,14 @@ impl Tokens {
         let Some(kafka) = &options.kafka else { return Ok(None) };
         let issuer = if let Some(url) = &kafka.oauth_token_url {
             let tls = Tls::read(context.credentials)?.with_system_cas();
-            let client =
-                HttpClient::new(server_url::parse(url, &["http", "https"])?, tls, context)?;
-            let (scope, credentials) =
-                (kafka.oauth_scope.clone(), Box::new(context.credentials.clone()));
-            Issuer::OAuth { client, scope, credentials }
+            let server = (server_url::parse(url, &["http", "https"])?, options.route);
+            let client = Box::new(HttpClient::new(server, tls, RESPONSE_TIMEOUT, context)?);
+            let fields =
+                [("scope", &kafka.oauth_scope), ("audience", &kafka.oauth_audience)].into_iter();
+            let fields = fields
+                .filter_map(|(name, value)| Some(format!("&{name}={}", escaped(value.as_ref()?))));
+            let form = format!("grant_type=client_credentials{}", String::from_iter(fields));
+            Issuer::OAuth { client, form, credentials: Box::new(context.credentials.clone()) }
         } else if let Some(region) = kafka.msk_iam_region.clone() {
             Issuer::Msk {
                 identity: aws::Identity::new(&region, options, context.credentials)?,
@@ -78,18 +88,23 @@ impl Tokens {
         } else {
             return Ok(None);
         };
-        Ok(Some(Self { issuer, current: Mutex::default() }))
+        let extensions = kafka.oauth_extensions.clone();
+        Ok(Some(Self { issuer, extensions, current: Mutex::default(), clients: Mutex::default() }))
     }
 
-    /// Gets a new token once half of the current one's lifetime has passed. Fails only if no valid token remains.
+    /// Gets a new token once half of the current one's lifetime has passed, or a broker has rejected it. Fails only if no valid token remains.
     pub(super) async fn renew(&self) -> Result<(), Failure> {
         let now = SystemTime::now();
         if self.slot().as_ref().is_some_and(|token| now < token.renew_at) {
             return Ok(());
         }
+        let is_rejected = self.slot().as_ref().is_some_and(|token| token.is_rejected);
+        if let (Issuer::Msk { identity, .. }, true) = (&self.issuer, is_rejected) {
+            reject_aws_credentials(&identity.0).await;
+        }
         let issued = match &self.issuer {
-            Issuer::OAuth { client, scope, credentials } => {
-                let requested = Box::pin(request(client, scope.as_deref(), credentials)).await;
+            Issuer::OAuth { client, form, credentials } => {
+                let requested = Box::pin(request(client, form, credentials)).await;
                 requested.map_err(|cause| {
                     let cause = credentials.redact(&cause);
                     Failure::down(format!("could not get a token from {}: {cause}", client.url))
@@ -102,10 +117,19 @@ impl Tokens {
         };
         match (issued, &mut *self.slot()) {
             (Ok((value, lifetime)), slot) => {
-                *slot =
-                    Some(Token { value, renew_at: now + lifetime / 2, expires_at: now + lifetime });
+                let (renew_at, expires_at) = (now + lifetime / 2, now + lifetime);
+                let token = slot.insert(Token {
+                    value,
+                    issued_at: now,
+                    renew_at,
+                    expires_at,
+                    is_rejected: false,
+                });
+                let mut clients = self.clients();
+                clients.retain(|client| client.strong_count() > 0);
+                clients.iter().for_each(|client| self.give(token, client));
             }
-            (Err(_), Some(token)) if now < token.expires_at => {
+            (Err(_), Some(token)) if now < token.expires_at && !token.is_rejected => {
                 token.renew_at = now + token.expires_at.duration_since(now).unwrap_or_default() / 4;
             }
             (Err(failure), _) => return Err(failure),
@@ -113,14 +137,39 @@ impl Tokens {
         Ok(())
     }
 
-    /// Returns the current token, for librdkafka.
-    pub(super) fn current(&self) -> Option<OAuthToken> {
-        self.slot().as_ref().map(|token| OAuthToken {
-            token: token.value.to_string(),
-            principal_name: "peat-gateway".to_owned(),
-            lifetime_ms: token.expires_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis()
-                as i64,
-        })
+    /// Records that a broker has rejected a token. Its issuer may have revoked it, or replaced its signing key.
+    pub(super) fn reject(&self) {
+        if let Some(token) = &mut *self.slot() {
+            (token.is_rejected, token.renew_at) =
+                (true, token.renew_at.min(token.issued_at + REPLACEMENT_AGE_MIN));
+        }
+    }
+
+    /// Gives a new client the current token, and all later ones.
+    pub(super) fn supply(&self, client: Weak<dyn Bearer>) {
+        let current = self.slot();
+        current.iter().for_each(|token| self.give(token, &client));
+        let mut clients = self.clients();
+        clients.retain(|client| client.strong_count() > 0);
+        clients.push(client);
+    }
+
+    fn give(&self, token: &Token, client: &Weak<dyn Bearer>) {
+        let Some(client) = client.upgrade() else { return };
+        let expires_at = token.expires_at.duration_since(UNIX_EPOCH).unwrap_or_default();
+        if !set_token(
+            client.as_ref(),
+            (&token.value, expires_at.as_millis() as i64),
+            &self.extensions,
+        ) {
+            tracing::debug!("the Kafka client has rejected a token");
+        }
+        // This may be the last reference, whose drop waits for the client's threads, which may be waiting for `reject`.
+        std::thread::spawn(move || drop(client));
+    }
+
+    fn clients(&self) -> MutexGuard<'_, Vec<Weak<dyn Bearer>>> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn slot(&self) -> MutexGuard<'_, Option<Token>> {
@@ -131,16 +180,15 @@ impl Tokens {
 /// Requests a token with the client credentials grant. (RFC 6749, 4.4)
 async fn request(
     client: &HttpClient,
-    scope: Option<&str>,
+    form: &str,
     credentials: &SinkCredentials,
 ) -> Result<(Zeroizing<String>, Duration), String> {
-    let escaped = |text: &str| utf8_percent_encode(text, ESCAPED).to_string();
     let (id, secret) = credentials.login().ok().flatten().ok_or("the sink has no client ID")?;
-    let scope = scope.map(|scope| format!("&scope={}", escaped(scope))).unwrap_or_default();
-    let request = (client.permitted().map_err(|denied| denied.reason)?.post(client.url.clone()))
-        .basic_auth(escaped(id), Some(escaped(secret)))
-        .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-        .body(format!("grant_type=client_credentials{scope}"));
+    let request =
+        (client.permitted().await.map_err(|denied| denied.reason)?.post(client.url.clone()))
+            .basic_auth(escaped(id), Some(escaped(secret)))
+            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+            .body(form.to_owned());
     let failed = |error: reqwest::Error| chain(&error.without_url());
     let (mut response, mut body) =
         (request.send().await.map_err(failed)?, Zeroizing::new(Vec::new()));
@@ -159,14 +207,31 @@ async fn request(
             .unwrap_or_default();
         let error: String = credentials.redact(error).chars().take(EXCERPT_CHARACTERS).collect();
         return Err(format!(
-            "it returned {} without a token: {error:?}; check the client ID, its secret and the scope",
+            "it returned {} without a token: {error:?}; check the client ID, its secret, the scope and the audience",
             response.status()
         ));
     };
     // Some providers send the number as a string.
     let seconds = body["expires_in"].as_u64().or_else(|| body["expires_in"].as_str()?.parse().ok());
+    let seconds = seconds.or_else(|| claimed_lifetime(token)).filter(|seconds| *seconds > 0);
     let lifetime = seconds.map_or(DEFAULT_LIFETIME, Duration::from_secs).min(LIFETIME_MAX);
-    Ok((Zeroizing::new(token.to_owned()), lifetime))
+    match token.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ') {
+        true => Ok((Zeroizing::new(token.to_owned()), lifetime)),
+        false => Err("its token has characters that SASL can't carry".to_owned()),
+    }
+}
+
+/// Returns the seconds until a JWT expires. `expires_in` is optional. (RFC 6749, 5.1)
+fn claimed_lifetime(token: &str) -> Option<u64> {
+    let claims: Value =
+        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()?;
+    claims["exp"]
+        .as_u64()?
+        .checked_sub(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_secs())
+}
+
+fn escaped(text: &str) -> String {
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// Returns a presigned request for `kafka-cluster:Connect`, in base64.
@@ -206,9 +271,21 @@ fn sign_for_msk(
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
+
+    #[test]
+    fn lifetime_of_a_jwt_follows_from_its_expiry() {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+        let token = |exp| format!("e30.{}.", URL_SAFE_NO_PAD.encode(format!(r#"{{"exp":{exp}}}"#)));
+        assert!(
+            claimed_lifetime(&token(now + 1000))
+                .is_some_and(|seconds| (900..=1000).contains(&seconds))
+        );
+        assert_eq!(
+            [token(now - 1), "opaque".into()].map(|token| claimed_lifetime(&token)),
+            [None; 2]
+        );
+    }
 
     /// The signature is the one that botocore's `SigV4QueryAuth`, which AWS's Python signer uses, computes.
     #[test]

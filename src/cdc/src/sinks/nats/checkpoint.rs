@@ -172,7 +172,7 @@ impl Tracker {
         let reason =
             format!("the NATS stream {stream} {cause}; it had acknowledged message {sequence}");
         // Lanes overtake each other, so a stream sequence doesn't correspond to a position in the journal.
-        let loss = Loss { from: RepairFrom::Origin, checkpoint: Some(emptied.encode()) };
+        let loss = Loss::new(RepairFrom::Origin, Some(emptied.encode()));
         state.loss.get_or_insert_with(|| Failure::lost(reason, loss)).clone()
     }
 }

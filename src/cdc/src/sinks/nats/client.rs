@@ -3,8 +3,9 @@
 use std::error::Error;
 use std::sync::Arc;
 
+use async_nats::HeaderMap;
+use async_nats::header::NATS_MESSAGE_ID;
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
-use async_nats::jetstream::message::PublishMessage;
 use async_nats::jetstream::{self, ErrorCode};
 use futures_util::future::BoxFuture;
 use peat_gateway_api_types::NatsOptions;
@@ -13,6 +14,7 @@ use tokio::sync::{OnceCell, mpsc};
 
 use super::checkpoint::Tracker;
 use super::connection::{self, Connection};
+use super::domains::Domains;
 use super::target::{LANES, Target};
 use super::{NatsSink, inspection, subject};
 use crate::sinks::credentials::SinkCredentials;
@@ -28,6 +30,7 @@ struct NatsDestination {
     credentials: SinkCredentials,
     cloudevents: bool,
     tracker: Tracker,
+    domains: Domains,
     outbound: Option<PeriodicCheck>,
     /// Established by the first attempt that reaches the server. Reconnects automatically after that.
     connection: OnceCell<Connection>,
@@ -62,6 +65,7 @@ pub(in crate::sinks) fn open(
     let (credentials, cloudevents) = (context.credentials.clone(), sink.cloudevents);
     Ok(Arc::new(NatsDestination {
         tracker: Tracker::new(context, &subject::wildcard(&target)),
+        domains: Domains::new(target.options.domain.clone()),
         target,
         credentials,
         cloudevents,
@@ -97,14 +101,16 @@ impl NatsDestination {
         connection.prepare(&self.target, &self.tracker).await?;
         let floor = self.tracker.floor()?;
         let subject = subject::subject(&self.target, &delivery.app, &delivery.document);
-        let mut message = PublishMessage::build().payload(delivery.body.clone()).message_id(&id);
+        let mut headers = HeaderMap::new();
+        headers.insert(NATS_MESSAGE_ID, id.as_str());
         if self.cloudevents {
-            message = message.header("ce-datacontenttype", "application/json");
+            headers.insert("ce-datacontenttype", "application/json");
             for (name, value) in cloudevents::headers(&self.target.org, delivery) {
-                message = message.header(name, value);
+                headers.insert(name, value);
             }
         }
-        let acknowledged = async { connection.context.send_publish(subject, message).await?.await };
+        let acknowledged =
+            self.domains.publish(connection, subject, (headers, delivery.body.clone()));
         tokio::select! {
             ack = acknowledged => match ack {
                 Ok(ack) => {
@@ -127,6 +133,7 @@ impl Destination for NatsDestination {
             attempts_max: LANES,
             batch_events: 1,
             batch_bytes: usize::MAX,
+            writes_objects: false,
         }
     }
 
@@ -151,7 +158,7 @@ impl Destination for NatsDestination {
             let connection = self.connection().await?;
             connection.require_connected(&self.target)?;
             inspection::check(connection, &self.tracker).await?;
-            Ok(Vec::new())
+            Ok(Vec::from_iter(self.domains.warning()))
         })
     }
 

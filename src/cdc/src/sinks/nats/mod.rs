@@ -21,6 +21,8 @@ mod config;
 mod connection;
 mod creds_file;
 #[cfg(feature = "nats")]
+mod domains;
+#[cfg(feature = "nats")]
 mod inspection;
 #[cfg(feature = "nats")]
 mod shared;

@@ -4,7 +4,7 @@
 //! checkpoint also names a few rows that the sink has seen there, called witnesses.
 //!
 //! A witness also disappears if someone erases its document or prunes old events, which a repair must not undo. So a
-//! missing witness is a loss only if much else went with it.
+//! missing witness is a loss only if much else went with it, and an operator decides if a `DELETE` could explain that.
 
 use peat_gateway_state::record::CHECKPOINT_BYTES_MAX;
 use serde::{Deserialize, Serialize};
@@ -38,11 +38,14 @@ const ANY_DOCUMENT: &str = "
     SELECT app_id::text, document_id::text FROM {schema}.documents
     WHERE org_id = $1 AND content_sequence > 0 AND sequence > 0 LIMIT 1";
 
-/// Returns the newest event that is left of a formation, and how many documents have a newer one, up to 2. The limit
-/// bounds the cost in a table that is full of other formations' events.
+/// Returns the newest event that is left of a formation, and how many documents have a newer one, up to 2. A deleted
+/// document without any events was erased, and doesn't count. The limit bounds the cost in a table that is full of other
+/// formations' events.
 const TAIL: &str = "
     SELECT last, (SELECT count(*) FROM (
-        SELECT FROM {schema}.documents WHERE org_id = $1 AND app_id = $2 AND sequence > last LIMIT 2) ahead)
+        SELECT FROM {schema}.documents d WHERE org_id = $1 AND app_id = $2 AND sequence > last AND (NOT deleted OR EXISTS (
+            SELECT FROM {schema}.events e WHERE (e.org_id, e.app_id, e.document_id) = (d.org_id, d.app_id, d.document_id)))
+        LIMIT 2) ahead)
     FROM (
         SELECT max(sequence) AS last FROM (
             SELECT org_id, app_id, observed_at, sequence FROM {schema}.events
@@ -89,6 +92,8 @@ pub(super) struct Incomplete {
     pub(super) table: &'static str,
     /// The sequence up to which `events` has lost nothing; `None` if it has lost nothing at all.
     pub(super) events_through: Option<i64>,
+    /// Whether a `DELETE` of some rows explains what is missing.
+    pub(super) may_be_cleanup: bool,
 }
 
 /// A row of `documents` and a sequence that it has reached.
@@ -218,7 +223,9 @@ impl Witnesses {
         is_live: IsLive<'_>,
     ) -> Result<Option<Incomplete>, Failure> {
         let probe = self.probe(sql, org).await?;
+        let is_same_table = self.event.as_ref().is_some_and(|event| event.table == probe.table);
         let events_through = self.check_events(sql, org, &probe).await?;
+        let may_be_cleanup = is_same_table && events_through.is_some();
         let ((file, rows), (known_file, known_rows)) = (probe.documents, self.documents);
         let is_emptied = rows == 0 || rows * 2 < known_rows;
         let is_replaced = file != known_file && known_rows > 0;
@@ -228,7 +235,8 @@ impl Witnesses {
                 continue;
             };
             if found.is_some() || is_replaced || is_emptied && is_live(&witness.app, &witness.key) {
-                return Ok(Some(Incomplete { table: "documents", events_through }));
+                let may_be_cleanup = may_be_cleanup || found.is_none() && !is_replaced && rows > 0;
+                return Ok(Some(Incomplete { table: "documents", events_through, may_be_cleanup }));
             }
             *slot = None;
         }
@@ -236,7 +244,7 @@ impl Witnesses {
             self.anchor = Self::any(sql, org).await?.anchor;
         }
         self.documents = probe.documents;
-        Ok(events_through.map(|_| Incomplete { table: "events", events_through }))
+        Ok(events_through.map(|_| Incomplete { table: "events", events_through, may_be_cleanup }))
     }
 
     /// If `events` has lost rows, returns the sequence up to which it hasn't.

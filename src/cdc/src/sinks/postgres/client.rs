@@ -12,10 +12,10 @@ use super::connector::Connector;
 use super::documents::{Event, Writer};
 use super::monitor::{Monitor, Written};
 use super::positions::{self, Key};
-use super::read_back;
 use super::sql::{Sql, outage};
-use super::tables::Catalog;
+use super::tables::{Catalog, Prepared};
 use super::text::Charset;
+use super::{migration, read_back};
 use crate::sinks::session::Server;
 use crate::sinks::{
     Delivery, Destination, Documents, Failure, Invalid, Open, OpenContext, PRESENCE_KIND, Receipt,
@@ -37,10 +37,9 @@ struct Database {
 
 struct Connection {
     sql: Sql,
-    /// The statement that inserts events, with the columns that the table has.
-    insert_events: String,
-    /// Whether the sink can write the column `collection` of `documents`.
-    has_collection: bool,
+    tables: Prepared,
+    /// Whether every row was found to have its collection.
+    is_filled: bool,
 }
 
 impl Open for PostgresSink {
@@ -66,8 +65,8 @@ impl Server for Database {
 
     async fn connect(&self) -> Result<Connection, Failure> {
         let sql = Sql::new(self.connector.connect().await?, &self.schema);
-        let (insert_events, has_collection) = self.prepare(&sql).await.map_err(outage)?;
-        Ok(Connection { sql, insert_events, has_collection })
+        let tables = self.prepare(&sql).await.map_err(outage)?;
+        Ok(Connection { sql, tables, is_filled: false })
     }
 
     async fn write(
@@ -75,7 +74,7 @@ impl Server for Database {
         connection: &mut Connection,
         batch: &[Delivery],
     ) -> Result<Receipt, Failure> {
-        let Connection { sql, insert_events, has_collection } = &*connection;
+        let Connection { sql, tables, .. } = &*connection;
         let charset = self.charset();
         let events: Vec<Event<'_>> =
             (batch.iter().filter(|delivery| ![TEST_KIND, PRESENCE_KIND].contains(&delivery.kind)))
@@ -97,14 +96,15 @@ impl Server for Database {
             .filter(|event| watched.as_ref().is_some_and(|(_, intact)| intact.leaves_out(event)));
         let left_out: Vec<String> = left_out.map(|event| event.sequence().to_string()).collect();
         let left_out = format!("{{{}}}", left_out.join(","));
-        let added = sql.execute("write events", insert_events, &[&bodies, &left_out]).await?;
+        let added =
+            sql.execute("write events", &tables.insert_events, &[&bodies, &left_out]).await?;
         let writer = Writer {
             sql,
             org: &self.org,
             documents: &self.documents,
             charset: &charset,
             accepts_repairs: self.monitor.is_none(),
-            has_collection: *has_collection,
+            has_collection: tables.with_collection.contains(&"documents"),
         };
         let written = Written { events: added, documents: writer.write(&events).await? };
         if let Some((monitor, intact)) = watched {
@@ -124,10 +124,12 @@ impl Server for Database {
     }
 
     async fn check(&self, connection: &mut Connection) -> Result<Vec<String>, Failure> {
-        match &self.monitor {
-            Some(monitor) => monitor.check(&connection.sql).await.map_err(outage),
-            None => Ok(Vec::new()),
-        }
+        let mut warnings = match &self.monitor {
+            Some(monitor) => monitor.check(&connection.sql).await.map_err(outage)?,
+            None => Vec::new(),
+        };
+        warnings.extend(self.migration_warnings(connection).await.map_err(outage)?);
+        Ok(warnings)
     }
 
     async fn read_back(
@@ -146,8 +148,24 @@ impl Server for Database {
 }
 
 impl Database {
-    /// Makes the tables ready, and returns the result of [`Catalog::prepare`].
-    async fn prepare(&self, sql: &Sql) -> Result<(String, bool), Failure> {
+    async fn migration_warnings(
+        &self,
+        connection: &mut Connection,
+    ) -> Result<Vec<String>, Failure> {
+        let Connection { sql, tables, is_filled } = connection;
+        if tables.is_outdated(sql).await? {
+            (*tables, *is_filled) = (Box::pin(self.prepare(sql)).await?, false);
+        }
+        let unchecked = if *is_filled { &[] } else { &tables.with_collection[..] };
+        let unfilled =
+            migration::unfilled_warnings(sql, (&tables.schema, self.org.as_str()), unchecked)
+                .await?;
+        *is_filled = unfilled.is_empty();
+        Ok([tables.warnings.clone(), unfilled].concat())
+    }
+
+    /// Makes the tables ready.
+    async fn prepare(&self, sql: &Sql) -> Result<Prepared, Failure> {
         let catalog = Catalog::read(sql).await?;
         if let Some(monitor) = &self.monitor {
             monitor.admit(catalog.missing_table())?;

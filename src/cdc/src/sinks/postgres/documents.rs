@@ -41,8 +41,9 @@ const CONTENTS: &str = "
         SELECT content_sequence FROM {schema}.documents old
         WHERE (old.org_id, old.app_id, old.document_id) = ($1, sent.app_id, sent.document_id)), 0)
     ON CONFLICT (org_id, app_id, document_id) DO UPDATE
-    SET (sequence, event_id, content_sequence, modified_at, deleted, content) =
-        (excluded.sequence, excluded.event_id, excluded.content_sequence, excluded.modified_at, excluded.deleted, excluded.content)
+    SET (sequence, event_id, content_sequence, modified_at, deleted, content {column}) =
+        (excluded.sequence, excluded.event_id, excluded.content_sequence, excluded.modified_at, excluded.deleted, excluded.content
+         {update})
     WHERE $3::boolean OR kept.content_sequence < excluded.content_sequence
        OR kept.content_sequence = excluded.content_sequence
           AND (kept.deleted, kept.content) IS DISTINCT FROM (excluded.deleted, excluded.content)";
@@ -241,15 +242,16 @@ impl Writer<'_> {
         }
         let rows = serde_json::to_string(rows).expect("strings and numbers always serialize");
         let parameters = [self.org.as_str(), &rows, if is_forced { "true" } else { "false" }];
-        let (column, value) = if self.has_collection {
-            (", collection", ", split_part(document_id, ':', 1)")
-        } else {
-            ("", "")
-        };
+        let [column, value, update] =
+            [", collection", ", split_part(document_id, ':', 1)", ", excluded.collection"]
+                .map(|text| if self.has_collection { text } else { "" });
         self.sql
             .execute(
                 ATTEMPT,
-                &CONTENTS.replace("{column}", column).replace("{value}", value),
+                &CONTENTS
+                    .replace("{column}", column)
+                    .replace("{value}", value)
+                    .replace("{update}", update),
                 &parameters,
             )
             .await

@@ -1,7 +1,8 @@
 //! Adds the column `collection` and the indexes to tables that an earlier release created.
 //!
 //! Adding the column takes no time. Filling it and building the indexes blocks the table, so the sink does that only
-//! for a small one, and only once. Nothing here is required for delivery.
+//! for a small one, and only once. Delivery requires none of this, but a query by collection would miss rows, so the sink
+//! warns about whatever is left for the owner to do.
 
 use super::sql::{Sql, column};
 use crate::sinks::Failure;
@@ -16,39 +17,73 @@ const INDEXES: [(&str, &str, &str); 3] = [
 ];
 
 const SIZE: &str = "SELECT pg_total_relation_size($1::regclass)";
+/// The rows that are examined for a missing collection, by table: the oldest and the newest ones, and an organization's.
+const SAMPLES: [(&str, &str); 2] = [
+    (
+        "events",
+        "(SELECT org_id, collection FROM {schema}.events ORDER BY sequence LIMIT 10000)
+         UNION ALL (SELECT org_id, collection FROM {schema}.events ORDER BY sequence DESC LIMIT 10000)",
+    ),
+    ("documents", "SELECT org_id, collection FROM {schema}.documents WHERE org_id = $1 LIMIT 200000"),
+];
+const COLLECTION: &str = "split_part(document_id, ':', 1)";
 
-/// Fills the new column of one table, and builds its indexes. If it can't, logs how to do that by hand.
+/// Fills the new column of one table, and builds its indexes, if it can.
 pub(super) async fn complete(sql: &Sql, table: &str) -> Result<(), Failure> {
     let name = format!("{}.{table}", sql.quoted);
     let bytes: i64 = column(&sql.query_one("measure a table", SIZE, &[&name]).await?, 0)?;
-    let indexes = |how: &str| -> String {
-        let own = INDEXES.iter().filter(|(of, ..)| *of == table);
-        own.map(|(_, index, columns)| {
-            format!(" CREATE INDEX{how} IF NOT EXISTS {index} ON {name} ({columns});")
-        })
-        .collect()
-    };
     // Unlike an `UPDATE`, a rewrite fires no triggers.
     let script = format!(
         "SET LOCAL lock_timeout = '2s'; SET LOCAL statement_timeout = '6s';
-         ALTER TABLE {name} ALTER collection TYPE text USING split_part(document_id, ':', 1);{}",
-        indexes("")
+         ALTER TABLE {name} ALTER collection TYPE text USING {COLLECTION};{}",
+        indexes(&sql.quoted, table, "")
     );
-    let reason = match bytes <= TABLE_BYTES_MAX {
-        true => sql.script("rewrite it", &script).await.err().map(|failure| failure.reason),
-        false => Some(format!("it has {bytes} bytes")),
-    };
-    if let Some(reason) = reason {
-        let statements = format!(
-            "UPDATE {name} SET collection = split_part(document_id, ':', 1) WHERE collection IS NULL;{}",
-            indexes(" CONCURRENTLY")
-        );
-        tracing::warn!(
-            table = name,
-            reason,
-            statements,
-            "older rows of a Postgres table lack their collection and its indexes; run the statements"
-        );
+    if bytes <= TABLE_BYTES_MAX
+        && let Err(failure) = sql.script("rewrite it", &script).await
+    {
+        tracing::info!(table = name, %failure, "could not fill the column collection of a Postgres table");
     }
     Ok(())
+}
+
+/// Returns the warning for a table to which the sink can't add the column. A generated one has a value in every row,
+/// whenever the sink notices it.
+pub(super) fn missing_column_warning(schema: &str, table: &str) -> String {
+    let name = format!("{schema}.{table}");
+    format!(
+        "the table {name} lacks the column collection; as its owner, run: ALTER TABLE {name} ADD IF NOT EXISTS collection \
+         text GENERATED ALWAYS AS ({COLLECTION}) STORED;{}",
+        indexes(schema, table, " CONCURRENTLY")
+    )
+}
+
+/// Returns a warning for each of these tables in which rows of an organization lack their collection.
+pub(super) async fn unfilled_warnings(
+    sql: &Sql,
+    (schema, org): (&str, &str),
+    tables: &[&str],
+) -> Result<Vec<String>, Failure> {
+    let mut warnings = Vec::new();
+    for (table, sample) in SAMPLES.into_iter().filter(|(table, _)| tables.contains(table)) {
+        let query = format!(
+            "SELECT EXISTS (SELECT FROM ({sample}) sample WHERE org_id = $1 AND collection IS NULL)"
+        );
+        if column(&sql.query_one("check the tables", &query, &[org]).await?, 0)? {
+            let name = format!("{schema}.{table}");
+            warnings.push(format!(
+                "older rows of {name} lack their collection, so a query by collection misses them; as its owner, run: \
+                 UPDATE {name} SET collection = {COLLECTION} WHERE collection IS NULL;{}",
+                indexes(schema, table, " CONCURRENTLY")
+            ));
+        }
+    }
+    Ok(warnings)
+}
+
+fn indexes(schema: &str, table: &str, how: &str) -> String {
+    let own = INDEXES.iter().filter(|(of, ..)| *of == table);
+    own.map(|(_, index, columns)| {
+        format!(" CREATE INDEX{how} IF NOT EXISTS {index} ON {schema}.{table} ({columns});")
+    })
+    .collect()
 }

@@ -63,6 +63,8 @@ enum Verdict {
     Unclaimed,
     /// Rows are missing although `positions` is current, so other sinks may not notice.
     Incomplete(&'static str, Checkpoint),
+    /// Likewise, but someone may have deleted them on purpose.
+    Doubtful(&'static str, Checkpoint),
     /// The reason, where to resume, and what the tables still have.
     Lost(String, RepairFrom, Checkpoint),
 }
@@ -170,6 +172,17 @@ impl Monitor {
                     );
                     return Err(self.lose(reason, RepairFrom::Origin, kept));
                 }
+                Verdict::Doubtful(table, kept) => {
+                    let reason = format!(
+                        "the table {}.{table} lacks rows that the sink wrote; a repair also restores those that were deleted on purpose",
+                        sql.schema
+                    );
+                    let loss = Loss {
+                        may_be_cleanup: true,
+                        ..Loss::new(RepairFrom::Origin, kept.encode())
+                    };
+                    return Err(self.state().loss.insert(Failure::lost(reason, loss)).clone());
+                }
                 Verdict::Lost(reason, from, kept) => return Err(self.lose(reason, from, kept)),
             }
         }
@@ -275,10 +288,11 @@ impl Monitor {
             let probe = known.witnesses.probe(sql, org).await?;
             let through = known.witnesses.check_events(sql, org, &probe).await?;
             return Ok(Verdict::Lost(reason, RepairFrom::Origin, self.remainder(&known, through)));
-        } else if let Some(Incomplete { table, events_through }) =
+        } else if let Some(Incomplete { table, events_through, may_be_cleanup }) =
             known.witnesses.incomplete_table(sql, org, &|app, key| self.is_live(app, key)).await?
         {
-            return Ok(Verdict::Incomplete(table, self.remainder(&known, events_through)));
+            let verdict = if may_be_cleanup { Verdict::Doubtful } else { Verdict::Incomplete };
+            return Ok(verdict(table, self.remainder(&known, events_through)));
         }
         let has_foreign_rows = takeover != 0;
         Ok(Verdict::Intact(Intact { checkpoint: known, position, late, has_foreign_rows }))
@@ -380,7 +394,7 @@ impl Monitor {
     }
 
     fn lose(&self, reason: String, from: RepairFrom, kept: Checkpoint) -> Failure {
-        let failure = Failure::lost(reason, Loss { from, checkpoint: kept.encode() });
+        let failure = Failure::lost(reason, Loss::new(from, kept.encode()));
         self.state().loss.insert(failure).clone()
     }
 

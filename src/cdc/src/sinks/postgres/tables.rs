@@ -39,9 +39,10 @@ const SESSION: &str = "
 
 const COLUMNS: &str = "
     SELECT relname::text, attname::text, has_column_privilege(attrelid, attnum, 'INSERT')
-               AND (attname <> 'collection' OR attgenerated = '' AND atttypid = 'text'::regtype),
+               AND (attname <> 'collection' OR relname <> 'documents' OR has_column_privilege(attrelid, attnum, 'UPDATE')),
            has_any_column_privilege(attrelid, 'SELECT') AND has_any_column_privilege(attrelid, 'INSERT')
-               AND (relname = 'events' OR has_any_column_privilege(attrelid, 'UPDATE'))
+               AND (relname = 'events' OR has_any_column_privilege(attrelid, 'UPDATE')),
+           attname = 'collection' AND (attgenerated <> '' OR atttypid <> 'text'::regtype)
     FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid JOIN pg_namespace ON pg_namespace.oid = relnamespace
     WHERE nspname = $1 AND relname IN ('events', 'documents', 'positions') AND attnum > 0 AND NOT attisdropped";
 
@@ -77,11 +78,33 @@ pub(super) struct Catalog {
     tables: BTreeMap<String, Table>,
 }
 
-#[derive(Default)]
+/// What the sink writes to its tables.
+pub(super) struct Prepared {
+    /// The statement that inserts a JSON array of events, except for an array of sequences.
+    pub(super) insert_events: String,
+    /// The tables whose column `collection` the sink writes.
+    pub(super) with_collection: Vec<&'static str>,
+    /// The columns that it can't write, with their remedies.
+    pub(super) warnings: Vec<String>,
+    /// The schema as a remedy spells it.
+    pub(super) schema: String,
+    tables: BTreeMap<String, Table>,
+}
+
+impl Prepared {
+    /// Whether someone may have followed a warning's remedy since.
+    pub(super) async fn is_outdated(&self, sql: &Sql) -> Result<bool, Failure> {
+        Ok(!self.warnings.is_empty() && Catalog::read(sql).await?.tables != self.tables)
+    }
+}
+
+#[derive(Default, PartialEq)]
 struct Table {
     /// Each column, and whether the user may insert into it.
     columns: BTreeMap<String, bool>,
     is_granted: bool,
+    /// Whether `collection` is generated, or is a column of the owner's with another type.
+    has_own_collection: bool,
 }
 
 impl Catalog {
@@ -93,6 +116,7 @@ impl Catalog {
             let table = tables.entry(column(&row, 0)?).or_default();
             table.columns.insert(column(&row, 1)?, column(&row, 2)?);
             table.is_granted = column(&row, 3)?;
+            table.has_own_collection |= column::<bool>(&row, 4)?;
         }
         Ok(Self {
             user: column(&session, 0)?,
@@ -110,27 +134,24 @@ impl Catalog {
         REQUIRED.into_iter().map(|(name, _)| name).find(|name| !self.tables.contains_key(*name))
     }
 
-    /// Creates what is missing. Returns the statement that inserts a JSON array of events, except for an array of
-    /// sequences, and whether `documents` has the column `collection`.
+    /// Creates what is missing.
     pub(super) async fn prepare(
         mut self,
         sql: &Sql,
         payload: Payload,
-    ) -> Result<(String, bool), Failure> {
+    ) -> Result<Prepared, Failure> {
         // Checked first, so that an unrelated table named `events` isn't altered.
         self.check_tables()?;
         if self.missing_table().is_some() {
             self.create(sql).await?;
             self = Self::read(sql).await?;
         }
-        let mut added = Vec::<(&str, &str)>::new();
+        let (mut added, mut warnings) = (Vec::<(&str, &str)>::new(), Vec::new());
         match self.add_columns(sql, "events", PROVENANCE).await? {
             Ok(()) => added.extend(PROVENANCE),
-            Err(reason) => tracing::warn!(
-                schema = sql.schema,
-                reason,
-                "can't add or write the columns received_from, diverged and versions of the Postgres table events; writing events without them"
-            ),
+            Err(reason) => warnings.push(format!(
+                "events are written without the columns received_from, diverged and versions: {reason}"
+            )),
         }
         if payload == Payload::State {
             self.add_columns(sql, "events", IMAGES).await?.map_err(|reason| {
@@ -140,32 +161,38 @@ impl Catalog {
             })?;
             added.extend(IMAGES);
         }
-        if self.add_collection(sql, "events").await? {
-            added.extend(COLLECTION);
+        let mut with_collection = Vec::new();
+        for name in ["events", "documents"] {
+            let Some(table) = self.tables.get(name).filter(|table| !table.has_own_collection)
+            else {
+                continue;
+            };
+            let existed = table.columns.contains_key("collection");
+            match self.add_columns(sql, name, COLLECTION).await? {
+                Ok(()) => {
+                    if !existed {
+                        migration::complete(sql, name).await?;
+                    }
+                    with_collection.push(name);
+                }
+                Err(reason) if existed => {
+                    warnings.push(format!(
+                        "rows of {name} are written without their collection: {reason}"
+                    ));
+                }
+                Err(_) => warnings.push(migration::missing_column_warning(&self.schema, name)),
+            }
         }
+        added.extend(COLLECTION.iter().filter(|_| with_collection.contains(&"events")));
         let added: Vec<_> = added.iter().flat_map(|(name, _)| [", ", name]).collect();
-        Ok((
-            EVENTS.replace("{added}", &added.concat()),
-            self.add_collection(sql, "documents").await?,
-        ))
-    }
-
-    /// Migrates a table that lacks the column `collection`. Returns whether the sink can write that column.
-    async fn add_collection(&mut self, sql: &Sql, table: &str) -> Result<bool, Failure> {
-        let existed =
-            self.tables.get(table).is_some_and(|table| table.columns.contains_key("collection"));
-        let result = self.add_columns(sql, table, COLLECTION).await?;
-        match &result {
-            Ok(()) if existed => {}
-            Ok(()) => migration::complete(sql, table).await?,
-            Err(reason) => tracing::warn!(
-                schema = sql.schema,
-                table,
-                reason,
-                "can't add or write the column collection of a Postgres table; writing without it"
-            ),
-        }
-        Ok(result.is_ok())
+        let insert_events = EVENTS.replace("{added}", &added.concat());
+        Ok(Prepared {
+            insert_events,
+            with_collection,
+            warnings,
+            schema: self.schema,
+            tables: self.tables,
+        })
     }
 
     /// Returns the characters that the database can store.
@@ -282,8 +309,10 @@ impl Catalog {
             return Ok(Ok(()));
         }
         Ok(Err(format!(
-            "permission denied; as the table's owner, run: GRANT INSERT ON {}.{table} TO {};",
-            self.schema, self.user
+            "permission denied; as the table's owner, run: GRANT {} ON {}.{table} TO {};",
+            if table == "events" { "INSERT" } else { "INSERT, UPDATE" },
+            self.schema,
+            self.user
         )))
     }
 }

@@ -73,7 +73,7 @@ impl Checkpoint {
             let intact = lost.map_or(self.position, |lost| lost.sequence.saturating_sub(1));
             RepairFrom::After(remaining.position.min(intact))
         });
-        Failure::lost(reason, Loss { from, checkpoint: remaining.as_ref().map(Self::encode) })
+        Failure::lost(reason, Loss::new(from, remaining.as_ref().map(Self::encode)))
     }
 }
 

@@ -15,12 +15,12 @@ use reqwest::{Client, Response, StatusCode, Url};
 use zeroize::Zeroizing;
 
 use super::body::Body;
-use super::{WebhookSink, headers, response_headers, retry_after, signature};
+use super::{WebhookSink, headers, response_headers, signature};
 use crate::sinks::credentials::{SecretText, SinkCredentials};
 use crate::sinks::tls::Tls;
 use crate::sinks::{
     Delivery, DeliveryLimits, Destination, Failure, FailureClass, Invalid, Open, OpenContext,
-    Receipt, outbound, server_url,
+    Receipt, outbound, retry_after, server_url,
 };
 
 /// Timeouts for reading a response body: to get the reason for an error, and to drain a successful response so
@@ -143,6 +143,7 @@ impl Destination for WebhookDestination {
             attempts_max,
             batch_events: batch_max.unwrap_or(1) as usize,
             batch_bytes: BATCH_BYTES_MAX,
+            writes_objects: false,
         }
     }
 

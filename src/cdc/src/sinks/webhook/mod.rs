@@ -20,8 +20,6 @@ mod config;
 mod headers;
 #[cfg(feature = "webhook")]
 mod response_headers;
-#[cfg(feature = "webhook")]
-mod retry_after;
 mod signature;
 
 #[cfg(test)]

@@ -18,8 +18,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use super::retry_after;
 use crate::sinks::credentials::{SecretText, SinkCredentials};
+use crate::sinks::retry_after;
 use crate::sinks::{Delivery, Destination, Failure, FailureClass, NodeSettings};
 use crate::tests::{Received, Target, check_contract, open};
 

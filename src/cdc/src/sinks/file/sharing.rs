@@ -1,0 +1,50 @@
+//! Notices that two sinks write to one folder. A reader would take their lines for one stream, although they repeat
+//! events, and may differ in their redaction.
+
+use peat_gateway_api_types::Partitioning;
+use peat_gateway_state::record::Sink;
+
+use super::config::{bucket, is_partitioned};
+use crate::sinks::{Settings, SinkType, server_url};
+
+/// Returns a warning if another of the organization's `sinks` shares the folder of `sink`. Rejecting such a sink would
+/// break those that exist.
+pub(crate) fn shared_folder_warning(sink: &Sink, sinks: &[Sink]) -> Option<String> {
+    let (own, by_collection) = folder(sink)?;
+    let other = sinks.iter().filter(|other| other.sink_id != sink.sink_id).find(|other| {
+        folder(other).is_some_and(|(theirs, also)| {
+            theirs == own && !(by_collection && also && are_apart(sink, other))
+        })
+    })?;
+    let name = other.name.as_deref().unwrap_or(other.sink_id.as_str());
+    Some(format!(
+        "the sink {name} writes to the same folder, so their lines mix; give one of them another with `sink update --file NAME`"
+    ))
+}
+
+/// Identifies a sink's folder, and returns whether each collection has its own below that.
+fn folder(sink: &Sink) -> Option<(String, bool)> {
+    let Settings { sink_type: SinkType::File(file), options } =
+        Settings::read(&sink.sink_type).ok()?
+    else {
+        return None;
+    };
+    let place = match &options.s3 {
+        // Amazon's bucket names are unique across regions.
+        Some(s3) => {
+            format!("{:?} {:?}", s3.endpoint.as_deref().map(server_url::origin), bucket(s3).ok()?)
+        }
+        None => String::new(),
+    };
+    let by_collection =
+        is_partitioned(&options) && options.partition_by != Some(Partitioning::Date);
+    Some((format!("{place} {}", file.name), by_collection))
+}
+
+/// Whether no collection can pass both sinks' filters.
+fn are_apart(one: &Sink, other: &Sink) -> bool {
+    let [one, other] = [one, other].map(|sink| &sink.filter.collections);
+    let is_literal =
+        |names: &Vec<String>| !names.is_empty() && !names.iter().any(|name| name.contains('*'));
+    is_literal(one) && is_literal(other) && !one.iter().any(|name| other.contains(name))
+}

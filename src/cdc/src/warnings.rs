@@ -1,0 +1,130 @@
+//! The warnings that follow from a sink's settings and their history, rather than from checking its destination.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peat_gateway_state::ids::{AppId, DocumentKey};
+use peat_gateway_state::record::{
+    Backfill, Coverage, Document, EventKind, Sink, SinkFilter, SkipReason,
+};
+use peat_gateway_state::{ReadError, Reader, query};
+use tokio::time::{Instant, sleep_until};
+
+use super::attempt_log::AttemptLog;
+use super::coverage;
+use super::journal::{Journal, read_blocking};
+use super::sinks::file::shared_folder_warning;
+
+/// The number of documents at which counting stops.
+const COUNTED_MAX: usize = 1000;
+/// Minimum interval between two counts.
+const COUNT_INTERVAL: Duration = Duration::from_secs(1);
+/// After counting, the sink waits this many times as long before it counts again.
+const RECOUNT_DELAY_FACTOR: u32 = 200;
+
+/// Keeps a sink's warnings up to date, until the future is dropped. Its worker must have recorded the current settings.
+pub(crate) async fn watch<J: Journal>(journal: &Arc<J>, sink: &Sink, log: &AttemptLog) -> ! {
+    let (mut changes, mut may_have_gaps) = (journal.changes(), true);
+    loop {
+        let (started, owned, seen) =
+            (Instant::now(), sink.clone(), changes.borrow_and_update().sinks);
+        let found = read_blocking(journal, move |journal| {
+            if journal.coverage(&owned)?.is_none() {
+                return Ok((Vec::new(), None));
+            }
+            let view = journal.view();
+            let gaps =
+                if may_have_gaps { gap_warnings(view.as_ref(), &owned)? } else { Vec::new() };
+            let others = query::sinks(view.as_ref(), &owned.org_id, None, usize::MAX)?;
+            Ok((gaps, shared_folder_warning(&owned, &others)))
+        });
+        let found = found.await;
+        let next_at = Instant::now() + COUNT_INTERVAL.max(started.elapsed() * RECOUNT_DELAY_FACTOR);
+        match found {
+            Ok((gaps, folder)) => {
+                // Only a change of the sink, which restarts this task, can add to what it lacks.
+                may_have_gaps = !gaps.is_empty();
+                log.set_own_warnings(gaps.into_iter().chain(folder).collect());
+                if !may_have_gaps && changes.wait_for(|now| now.sinks != seen).await.is_err() {
+                    break;
+                }
+            }
+            Err(error) => tracing::warn!(%error, "failed to count a sink's missing documents"),
+        }
+        sleep_until(next_at).await;
+    }
+    std::future::pending().await
+}
+
+/// Returns a warning for each way in which a sink's destination is out of date because its settings were changed. Blocks
+/// the calling thread.
+///
+/// # Errors
+/// The state can't be read.
+pub fn gap_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, ReadError> {
+    let mut record = coverage::current(view, sink)?;
+    record.skips.retain(|skip| !skip.is_accepted);
+    if record.skips.is_empty() {
+        return Ok(Vec::new());
+    }
+    // A filter without snapshots has gaps too, although a backfill visits nothing for it.
+    let any_kind =
+        Sink { filter: SinkFilter { kinds: None, ..sink.filter.clone() }, ..sink.clone() };
+    let (mut counts, mut total) = (BTreeMap::<&str, usize>::new(), 0);
+    coverage::scan(view, &any_kind, &Backfill::default(), &mut |app, key, head| {
+        let Some(record) = for_document(&record, &sink.filter, (app, &key), head) else {
+            return Ok(true);
+        };
+        let gap = coverage::gap(view, (sink, &record), (app, &key), head)?;
+        let what = match gap.filter(|gap| gap.needs_backfill(head)).map(|gap| gap.reason) {
+            None | Some(SkipReason::Discarded) => return Ok(true),
+            Some(_) if head.deleted => "deletions that an earlier filter kept from the destination",
+            Some(SkipReason::Filtered) => {
+                "documents that the destination lacks since the filter was widened"
+            }
+            Some(SkipReason::Reformatted) => {
+                "documents that the destination has with an earlier redaction, payload or decoding"
+            }
+            Some(_) => "documents that the destination lacks since the destination was changed",
+        };
+        *counts.entry(what).or_default() += 1;
+        total += 1;
+        Ok(total < COUNTED_MAX)
+    })?;
+    let more = if total < COUNTED_MAX { "" } else { " or more" };
+    let has_snapshots =
+        sink.filter.kinds.as_ref().is_none_or(|kinds| kinds.contains(&EventKind::Snapshot));
+    let first = if has_snapshots { "" } else { "add the kind 'snapshot' to the filter and " };
+    let warning = |(what, count)| {
+        format!(
+            "{what}: {count}{more}; {first}run `sink backfill` to send them, or `sink backfill --dismiss` to leave them out"
+        )
+    };
+    Ok(counts.into_iter().map(warning).collect())
+}
+
+/// Leaves out the earlier filters that passed every kind of a document's events that `filter` passes. Returns `None` if
+/// that passes none.
+fn for_document<'c>(
+    record: &'c Coverage,
+    filter: &SinkFilter,
+    (app, key): (&AppId, &DocumentKey),
+    head: &Document,
+) -> Option<Cow<'c, Coverage>> {
+    if filter.kinds.is_none() {
+        return Some(Cow::Borrowed(record));
+    }
+    let kinds: &[EventKind] = if head.deleted {
+        &[EventKind::Tombstone]
+    } else {
+        &[EventKind::Change, EventKind::Snapshot]
+    };
+    let wanted = || kinds.iter().filter(|kind| filter.matches(app, key, **kind));
+    wanted().next()?;
+    let mut record = record.clone();
+    let has_passed = |old: &SinkFilter| wanted().all(|kind| old.matches(app, key, *kind));
+    record.skips.retain(|skip| !skip.except.as_ref().is_some_and(has_passed));
+    Some(Cow::Owned(record))
+}

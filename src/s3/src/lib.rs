@@ -1,0 +1,15 @@
+//! The S3 client of sinks and backups.
+//!
+//! It decides how to talk to a server: checksums, server-side encryption, deletions, rejected credentials and errors. It
+//! doesn't decide whom to trust. The caller supplies the HTTP client and the identity, because a tenant's sink must get
+//! neither the node's network access nor its credentials.
+
+mod bucket;
+mod error;
+mod transport;
+
+/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
+pub mod internal {
+    pub use super::bucket::{Bucket, Settings, Upload};
+    pub use super::error::{Cause, Error};
+}
