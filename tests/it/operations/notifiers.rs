@@ -136,3 +136,24 @@ fn a_failing_chat_webhook_is_a_problem_and_gets_its_message_later() {
         assert_eq!(site.json("notifier list"), json!([]));
     });
 }
+
+#[test]
+fn a_rejected_problem_keeps_no_other_from_being_sent() {
+    run(async || {
+        let site = site(1).await;
+        site.json("certificate certify a b c d --formation field");
+        set_quotas(&site, "acme", json!({"max_formations": 1, "max_peers_per_formation": 5})).await;
+        site.until("problems", |all| all[1]["kind"] == "quota").await;
+        let chat = receiver(&site, "notifier set ops --org acme --delay 2s").await;
+        chat.reject(Some("max_formations"));
+        let is_announced = |all: &[Value]| all.iter().any(|one| one["undelivered"] == true);
+        let messages = received(&chat, "the notice", is_announced).await;
+        assert_eq!(listed(&messages, "raised")[0], "quota field/max_peers_per_formation");
+
+        set_quotas(&site, "acme", json!({"max_peers_per_formation": 100})).await;
+        received(&chat, "a later message", |all| {
+            listed(all, "resolved").concat().contains("max_peers")
+        })
+        .await;
+    });
+}

@@ -7,8 +7,8 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_api_types::audit::entry::AuditEntryView;
+use peat_gateway_cdc::internal::retry_delay;
 use peat_gateway_cdc::sinks::{
     AUDIT_KIND, Delivery, Destination, NodeSettings, OpenContext, SinkType,
 };
@@ -25,12 +25,10 @@ use tokio_util::task::AbortOnDropHandle;
 use super::forwarding::AuditForwarding;
 use crate::moves::is_moving;
 
-/// Minimum interval between polls for new entries, and the initial retry delay.
+/// Minimum interval between polls for new entries, and between retries.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// An idle forwarder sleeps for this multiple of its poll's duration, which limits CPU usage with many chains.
 const IDLE_FACTOR: u32 = 20;
-/// Maximum retry delay.
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 /// Maximum number of entries delivered between two progress reports, and therefore redelivered after a leader
 /// change.
 const STEP_ENTRIES_MAX: usize = 256;
@@ -88,14 +86,10 @@ struct Forwarder {
 
 impl Forwarder {
     async fn run(mut self) {
-        let backoff = ExponentialBuilder::new()
-            .with_min_delay(POLL_INTERVAL)
-            .with_max_delay(RETRY_DELAY_MAX)
-            .without_max_times();
-        let (mut destination, mut delays) = (None, backoff.build());
+        let (mut destination, mut failures) = (None, 0_u32);
         loop {
             let Err(error) = self.round(&mut destination).await else {
-                delays = backoff.build();
+                failures = 0;
                 continue;
             };
             let failure = Some(error.to_string());
@@ -105,7 +99,9 @@ impl Forwarder {
                 // If the report fails, it is retried after the next attempt.
                 self.report(None, failure).await.ok();
             }
-            tokio::time::sleep(delays.next().unwrap_or(RETRY_DELAY_MAX)).await;
+            failures = failures.saturating_add(1);
+            let delay = retry_delay(failures, error.downcast_ref());
+            tokio::time::sleep(delay.max(POLL_INTERVAL)).await;
         }
     }
 

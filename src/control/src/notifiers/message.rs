@@ -1,7 +1,9 @@
 //! Encodes a notifier's messages. The bytes depend only on the stored notifier, so every leader sends the same.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use peat_gateway_cdc::internal::Message;
 use peat_gateway_cdc::sinks::Delivery;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::audit::chain_name;
@@ -14,29 +16,82 @@ use sha2::{Digest, Sha256};
 const LINES_PER_KIND_MAX: usize = 5;
 /// Size of a chat message's section at which further lines are only counted. Mattermost splits posts at 16,383 characters.
 const SECTION_BYTES_MAX: usize = 4000;
+/// The kind of the message that stands in for one that the webhook doesn't accept.
+const NOTICE: &str = "notice";
 
-/// Returns a queued message.
-pub(super) fn queued(notifier: &Notifier, notification: &Notification) -> Delivery {
-    let is_heartbeat = notification.raised.is_empty() && notification.resolved.is_empty();
-    encode(notifier, if is_heartbeat { "heartbeat" } else { "problems" }, notification)
+/// A queued message, or some of its problems.
+pub(super) struct Part {
+    notifier: Arc<Notifier>,
+    notification: Notification,
+    /// The halves that lead from the message to this part, which make its ID.
+    path: String,
+}
+
+impl Part {
+    pub(super) fn new(notifier: &Notifier, notification: &Notification) -> Self {
+        Self {
+            notifier: Arc::new(notifier.clone()),
+            notification: notification.clone(),
+            path: String::new(),
+        }
+    }
+}
+
+impl Message for Part {
+    fn delivery(&self) -> Delivery {
+        let is_heartbeat =
+            self.notification.raised.is_empty() && self.notification.resolved.is_empty();
+        encode(
+            &self.notifier,
+            if is_heartbeat { "heartbeat" } else { "problems" },
+            &self.notification,
+            &self.path,
+        )
+    }
+
+    fn split(&self) -> Option<[Self; 2]> {
+        let (mut first, mut second) = (self.notification.clone(), self.notification.clone());
+        let half =
+            Some((first.raised.len() + first.resolved.len()) / 2).filter(|half| *half > 0)?;
+        second.raised = first.raised.split_off(half.min(first.raised.len()));
+        second.resolved = first.resolved.split_off(half - first.raised.len());
+        Some([(first, 0), (second, 1)].map(|(notification, half)| Self {
+            notifier: Arc::clone(&self.notifier),
+            notification,
+            path: format!("{}/{half}", self.path),
+        }))
+    }
+}
+
+/// Returns the message that says that a queued one wasn't accepted. It has no text from a tenant or a device.
+pub(super) fn notice(notifier: &Notifier, notification: &Notification) -> Delivery {
+    let mut empty = Notification::default();
+    (empty.index, empty.at) = (notification.index, notification.at);
+    encode(notifier, NOTICE, &empty, "/notice")
 }
 
 /// Returns a test message.
 pub(super) fn test(notifier: &Notifier) -> Delivery {
     let mut notification = Notification::default();
     notification.at = unix_ms();
-    encode(notifier, "test", &notification)
+    encode(notifier, "test", &notification, "")
 }
 
-fn encode(notifier: &Notifier, kind: &'static str, notification: &Notification) -> Delivery {
+fn encode(
+    notifier: &Notifier,
+    kind: &'static str,
+    notification: &Notification,
+    part: &str,
+) -> Delivery {
     let (owner, Notification { index, at, raised, resolved, .. }) =
         (chain_name(notifier.org_id.as_ref()), notification);
-    let id = Hash32(Sha256::digest(format!("{owner}/{}/{index}/{at}", notifier.name)).into());
-    let body = match notifier.settings.format {
+    let id = Hash32(Sha256::digest(format!("{owner}/{}/{index}/{at}{part}", notifier.name)).into());
+    let mut body = match notifier.settings.format {
         NotifierFormat::Slack => json!({ "text": chat_text(notifier, kind, notification) }),
         _ => json!({
             "id": id.to_string(),
-            "type": kind,
+            // Receivers know no other type without problems.
+            "type": if kind == NOTICE { "heartbeat" } else { kind },
             "org_id": notifier.org_id,
             "notifier": notifier.name,
             "timestamp_ms": at,
@@ -45,6 +100,9 @@ fn encode(notifier: &Notifier, kind: &'static str, notification: &Notification) 
             "open": notifier.open.len(),
         }),
     };
+    if kind == NOTICE && notifier.settings.format != NotifierFormat::Slack {
+        body["undelivered"] = true.into();
+    }
     Delivery {
         sequence: *index,
         event_id: id,
@@ -78,6 +136,7 @@ fn chat_text(notifier: &Notifier, kind: &str, notification: &Notification) -> St
     let headline = match kind {
         "test" => "this is a test message".to_owned(),
         "heartbeat" => "heartbeat".to_owned(),
+        NOTICE => "this webhook didn't accept a message, so see `peat-gateway problems`".to_owned(),
         _ if unfixed.is_empty() => format!("{} new, {} resolved", raised.len(), resolved.len()),
         _ => format!(
             "{} new, {} resolved, {} ended without a fix",

@@ -17,9 +17,7 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_cdc::attempt_log;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_cdc::sinks::{
-    Delivery, Destination, Failure, NodeSettings, OpenContext, SinkType,
-};
+use peat_gateway_cdc::sinks::{Destination, NodeSettings, OpenContext, SinkType};
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::{chain_name, chain_target};
@@ -223,7 +221,12 @@ impl Notifiers {
         let target = format!("{}: notifier {name}", chain_target(owner.as_ref()));
         let name = (AuditAction::TestSink, Some(AuditName::TestNotifier));
         self.access_log.record_named(call, snapshot.reader(), owner.as_ref(), name, target)?;
-        value.failure = self.open(snapshot, &notifier).await?.test(message::test(&notifier)).await;
+        let messages = [message::test(&notifier)];
+        let result = self.open(snapshot, &notifier).await?.deliver(&messages).await;
+        // The operator who tests the endpoint also gets its own words.
+        value.failure = result
+            .is_err()
+            .then(|| attempt_log::attempt(&messages, &result, Duration::ZERO).answer);
         Ok(Reply { value, index })
     }
 
@@ -288,35 +291,18 @@ impl Notifiers {
         Ok(Some((endpoint, sealed.record_version)))
     }
 
-    async fn open(&self, snapshot: Snapshot, notifier: &Notifier) -> Result<Webhook, Error> {
+    async fn open(
+        &self,
+        snapshot: Snapshot,
+        notifier: &Notifier,
+    ) -> Result<Arc<dyn Destination>, Error> {
         let owner = notifier.org_id.as_ref();
         let stored = self.decrypt(snapshot, owner, &notifier.name).await?;
         let (endpoint, _) = stored.ok_or_else(|| Error::not_found("notifier", &notifier.name))?;
         let org = OrgId::from_trusted(chain_name(owner));
         let context = OpenContext::standalone(&org, &endpoint.credentials, &self.sink_settings);
         let opened = webhook(endpoint.url.expose()).open(&context);
-        let destination =
-            opened.map_err(|invalid| Error::field(code::INVALID_SETTINGS, "/url", invalid.why))?;
-        Ok(Webhook { destination })
-    }
-}
-
-/// A notifier's open destination.
-struct Webhook {
-    destination: Arc<dyn Destination>,
-}
-
-impl Webhook {
-    /// Makes one attempt. The error is for operators and the log, so it lacks the endpoint's own words.
-    async fn send(&self, message: Delivery) -> Result<(), Failure> {
-        self.destination.deliver(&[message]).await.map(drop)
-    }
-
-    /// Like [`Webhook::send`], with the endpoint's response for the operator who is testing it.
-    async fn test(&self, message: Delivery) -> Option<String> {
-        let messages = [message];
-        let result = self.destination.deliver(&messages).await;
-        result.is_err().then(|| attempt_log::attempt(&messages, &result, Duration::ZERO).answer)
+        opened.map_err(|invalid| Error::field(code::INVALID_SETTINGS, "/url", invalid.why))
     }
 }
 

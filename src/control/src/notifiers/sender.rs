@@ -1,11 +1,10 @@
 //! The leader's task that collects the problems, and runs one task per notifier so that none delays another.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
+use peat_gateway_cdc::internal::Outbox;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::{Activation, Periodic};
 use peat_gateway_host::problems::ProblemRegistry;
@@ -13,22 +12,21 @@ use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{Extension, NotifierUpdate, ReportNotifier};
 use peat_gateway_state::internal::PROBLEM_ENDINGS_FROM;
 use peat_gateway_state::query;
-use peat_gateway_state::record::{Notification, NotifiedProblem, Notifier};
+use peat_gateway_state::record::{NotifiedProblem, Notifier};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::Notifiers;
+use super::message::{self, Part};
 use super::tracker::Tracker;
-use super::{Notifiers, message};
 use crate::moves::is_moving;
 use crate::problems::{self, Entry};
 
-/// Interval between two collections, and the initial retry delay.
+/// Interval between two collections. A notifier makes at most one attempt after each.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// With many problems or notifiers, the pause is this multiple of the time that a collection takes, up to the maximum.
 const IDLE_FACTOR: u32 = 20;
 const INTERVAL_MAX: Duration = Duration::from_secs(5);
-/// Maximum retry delay.
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 /// Maximum size of a problem's subject and message, which keeps a notifier's problems within one command.
 const TEXT_BYTES_MAX: usize = 512;
 
@@ -50,7 +48,7 @@ impl Notifiers {
                         resource: self.clone(),
                         notifier: notifier.clone(),
                         tracker: Tracker::new(leading_since),
-                        retry: None,
+                        outbox: None,
                     };
                     AbortOnDropHandle::new(tokio::spawn(sender.run(collected.subscribe())))
                 });
@@ -106,8 +104,8 @@ struct Sender {
     resource: Notifiers,
     notifier: Notifier,
     tracker: Tracker,
-    /// After a failed attempt: when to try again, and the later delays.
-    retry: Option<(Instant, ExponentialBackoff)>,
+    /// The index of the pending message, and what is left of it.
+    outbox: Option<(u64, Outbox<Part>)>,
 }
 
 impl Sender {
@@ -141,19 +139,29 @@ impl Sender {
         if let Some(open) = self.tracker.observe(&self.notifier, &current, unix_ms()) {
             self.report(NotifierUpdate::Queue(open)).await?;
         }
-        let is_due = self.retry.as_ref().is_none_or(|(at, _)| *at <= Instant::now());
-        let Some(pending) = self.notifier.pending.clone().filter(|_| is_due) else { return Ok(()) };
-        let Err(failure) = self.send(&pending).await.map_err(|error| error.to_string()) else {
-            self.retry = None;
-            return self.report(NotifierUpdate::Delivered(pending.index)).await;
+        let Some(pending) = &self.notifier.pending else { return Ok(()) };
+        let index = pending.index;
+        let mut outbox = match self.outbox.take() {
+            Some((of, outbox)) if of == index => outbox,
+            _ => Outbox::new(
+                Part::new(&self.notifier, pending),
+                message::notice(&self.notifier, pending),
+            ),
         };
-        let backoff =
-            ExponentialBuilder::new().with_min_delay(INTERVAL).with_max_delay(RETRY_DELAY_MAX);
-        let mut delays = self
-            .retry
-            .take()
-            .map_or_else(|| backoff.without_max_times().build(), |(_, delays)| delays);
-        self.retry = Some((Instant::now() + delays.next().unwrap_or(RETRY_DELAY_MAX), delays));
+        let is_due = outbox.is_due() && outbox.outcome().is_none();
+        let failure = if is_due { self.attempt(&mut outbox).await.err() } else { None };
+        if let Some(dropped) = self.outbox.insert((index, outbox)).1.outcome() {
+            if dropped > 0 {
+                let notifier = &self.notifier.name;
+                tracing::warn!(
+                    notifier,
+                    dropped,
+                    "the webhook accepts other messages, but not those about some problems"
+                );
+            }
+            return self.report(NotifierUpdate::Delivered(index)).await;
+        }
+        let Some(failure) = failure else { return Ok(()) };
         if self.notifier.failure.as_ref() == Some(&failure) {
             return Ok(());
         }
@@ -165,10 +173,20 @@ impl Sender {
         self.report(NotifierUpdate::Failed(failure)).await
     }
 
-    async fn send(&self, pending: &Notification) -> Result<(), Box<dyn Error + Send + Sync>> {
-        let snapshot = self.resource.store.read_local().await?;
-        let webhook = self.resource.open(snapshot, &self.notifier).await?;
-        Ok(webhook.send(message::queued(&self.notifier, pending)).await?)
+    /// Makes one attempt. The error is for operators and the log, so it lacks the endpoint's own words.
+    async fn attempt(&self, outbox: &mut Outbox<Part>) -> Result<(), String> {
+        let opening = async {
+            self.resource.open(self.resource.store.read_local().await?, &self.notifier).await
+        };
+        match opening.await {
+            Ok(webhook) => {
+                outbox.attempt(webhook.as_ref()).await.map_err(|failure| failure.to_string())
+            }
+            Err(error) => {
+                outbox.back_off(None);
+                Err(error.to_string())
+            }
+        }
     }
 
     /// Proposes an update, and reads the notifier again. `apply` ignores an update that has already been made.
