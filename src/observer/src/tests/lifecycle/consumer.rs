@@ -23,6 +23,10 @@ pub(super) struct Consumer {
     ahead: BTreeSet<Doc>,
     /// The documents of which a filter has excluded an event.
     excluded: BTreeSet<Doc>,
+    destination: u32,
+    redacts: bool,
+    /// The documents whose latest event was redacted.
+    redacted: BTreeSet<Doc>,
     /// The highest sequence that any cluster has assigned.
     assigned: u64,
     /// The last sequence before each creation of the formation, whose documents count from the start.
@@ -38,23 +42,27 @@ impl Consumer {
 
     pub(super) fn receive(&mut self, event: Delivery) -> Verdict {
         let Delivery { sequence, document_sequence, doc, after } = event;
-        if let Some(earlier) = self.received.insert(sequence, event) {
-            // An erasure turns an event into a deletion, and restoring an earlier backup turns it back.
-            let is_same = earlier.doc == doc
-                && (earlier.after == after || after.and(earlier.after).is_none());
-            return require(is_same, 4, || format!("{earlier:?} is delivered again as {event:?}"));
-        }
-        let Some(latest) = self.latest.get(&doc).copied() else {
-            self.latest.insert(doc, event);
-            return Ok(());
+        let earlier = self.received.insert(sequence, event);
+        // An erasure turns an event into a deletion, and restoring an earlier backup turns it back.
+        let is_same = |earlier: Delivery| {
+            earlier.doc == doc && (earlier.after == after || after.and(earlier.after).is_none())
         };
-        if latest.sequence < sequence {
-            let is_recreated = self.creations.range(latest.sequence..sequence).next().is_some();
-            require(is_recreated || document_sequence > latest.document_sequence, 4, || {
-                format!("{event:?} follows {latest:?}")
-            })?;
-            self.latest.insert(doc, event);
+        require(earlier.is_none_or(is_same), 4, || {
+            format!("{earlier:?} is delivered again as {event:?}")
+        })?;
+        match self.latest.get(&doc) {
+            Some(latest) if latest.sequence > sequence => return Ok(()),
+            Some(latest) if latest.sequence < sequence => {
+                let is_recreated = self.creations.range(latest.sequence..sequence).next().is_some();
+                require(is_recreated || document_sequence > latest.document_sequence, 4, || {
+                    format!("{event:?} follows {latest:?}")
+                })?;
+            }
+            _ => {}
         }
+        self.latest.insert(doc, event);
+        self.redacted.remove(&doc);
+        self.redacted.extend(self.redacts.then_some(doc));
         Ok(())
     }
 
@@ -67,19 +75,34 @@ impl Consumer {
         self.excluded.insert(doc);
     }
 
-    /// Checks that a consumer that has caught up has what the API shows, unless the sink's `state` for the document
-    /// says otherwise. A document that the gateway no longer knows has none, and no backfill can delete it.
+    /// Continues with the sink's current folder and redaction.
+    pub(super) fn open(&mut self, destination: u32, redacts: bool) {
+        if std::mem::replace(&mut self.destination, destination) != destination {
+            self.latest.clear();
+        }
+        self.redacts = redacts;
+    }
+
+    /// Checks that a consumer that has caught up has what the API shows, in the current form. Otherwise, the sink's
+    /// `state` for the document says so, and its status `warns`. A document that the gateway no longer knows has no
+    /// state, and no backfill can delete it.
     pub(super) fn check_replay(
         &self,
         doc: Doc,
         shown: Option<u64>,
-        state: Option<&str>,
+        (state, warns): (Option<&str>, bool),
     ) -> Verdict {
         let replayed = self.latest.get(&doc).and_then(|latest| latest.after);
-        let shows_gap =
-            state.map_or_else(|| self.excluded.contains(&doc), |state| state != "delivered");
-        require(replayed == shown || shows_gap || self.ahead.contains(&doc), 4, || {
-            format!("the sink has {replayed:?} of {doc:?}, and the API {shown:?}")
+        let is_current =
+            replayed == shown && (shown.is_none() || self.redacted.contains(&doc) == self.redacts);
+        let shows_gap = match state {
+            None => self.excluded.contains(&doc),
+            Some(state) => state == "excluded" || state != "delivered" && warns,
+        };
+        require(is_current || shows_gap || self.ahead.contains(&doc), 4, || {
+            format!(
+                "the sink has {replayed:?} of {doc:?}, which is {state:?}, and the API {shown:?}"
+            )
         })
     }
 

@@ -1,7 +1,7 @@
 //! The organization's sink: how operators change it, and what its worker delivers (rule 4).
 
 use peat_gateway_cdc::coverage;
-use peat_gateway_cdc::internal::{opening, snapshot};
+use peat_gateway_cdc::internal::{gap_warnings, opening, snapshot};
 use peat_gateway_cdc::sinks::Settings;
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{
@@ -81,15 +81,24 @@ impl World {
         };
         let cursor = query::cursor(&*view, &org(), &sink()).unwrap().unwrap();
         let settings = Settings::read(&stored.sink_type).unwrap();
-        self.report_coverage(&stored, CoverageUpdate::Opened(opening(&settings, &cursor)));
+        let mut opening = opening(&settings, &cursor);
+        let redacts = stored.redaction.as_ref().is_some_and(|fields| !fields.drop.is_empty());
+        opening.format = Some(redacts.into());
+        self.model.consumer.open(opening.destination, redacts);
+        self.report_coverage(&stored, CoverageUpdate::Opened(opening));
         self.deliver_journal(&stored, &cursor)?;
         self.backfill(&stored)?;
+        let warns = !gap_warnings(&*self.site.view(), &stored).unwrap().is_empty();
         // A deleted formation's deletions wait for an operator, or for its successor.
         for doc in Doc::ALL.into_iter().filter(|_| self.site.mesh_id().is_some()) {
             let explained =
                 self.site.service.sinks.explain(&call(), SINK, (None, doc.key())).await.ok();
             let state = explained.map(|mut all| all.value.remove(0).state);
-            self.model.consumer.check_replay(doc, self.site.shown(doc), state.as_deref())?;
+            self.model.consumer.check_replay(
+                doc,
+                self.site.shown(doc),
+                (state.as_deref(), warns),
+            )?;
         }
         Ok(())
     }

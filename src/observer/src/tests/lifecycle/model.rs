@@ -158,6 +158,12 @@ impl Model {
         self.known.responses.ended.insert(secret);
     }
 
+    /// An operator who has overridden a missing log may start a rotation that keeps a secret which the log has ended. That
+    /// is the later decision.
+    pub(super) fn keep_secret(&mut self, secret: &Secret) {
+        self.logged.ended.remove(secret);
+    }
+
     /// Rule 2: neither a revoked key nor an ended secret admits a device.
     pub(super) fn check_admitted(&self, key: u8, secret: &Secret) -> Verdict {
         let Responses { revoked, ended, .. } = &self.known.responses;

@@ -4,7 +4,7 @@ use peat_gateway_api_types::{BackfillBody, FormationSpec, PoliciesBody, Rotation
 use peat_gateway_control::enrollment::certificates::RevocationRequest;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{QuotaChanges, SeekSink, SeekTarget, TrimJournal, UpdateSink};
-use peat_gateway_state::record::SinkStart;
+use peat_gateway_state::record::{Redaction, SinkKind, SinkStart};
 use peat_gateway_state::{Command, query};
 use serde_json::json;
 
@@ -74,10 +74,13 @@ impl World {
                 let (before, mut body) = (self.accepted_secrets().await, RotationBody::default());
                 body.emergency = is_emergency;
                 if service.formations.rotate(&call(), FORMATION, body).await.is_ok() {
-                    before
-                        .into_iter()
-                        .filter(|_| is_emergency)
-                        .for_each(|old| self.model.end_secret(old));
+                    for old in before {
+                        if is_emergency {
+                            self.model.end_secret(old)
+                        } else {
+                            self.model.keep_secret(&old)
+                        }
+                    }
                     self.restart();
                 }
             }
@@ -100,6 +103,18 @@ impl World {
                 filter: Some(filter(is_narrow)),
                 ..update()
             })),
+            Step::SetOutput { is_elsewhere, redacts } => {
+                self.change_sink(Command::UpdateSink(UpdateSink {
+                    sink_type: Some(SinkKind::File {
+                        name: if is_elsewhere { "other" } else { "events" }.to_owned(),
+                    }),
+                    redaction: Some(Redaction {
+                        drop: Vec::from_iter(redacts.then(|| "secret".to_owned())),
+                        ..Redaction::default()
+                    }),
+                    ..update()
+                }))
+            }
             Step::Backfill => {
                 drop(service.sinks.backfill(&call(), SINK, BackfillBody::default()).await)
             }

@@ -91,6 +91,11 @@ pub(super) enum Step {
     SetFilter {
         is_narrow: bool,
     },
+    /// Gives the sink one of two folders, and one of two redactions.
+    SetOutput {
+        is_elsewhere: bool,
+        redacts: bool,
+    },
     Backfill,
     RewindSink,
     TrimJournal,
@@ -152,7 +157,8 @@ pub(super) fn steps() -> impl Strategy<Value = Vec<Step>> {
         4 => (doc(), any::<bool>()).prop_map(|(doc, takes_alternative)| Step::Resolve { doc, takes_alternative }),
         4 => any::<bool>().prop_map(|is_enabled| Step::SetSink { is_enabled }),
         5 => any::<bool>().prop_map(|is_narrow| Step::SetFilter { is_narrow }),
-        3 => Just(Step::Backfill),
+        3 => any::<(bool, bool)>().prop_map(|(is_elsewhere, redacts)| Step::SetOutput { is_elsewhere, redacts }),
+        8 => Just(Step::Backfill),
         2 => Just(Step::RewindSink),
         1 => Just(Step::TrimJournal),
         6 => Just(Step::BackUp),
