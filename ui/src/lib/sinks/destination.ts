@@ -22,6 +22,7 @@ const DEFAULTS: Record<string, string | undefined> = {
   'File/rotate_bytes': '256 MiB',
   'File/rotate_ms': 'no limit',
   'S3/rotate_ms': '5 s',
+  'S3/rotate_bytes': '64 MiB',
   attempts_max: '16, if other events are delivered',
 };
 
@@ -181,6 +182,7 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
           required: true,
         },
         limit('rotate_ms', 'Upload interval', 'milliseconds'),
+        limit('rotate_bytes', 'Upload at size', 'bytes'),
       ],
       credentials: ['user', 'password', 'token', 'ca'],
     },

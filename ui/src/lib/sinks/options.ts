@@ -29,12 +29,32 @@ const NODE_IDENTITY = check(
   'Requires a platform administrator.',
 );
 
+const ROUTE = text('route', 'Route', {
+  choices: [['', 'default'], 'proxy', 'direct'],
+  hint: "By default, a new sink uses the nodes' proxy, if they have one.",
+});
+const PARTITION_BY = text('partition_by', 'Folders', {
+  choices: [
+    ['', 'default (collection and date)'],
+    ['collection', 'collection and date'],
+    ['date', 'date only'],
+  ],
+});
+
 const OF_KIND: Record<string, Option[] | undefined> = {
   Kafka: [
     text('kafka/oauth_token_url', 'OAUTHBEARER token endpoint', {
       hint: 'The user and password are the client ID and secret.',
     }),
     text('kafka/oauth_scope', 'OAuth scope'),
+    text('kafka/oauth_audience', 'OAuth audience'),
+    ROUTE,
+    text('kafka/oauth_extensions', 'SASL extensions', {
+      kind: 'lines',
+      format: 'pairs',
+      half: false,
+      hint: 'One “name: value” pair per line, such as Confluent Cloud’s logicalCluster.',
+    }),
     text('kafka/msk_iam_region', 'Region for MSK IAM', {
       hint: 'The user and password are the access key ID and secret.',
     }),
@@ -56,11 +76,18 @@ const OF_KIND: Record<string, Option[] | undefined> = {
   File: [
     check('file/partitioned', 'Write compressed files in collection=…/date=…/ folders'),
     text('file/retention_ms', 'Delete files after', { unit: 'milliseconds', placeholder: 'never' }),
+    PARTITION_BY,
   ],
   S3: [
     { name: 's3/url', label: 'Bucket', placeholder: 's3://bucket/prefix', required: true },
     text('s3/endpoint', 'Endpoint', { placeholder: 'Amazon S3', advanced: false }),
     text('s3/region', 'Region', { placeholder: 'us-east-1', advanced: false }),
+    text('s3/sse', 'Server-side encryption', {
+      choices: [['', "the bucket's default"], 'AES256', 'aws:kms', 'aws:kms:dsse'],
+    }),
+    text('s3/kms_key_id', 'KMS key'),
+    PARTITION_BY,
+    ROUTE,
     NODE_IDENTITY,
   ],
 };
