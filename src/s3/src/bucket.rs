@@ -110,16 +110,11 @@ impl Bucket {
                 Error { retry_after: latest.retry_after.take(), ..error }
             }
         };
-        match error.cause {
-            Cause::NoChecksum => self.needs_checksums.store(true, Ordering::Relaxed),
-            Cause::UnknownKey
-            | Cause::WrongSecret
-            | Cause::Expired
-            | Cause::Denied
-            | Cause::Encryption => {
-                reject_aws_credentials(&self.transport.identity).await;
-            }
-            _ => {}
+        if error.cause == Cause::NoChecksum {
+            self.needs_checksums.store(true, Ordering::Relaxed);
+        }
+        if error.cause == Cause::Expired || matches!(error.status, Some(401 | 403)) {
+            reject_aws_credentials(&self.transport.identity).await;
         }
         Err(error)
     }

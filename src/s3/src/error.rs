@@ -98,7 +98,7 @@ impl Error {
             (_, Some(400 | 411)) if has_any(&words, &["content-md5", "checksum"]) => {
                 Cause::NoChecksum
             }
-            ("AccessDenied", _) | (_, Some(401 | 403)) => Cause::Denied,
+            ("AccessDenied", _) | ("", Some(401 | 403)) => Cause::Denied,
             (_, None) if text.contains("Received redirect") => Cause::WrongRegion,
             _ => Cause::Other,
         };
@@ -162,6 +162,7 @@ mod tests {
             ),
             ("400 Bad Request", "KMS.NotFoundException", "Invalid keyId", Cause::Encryption),
             ("403 Forbidden", "AccessDenied", "Access Denied", Cause::Denied),
+            ("403 Forbidden", "RequestTimeTooSkewed", "The difference is too large.", Cause::Other),
             ("400 Bad Request", "ExpiredToken", "The provided token has expired.", Cause::Expired),
             (
                 "503 Service Unavailable",
