@@ -67,12 +67,15 @@ fn a_restore_does_not_undo_what_happened_after_the_backup() {
         site.until("certificate get renewing --formation field", is_renewed).await;
         assert!(!site.has("orders:captured-after"));
         let audit = site.json("audit list");
-        let relearned = audit.as_array().expect("a list").iter().map(Value::to_string);
-        let relearned: String = relearned.filter(|entry| entry.contains("relearn")).collect();
-        assert!(
-            ["recent", "captured", "renewing"].iter().all(|name| relearned.contains(name)),
-            "{audit:#}"
-        );
+        let entries = || audit.as_array().expect("a list").iter().map(Value::to_string);
+        for (name, how) in
+            [("recent", "relearn"), ("renewing", "relearn"), ("captured", "replay_recovery_record")]
+        {
+            assert!(
+                entries().any(|entry| entry.contains(name) && entry.contains(how)),
+                "{name}: {audit:#}"
+            );
+        }
 
         let warns = |status: &Value| {
             status

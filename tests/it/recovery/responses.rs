@@ -161,3 +161,39 @@ fn a_revocation_is_relearned_although_its_document_is_ignored_or_over_the_quota(
         }
     });
 }
+
+#[test]
+fn a_replay_leaves_a_node_id_alone_whose_revocation_an_operator_has_lifted() {
+    run(async || {
+        let backups = tempfile::tempdir().unwrap();
+        let mut site =
+            Site::start(1, vec![("PEAT_BACKUP_DIR", text(backups.path()).to_owned())]).await;
+        let sizes = || {
+            let files =
+                fs::read_dir(backups.path().join(".recovery")).into_iter().flatten().flatten();
+            let logs = files.filter(|file| file.path().extension().is_some_and(|one| one == "log"));
+            Vec::from_iter(logs.filter_map(|file| Some(file.metadata().ok()?.len())))
+        };
+        let wait_sizes = async |is_wanted: &dyn Fn(&[u64]) -> bool| {
+            let check =
+                || std::future::ready(Some(sizes()).filter(|all| is_wanted(all)).ok_or_else(sizes));
+            wait_for("the log", TIMEOUT, check).await.iter().sum::<u64>()
+        };
+        wait_sizes(&|all| all.len() == 1).await;
+        site.operator.run("peat-gateway snapshot save night.snapshot");
+        restore(&mut site, "first").await;
+        site.operator.run("peat-gateway cluster release --yes");
+        let empty = wait_sizes(&|all| all.len() == 2).await;
+        site.json("certificate revoke unknown --formation field --yes");
+        let revoked = wait_sizes(&|all| all.iter().sum::<u64>() > empty).await;
+        site.json("certificate certify unknown --formation field");
+        // Until the log is written again, it is older than the certificate, which protects that too.
+        site.json("formation update field --valid-for 3d");
+        wait_sizes(&|all| all.iter().sum::<u64>() < revoked).await;
+
+        site.operator.run("rm night.snapshot; peat-gateway snapshot save night.snapshot");
+        restore(&mut site, "second").await;
+        site.operator.run("peat-gateway cluster release --yes");
+        assert_eq!(site.json("certificate get unknown --formation field")["revoked"], false);
+    });
+}

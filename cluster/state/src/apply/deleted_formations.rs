@@ -7,6 +7,7 @@ use crate::codec::{self, take_text};
 use crate::command::COVERAGE_FROM;
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, OrgId};
+use crate::internal::restore_state;
 use crate::keys::KeyRange;
 use crate::record::{
     DeletionReason, Document, Erasure, EventKind, EventRun, Images, JournalRow, Provenance,
@@ -115,7 +116,8 @@ fn append_deletions(
     leftovers: &[(DocumentKey, u64)],
 ) -> Decided<()> {
     let mut counters = query::counters(&work.rows, org)?;
-    let actor = reason.actor();
+    // A cluster that a restore has replaced may have assigned the next document sequences.
+    let (actor, floor) = (reason.actor(), restore_state(&work.rows)?.floor);
     let event = RunEvent {
         change_hash: sha256([actor.as_bytes(), &work.entry.index.to_be_bytes()]),
         patches: b"[]".to_vec(),
@@ -129,7 +131,7 @@ fn append_deletions(
             kind: EventKind::Tombstone,
             actor: actor.clone(),
             observed_at: work.entry.now,
-            document_sequence: last.saturating_add(1),
+            document_sequence: floor.max(*last).saturating_add(1),
             events: vec![event.clone()],
             provenance: Some(Provenance::default()),
         };

@@ -115,6 +115,8 @@ pub fn lacks_record(reader: &dyn Reader, record: &RecoveryRecord) -> Result<bool
         RecoveryFact::Revocation(revocation) => {
             query::revocation(reader, org, app, &revocation.subject)?.is_none()
         }
-        RecoveryFact::RevokedNode(node) => query::revoked_key(reader, org, app, node)?.is_none(),
+        RecoveryFact::RevokedNode(node) => {
+            query::revoked_key(reader, org, app, node)? != Some(Revocation::UNKNOWN_KEY)
+        }
     })
 }

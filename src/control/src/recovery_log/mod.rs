@@ -12,6 +12,7 @@ mod file;
 mod replay;
 mod write;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -48,12 +49,19 @@ pub struct RecoveryLog {
     destination: Option<PathBuf>,
     /// The records in this node's file, and when it was written; `None` until it has been read.
     written: Option<(Vec<RecoveryRecord>, u64)>,
+    /// Those records, and the ones that the state has had since.
+    seen: BTreeMap<write::Identity, RecoveryRecord>,
 }
 
 impl RecoveryLog {
     /// Without a destination, it only replays what the backup's cluster has written.
     pub fn new(service: &Service, destination: Option<PathBuf>) -> Self {
-        Self { checkpoints: service.checkpoints.clone(), destination, written: None }
+        Self {
+            checkpoints: service.checkpoints.clone(),
+            destination,
+            written: None,
+            seen: BTreeMap::new(),
+        }
     }
 
     /// Replays the log if the cluster is held, and reports a failure. Returns whether that is left to do.

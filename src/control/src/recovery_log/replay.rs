@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use peat_gateway_state::internal::{
-    ChangeRecovery, RecoveryLog as Content, lacks_record, recovery_destinations,
+    ChangeRecovery, RecoveryFact, RecoveryLog as Content, lacks_record, recovery_destinations,
 };
 use peat_gateway_state::query;
 use tokio::time::timeout;
@@ -52,6 +52,13 @@ impl RecoveryLog {
         let (view, mut records) = (store.read_local().await?, Vec::new());
         for file in lineage(files, origin.cluster_id) {
             for record in file.records {
+                // An operator lifts the revocation of a node ID by certifying a key for it.
+                if let RecoveryFact::RevokedNode(node) = &record.fact
+                    && query::certificate(view.reader(), &record.org_id, &record.app_id, node)?
+                        .is_some_and(|certificate| certificate.issued_at > file.written_at)
+                {
+                    continue;
+                }
                 // A predecessor from which an organization has moved also knows about other organizations.
                 if file.restored_at >= began_at
                     || query::audit_head(view.reader(), Some(&record.org_id))?.number > 0

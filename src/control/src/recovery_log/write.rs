@@ -1,10 +1,9 @@
 //! Writes this node's file of the recovery log.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use peat_gateway_state::internal::{
-    ChangeRecovery, RecoveryFact, RecoveryLog as Content, RecoveryRecord, is_held,
+    ChangeRecovery, RecoveryFact, RecoveryLog as Content, RecoveryRecord, is_held, lacks_record,
     recovery_destinations, recovery_records, restore_state,
 };
 use peat_gateway_state::{Reader, query};
@@ -26,24 +25,31 @@ impl RecoveryLog {
             return Ok(());
         };
         let store = self.checkpoints.store.clone();
-        let Some((mut content, seal_domain)) =
+        let Some((mut content, seal_domain, is_held)) =
             store.read_local().await?.read_long(read).await?.value
         else {
             return Ok(());
         };
+        // A backup may have a formation that is deleted before its records can be written, or afterward, so they stay.
+        self.seen.extend(
+            std::mem::take(&mut content.records).into_iter().map(|one| (identity(&one), one)),
+        );
+        if is_held {
+            return Ok(());
+        }
         let name =
             format!("{prefix}{:.8}-{}.log", hex::encode(content.cluster_id), store.node_id());
         let (earlier, written_at) = match &self.written {
             Some(written) => written,
             None => self.written.insert((self.begin(&destination, &name).await?, 0)),
         };
-        // A backup may have a formation that has since been deleted, so its records stay.
-        let all: BTreeMap<_, _> = earlier
-            .iter()
-            .chain(&content.records)
-            .map(|one| (identity(one), one.clone()))
-            .collect();
-        content.records = all.into_values().collect();
+        for record in earlier {
+            self.seen.entry(identity(record)).or_insert_with(|| record.clone());
+        }
+        let snapshot = store.read_local().await?;
+        self.seen.retain(|_, record| !matches!(is_lifted(snapshot.reader(), record), Ok(true)));
+        drop(snapshot);
+        content.records = self.seen.values().cloned().collect();
         if content.records == *earlier
             && content.written_at.abs_diff(*written_at) < REWRITE_INTERVAL_MS
         {
@@ -101,11 +107,9 @@ impl RecoveryLog {
     }
 }
 
-/// Returns the file's content and the seal domain, unless the cluster is held.
-fn read(reader: &dyn Reader) -> Result<Option<(Content, [u8; 16])>, Error> {
-    let (Some(settings), false) = (query::settings(reader)?, is_held(reader)?) else {
-        return Ok(None);
-    };
+/// Returns the file's content, the seal domain, and whether the cluster is held.
+fn read(reader: &dyn Reader) -> Result<Option<(Content, [u8; 16], bool)>, Error> {
+    let Some(settings) = query::settings(reader)? else { return Ok(None) };
     let restored_at = query::origin(reader)?
         .map_or(0, |origin| origin.restored_at)
         .max(restore_state(reader)?.arrived_at);
@@ -114,13 +118,19 @@ fn read(reader: &dyn Reader) -> Result<Option<(Content, [u8; 16])>, Error> {
     Ok(Some((
         Content { written_at, records, cluster_id: settings.cluster_id, restored_at },
         settings.seal_domain,
+        is_held(reader)?,
     )))
 }
 
-/// Returns what a record is about. A newer record about the same thing replaces it.
-fn identity(
-    RecoveryRecord { org_id, app_id, mesh_id, fact }: &RecoveryRecord,
-) -> (String, u8, String) {
+/// Whether an operator has lifted the revocation of a node ID by certifying a key for it. No other record is ever undone.
+fn is_lifted(reader: &dyn Reader, record: &RecoveryRecord) -> Result<bool, Error> {
+    Ok(matches!(record.fact, RecoveryFact::RevokedNode(_)) && lacks_record(reader, record)?)
+}
+
+/// What a record is about. A newer record about the same thing replaces it.
+pub(super) type Identity = (String, u8, String);
+
+fn identity(RecoveryRecord { org_id, app_id, mesh_id, fact }: &RecoveryRecord) -> Identity {
     let subject = match fact {
         RecoveryFact::Rotation(..) => String::new(),
         RecoveryFact::Reissue(certificate) => certificate.node_id.to_string(),

@@ -63,11 +63,27 @@ pub(in crate::apply) fn revocation(
     Ok(scope.write_counters(work, &counters)?)
 }
 
+/// The cluster that revoked the node ID didn't know its key, but this one may.
 pub(in crate::apply) fn revoked_node(
     work: &mut ApplyContext<'_>,
     (org, app): Owner<'_>,
     node: &MeshNodeId,
 ) -> Decided<()> {
+    let certificate = query::certificate(&work.rows, org, app, node)?;
+    if let Some(Certificate { subject, serial, revoked_at: None, .. }) = certificate
+        && query::revocation(&work.rows, org, app, &subject)?.is_none()
+    {
+        let new = Revocation {
+            subject,
+            node_id: node.clone(),
+            serial,
+            revoked_at: work.entry.now,
+            revoked_by: "recovery log".to_owned(),
+            reason: String::new(),
+            ejected_with: None,
+        };
+        revocation(work, (org, app), new)?;
+    }
     work.effects.revocations = true;
     Ok(work.rows.put(
         Space::RevokedNode,

@@ -108,6 +108,42 @@ fn responses_last_and_absence_deletes_nothing_whatever_operators_and_devices_do(
     assert!(unbounded.is_empty(), "docs/reference/limits.md doesn't say what bounds {unbounded:?}");
 }
 
+/// Each of these sequences occurs once in thousands.
+#[test]
+fn responses_last_in_rare_sequences() {
+    use self::Step::*;
+    use self::steps::Doc::Order;
+    use self::steps::Log::{Readable, Unreadable};
+    let (restore, release) = (|age| Restore(age, Readable), Release { is_forced: true });
+    let sequences: [&[Step]; 3] = [
+        // The cluster that revokes a device doesn't know its key.
+        &[Enroll(2), BackUp, restore(1), release, Revoke(2), restore(0), release, Connect(2)],
+        // The formation is deleted before a held cluster could log its rotation.
+        &[
+            restore(0),
+            Rotate { is_emergency: true },
+            DeleteFormation,
+            release,
+            restore(0),
+            release,
+            Connect(0),
+        ],
+        // Two clusters send the deletion of a deleted formation's document.
+        &[
+            Write(Order),
+            DeleteFormation,
+            BackUp,
+            Erase(Order),
+            Restore(0, Unreadable),
+            Erase(Order),
+            release,
+        ],
+    ];
+    for steps in sequences {
+        assert_eq!(run(steps, &Mutex::default()), Ok(()), "{steps:?}");
+    }
+}
+
 #[test]
 fn responses_last_in_thousands_of_sequences() {
     explore(81, 2_000);

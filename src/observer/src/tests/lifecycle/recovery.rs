@@ -48,8 +48,8 @@ impl World {
     }
 
     pub(super) async fn write_recovery_log(&mut self) {
+        self.site.recovery_log.write().await.unwrap();
         if !self.site.is_held() {
-            self.site.recovery_log.write().await.unwrap();
             self.model.log();
         }
     }
