@@ -4,8 +4,8 @@ use peat_gateway_state::apply::Effects;
 
 /// The log index of the newest change of each kind, for watchers to compare.
 ///
-/// Changes to `formations`, `sinks`, `settings`, `journal` and `letters` wake watchers. The other fields
-/// are current when read, but they advance with every write and would wake every watcher each time.
+/// Changes to `formations`, `sinks`, `settings`, `journal`, `revocations` and `letters` wake watchers. The other
+/// fields are current when read, but they advance with every write and would wake every watcher each time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// The newest applied index.
@@ -22,7 +22,7 @@ pub struct Changes {
     pub journal: u64,
     /// Index of the latest cursor change.
     pub cursors: u64,
-    /// Index of the latest revocation of a device key.
+    /// Index of the latest change to revocations or erasures.
     pub revocations: u64,
     /// Index of the latest request that redrove or discarded dead letters.
     pub letters: u64,
@@ -50,8 +50,8 @@ impl Changes {
     }
 
     /// Returns the counters whose change wakes watchers.
-    pub(crate) fn awaited(&self) -> [u64; 5] {
-        [self.formations, self.sinks, self.settings, self.journal, self.letters]
+    pub(crate) fn awaited(&self) -> [u64; 6] {
+        [self.formations, self.sinks, self.settings, self.journal, self.revocations, self.letters]
     }
 
     /// Marks every kind of record as changed at `index`, after startup or a snapshot install.

@@ -187,8 +187,6 @@ fn a_replay_leaves_a_node_id_alone_whose_revocation_an_operator_has_lifted() {
         site.json("certificate revoke unknown --formation field --yes");
         let revoked = wait_sizes(&|all| all.iter().sum::<u64>() > empty).await;
         site.json("certificate certify unknown --formation field");
-        // Until the log is written again, it is older than the certificate, which protects that too.
-        site.json("formation update field --valid-for 3d");
         wait_sizes(&|all| all.iter().sum::<u64>() < revoked).await;
 
         site.operator.run("rm night.snapshot; peat-gateway snapshot save night.snapshot");

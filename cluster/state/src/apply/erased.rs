@@ -99,6 +99,7 @@ pub(super) fn remember(
     };
     let alternatives = head.divergence.into_iter().flat_map(|one| one.alternatives);
     erased.add_versions(alternatives.map(|one| one.heads).chain([head.heads]).chain(new.versions));
+    work.effects.revocations = true;
     Ok(work.rows.put_record(
         Space::Cluster,
         keys::recovery::erased_document(owner, document),

@@ -128,7 +128,7 @@ pub struct Effects {
     pub journal: bool,
     /// A sink's cursor changed.
     pub cursors: bool,
-    /// Keys were revoked.
+    /// A key or a node ID was revoked, the latter was lifted, or a document was erased.
     pub revocations: bool,
     /// Dead letters were redriven or discarded.
     pub letters: bool,

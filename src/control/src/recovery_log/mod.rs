@@ -140,8 +140,8 @@ impl RecoveryLog {
             }
             sleep((started.elapsed() * PAUSE_FACTOR).clamp(PAUSE.0, PAUSE.1)).await;
             let changed = changes.wait_for(|now| {
-                (now.configuration, now.revocations, now.settings)
-                    != (seen.configuration, seen.revocations, seen.settings)
+                (now.formations, now.revocations, now.settings)
+                    != (seen.formations, seen.revocations, seen.settings)
             });
             if matches!(timeout(IDLE_INTERVAL, changed).await, Ok(Err(_))) {
                 return;

@@ -139,6 +139,7 @@ fn check_revoked_node(
         return reject(Message::CertificateRevoked { node: node.clone() });
     }
     if is_unknown {
+        work.effects.revocations = true;
         work.rows.delete(Space::RevokedNode, keys::certificate(org, app, node))?;
     }
     Ok(())
