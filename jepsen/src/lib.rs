@@ -28,3 +28,8 @@ pub mod report;
 pub mod run;
 pub mod settings;
 pub mod terminal;
+
+/// Not part of the API: anything here can change in any release.
+pub mod internal {
+    pub use crate::history::lifecycle::{OperationDone, SubjectSeen};
+}

@@ -79,3 +79,16 @@ pub const fn raised_at_least(number: u64) -> u64 {
 /// The cluster version since which a new sink uses the node's proxy, a change of its format needs a backfill or a
 /// dismissal, and it can have the options for routes, partitions, server-side encryption and OAuth extensions.
 pub const SINK_ROUTES_FROM: u16 = 10;
+
+/// Converts a row of the old cluster. Every row must be converted, in any order, before the restoration's first step.
+///
+/// # Errors
+/// The row can't be decoded as its key space's record type.
+pub fn convert_row<'v>(
+    restoration: &mut crate::apply::restore::Restoration,
+    space: crate::Space,
+    key: &[u8],
+    value: &'v [u8],
+) -> Result<std::borrow::Cow<'v, [u8]>, crate::ReadError> {
+    restoration.convert(space, key, value)
+}

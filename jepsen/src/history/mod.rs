@@ -11,7 +11,7 @@
 
 mod destinations;
 mod edn;
-mod lifecycle;
+pub(crate) mod lifecycle;
 mod observed;
 mod pairs;
 mod versions;
@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 
 pub use destinations::{DocumentSeen, Images, RepairSeen, TableSeen};
 pub use edn::edn;
-pub use lifecycle::{OperationDone, SubjectSeen};
+pub(crate) use lifecycle::{OperationDone, SubjectSeen};
 pub use observed::{
     AuditEntry, AuditPage, CanaryScan, CompletenessSeen, ContentSeen, CursorSeen, Delivery,
     Enrollment, EntitySeen, FaultSeen, MemberSeen, ProcessSeen, Written,

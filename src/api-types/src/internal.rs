@@ -86,5 +86,11 @@ mod tests {
             SinkOptions::read(&SinkKind::Described { kind: "Kafka".into(), settings, version: 9 })
                 .is_err()
         );
+
+        let options = json!({ "route": "newer" });
+        assert_eq!(SinkOptions::deserialize(&options).unwrap().unknown_value().unwrap().0, "route");
+        let settings = json!({ "options": options }).to_string();
+        let stored = SinkKind::Described { kind: "File".into(), settings, version: 10 };
+        assert!(SinkOptions::read(&stored).is_err());
     }
 }

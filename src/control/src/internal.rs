@@ -1,5 +1,7 @@
 //! Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 
+#[cfg(any(test, feature = "test-support"))]
+pub use peat_gateway_service::internal::MemoryLifecycle;
 pub use peat_gateway_service::internal::NeededApproval;
 
 pub use crate::audit::filter::{Filter as AuditFilter, Searches as AuditSearches};
@@ -17,4 +19,4 @@ pub use crate::problems::{
     Entry as ProblemEntry, of_node as problems_of_node, shared as shared_problems,
 };
 pub use crate::recovery_log::RecoveryLog;
-pub use crate::restored::force_release;
+pub use crate::restored::force::force_release;

@@ -27,6 +27,9 @@ pub mod formation_ref {
     pub use crate::formation_ref::*;
 }
 
+#[cfg(any(test, feature = "test-support"))]
+pub use crate::memory::backup::Lifecycle as MemoryLifecycle;
+
 /// A single node without consensus, for tests of use cases.
 #[cfg(any(test, feature = "test-support"))]
 pub mod memory {

@@ -184,12 +184,7 @@ impl Restoration {
         raised_to(self.facts.from_index, self.floor()).unwrap_or(u64::MAX)
     }
 
-    /// Converts a row of the old cluster. Every row must be converted, in any order, before the first
-    /// [`Restoration::step`].
-    ///
-    /// # Errors
-    /// The row can't be decoded as its key space's record type.
-    pub fn convert<'v>(
+    pub(crate) fn convert<'v>(
         &mut self,
         space: Space,
         key: &[u8],

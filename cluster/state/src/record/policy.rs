@@ -61,7 +61,7 @@ impl CollectionPolicy {
     }
 
     /// Whether documents are deleted after some time, for which the gateway's downtime doesn't count.
-    pub fn counts_time(&self) -> bool {
+    pub(crate) fn counts_time(&self) -> bool {
         self.expire_after_ms.is_some() || self.expire_unheld
     }
 

@@ -6,7 +6,9 @@ use std::ops::Not;
 use peat_gateway_state::record::SinkKind;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use utoipa::ToSchema;
+use utoipa::openapi::schema::AnyOfBuilder;
+use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
+use utoipa::{PartialSchema, ToSchema};
 
 use crate::internal::Strict;
 
@@ -39,7 +41,8 @@ pub struct SinkOptions {
     /// that predates cluster version 10. Requires that version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route: Option<SinkRoute>,
-    /// The folders of a sink with `s3` or `file.partitioned`. Defaults to `collection`. Requires cluster version 10.
+    /// The folders of a sink with `s3` or `file.partitioned`: `collection` (the default) for `collection=…/date=…/`, or
+    /// `date` for `date=…/`. Requires cluster version 10.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition_by: Option<Partitioning>,
     /// For a `Kafka` sink.
@@ -68,7 +71,25 @@ impl SinkOptions {
         let SinkKind::Described { settings, .. } = stored else { return Ok(Self::default()) };
         let settings: Value = serde_json::from_str(settings)?;
         let Some(options) = settings.get(Self::STORED_KEY) else { return Ok(Self::default()) };
-        Strict::deserialize(options).map(|Strict(options)| options)
+        let Strict(options) = Strict::<Self>::deserialize(options)?;
+        match options.unknown_value() {
+            Some((field, _)) => Err(serde::de::Error::custom(format!("{field}: unknown value"))),
+            None => Ok(options),
+        }
+    }
+
+    /// Returns the first field whose value this build doesn't know, with the values that it does.
+    pub fn unknown_value(&self) -> Option<(&'static str, &'static str)> {
+        let sse = self.s3.as_ref().and_then(|s3| s3.sse);
+        if self.route == Some(SinkRoute::Unknown) {
+            Some(("route", "'proxy' or 'direct'"))
+        } else if self.partition_by == Some(Partitioning::Unknown) {
+            Some(("partition_by", "'collection' or 'date'"))
+        } else if sse == Some(S3Encryption::Unknown) {
+            Some(("s3/sse", "'AES256', 'aws:kms' or 'aws:kms:dsse'"))
+        } else {
+            None
+        }
     }
 
     /// Like [`SinkOptions::read`], for display. Delivery must not ignore an error.
@@ -104,7 +125,7 @@ impl SinkOptions {
 }
 
 /// How a sink reaches an HTTP server that its options name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum SinkRoute {
@@ -112,10 +133,13 @@ pub enum SinkRoute {
     Proxy,
     /// Without a proxy.
     Direct,
+    /// A value that a later release added. It is invalid in a request.
+    #[serde(other)]
+    Unknown,
 }
 
 /// The folders into which a sink divides its events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Partitioning {
@@ -123,10 +147,13 @@ pub enum Partitioning {
     Collection,
     /// `date=…/`, which all collections share.
     Date,
+    /// A value that a later release added. It is invalid in a request.
+    #[serde(other)]
+    Unknown,
 }
 
 /// The server-side encryption that an upload requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum S3Encryption {
     /// With keys that the server manages.
@@ -138,7 +165,29 @@ pub enum S3Encryption {
     /// In two layers, with a KMS key.
     #[serde(rename = "aws:kms:dsse")]
     KmsDsse,
+    /// A value that a later release added. It is invalid in a request.
+    #[serde(other)]
+    Unknown,
 }
+
+/// Gives an enum a schema that lists its values, and allows those of later releases.
+macro_rules! open_schema {
+    ($name:ident: $($value:literal),+) => {
+        impl ToSchema for $name {}
+
+        impl PartialSchema for $name {
+            fn schema() -> RefOr<Schema> {
+                let text = || ObjectBuilder::new().schema_type(Type::String);
+                let known = text().enum_values(Some([$($value),+]));
+                Schema::AnyOf(AnyOfBuilder::new().item(known).item(text()).build()).into()
+            }
+        }
+    };
+}
+
+open_schema!(SinkRoute: "proxy", "direct");
+open_schema!(Partitioning: "collection", "date");
+open_schema!(S3Encryption: "AES256", "aws:kms", "aws:kms:dsse");
 
 /// Further settings of a Kafka sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -59,6 +59,9 @@ impl Settings {
     /// # Errors
     /// An option is invalid, or doesn't apply to the sink's type.
     pub fn check_options(&self, node: &NodeSettings, org: &str) -> Result<(), Invalid> {
+        if let Some((field, known)) = self.options.unknown_value() {
+            return Err(Invalid::of(field, &format!("must be {known}")));
+        }
         let SinkOptions { kafka, nats, file, s3, .. } = &self.options;
         let groups = [
             ("kafka", kafka.is_some(), "Kafka"),

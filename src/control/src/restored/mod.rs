@@ -4,13 +4,14 @@
 //! received later events. A restored cluster therefore doesn't deliver events or observe meshes until an
 //! operator releases it.
 
+pub(crate) mod force;
+
 use peat_gateway_api_types::ReleaseEffect;
 use peat_gateway_cdc::sinks::{Kind as _, Settings};
-use peat_gateway_state::command::{Extension, RELEASE_FROM, UpdateSettings};
+use peat_gateway_state::command::{RELEASE_FROM, UpdateSettings};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::internal::{
-    ChangeRecovery, all_formations, is_held, reopened_rotations, restore_state,
-    unconfirmed_certificates,
+    all_formations, is_held, reopened_rotations, restore_state, unconfirmed_certificates,
 };
 use peat_gateway_state::record::{ClusterOrigin, EnrollmentPolicy, Formation, Sink};
 use peat_gateway_state::{Command, Reader, VERSION, query};
@@ -106,29 +107,6 @@ impl Restore {
         let reply = self.store.propose(call, Command::UpdateSettings(release)).await?;
         Ok(reply.map(drop))
     }
-}
-
-/// Releases a cluster even if its recovery log is missing, or its backup has a rotation in progress.
-///
-/// # Errors
-/// As [`Restore::release`].
-pub async fn force_release(restore: &Restore, call: &Call) -> Result<Reply<()>, Error> {
-    authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
-    let snapshot = restore.store.read_linearizable(0).await?;
-    let (reader, state) = (snapshot.reader(), restore_state(snapshot.reader())?);
-    let is_blocked = is_held(reader)?
-        && (state.awaits_log
-            || state.checks_rotations && !reopened_rotations(reader, &state)?.is_empty());
-    drop(snapshot);
-    if is_blocked {
-        // The key is for the release, which would otherwise look like a retry of this.
-        let call = Call { idempotency: None, ..call.clone() };
-        restore
-            .store
-            .propose(&call, Extension::ChangeRecovery(ChangeRecovery::Override).into())
-            .await?;
-    }
-    restore.release(call).await
 }
 
 fn effect(sink: Sink) -> ReleaseEffect {

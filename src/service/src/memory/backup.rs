@@ -6,20 +6,42 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::restore::{self, Backup, Facts, Restoration};
 use peat_gateway_state::apply::transit;
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::{Actor, ReadError, Space, query};
+use peat_gateway_state::internal::convert_row;
+use peat_gateway_state::{Actor, Command, ReadError, Reader, Space, query};
 
 use super::{Memory, State, TERM};
 
-impl Memory {
+/// What a test of the whole lifecycle does with a [`Memory`].
+pub trait Lifecycle: Sized {
+    /// Returns a view of the current state.
+    fn view(&self) -> Box<dyn Reader + Send>;
+
+    /// Returns the commands that have succeeded since the last call.
+    fn take_applied(&self) -> Vec<Command>;
+
     /// Returns a copy that later commands don't change.
     #[must_use]
-    pub fn back_up(&self) -> Self {
-        Self::with_state(State { applied: Vec::new(), ..self.state.lock().unwrap().clone() })
-    }
+    fn back_up(&self) -> Self;
 
     /// Starts the cluster `cluster_id` from this one's state. With `moved`, it gets only that organization.
     #[must_use]
-    pub fn restore(&self, cluster_id: [u8; 16], backup: Backup, moved: Option<&OrgId>) -> Self {
+    fn restore(&self, cluster_id: [u8; 16], backup: Backup, moved: Option<&OrgId>) -> Self;
+}
+
+impl Lifecycle for Memory {
+    fn view(&self) -> Box<dyn Reader + Send> {
+        Box::new(self.state.lock().unwrap().rows.clone())
+    }
+
+    fn take_applied(&self) -> Vec<Command> {
+        std::mem::take(&mut self.state.lock().unwrap().applied)
+    }
+
+    fn back_up(&self) -> Self {
+        Self::with_state(State { applied: Vec::new(), ..self.state.lock().unwrap().clone() })
+    }
+
+    fn restore(&self, cluster_id: [u8; 16], backup: Backup, moved: Option<&OrgId>) -> Self {
         let (old, mut new) = (self.state.lock().unwrap(), State::default());
         let principal = "operator".to_owned();
         let facts = Facts {
@@ -43,7 +65,7 @@ impl Memory {
             carried = carried.take().or_else(|| transit::announced(space, key, value));
             let value = match carried {
                 Some(_) => value.into(),
-                None => restoration.convert(space, key, value)?,
+                None => convert_row(&mut restoration, space, key, value)?,
             };
             new.hash.add(space, key, &value);
             Arc::make_mut(&mut new.rows.0).insert((space, key.to_vec()), value.into_owned());

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "only tests use this module")]
 
-mod backup;
+pub(crate) mod backup;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,10 +18,11 @@ use peat_gateway_cluster::{
     Upgrade, VersionRaised,
 };
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::apply::Overlay;
+use peat_gateway_state::apply::{Effects, Overlay};
 use peat_gateway_state::command::{ClaimEpoch, Fence, InitializeCluster};
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{Epoch, NodeId};
+use peat_gateway_state::internal::{RecoveryFact, RecoveryRecord, recovery_records};
 use peat_gateway_state::record::ClusterSettings;
 use peat_gateway_state::{
     Actor, Command, EntryPosition, Envelope, Outcome, ReadError, Reader, Rejection, RejectionKind,
@@ -156,16 +157,6 @@ impl Memory {
         self
     }
 
-    /// Returns a view of the current state.
-    pub fn view(&self) -> Box<dyn Reader + Send> {
-        Box::new(self.state.lock().unwrap().rows.clone())
-    }
-
-    /// Returns the commands that have succeeded since the last call.
-    pub fn take_applied(&self) -> Vec<Command> {
-        std::mem::take(&mut self.state.lock().unwrap().applied)
-    }
-
     /// Returns the fence for commands proposed by leader tasks.
     pub fn fence(&self) -> Fence {
         self.fence
@@ -189,7 +180,9 @@ impl Memory {
         let state = &mut *state;
         state.index += 1;
         let position = EntryPosition { index: state.index, term: TERM, time_ms: unix_ms() };
+        let records = recovery_records(&state.rows).unwrap();
         let applied = state.write(|rows| apply(rows, &position, &codec::encode(envelope))).unwrap();
+        assert_wakes_recovery_log(&records, &state.rows, applied.effects);
         if !matches!(applied.outcome, Outcome::Refused(_)) {
             state.applied.push(envelope.command.clone());
         }
@@ -202,6 +195,17 @@ impl Memory {
         });
         Committed { outcome: applied.outcome, index: applied.index, applied_index: index }
     }
+}
+
+/// Checks that an entry which adds a record to the recovery log has one of the effects that its writer waits for.
+fn assert_wakes_recovery_log(before: &[RecoveryRecord], after: &Rows, effects: Effects) {
+    if effects.formations || effects.revocations || effects.settings {
+        return;
+    }
+    // A renewal of a reissued certificate can wait, because the one in the log still admits its device.
+    let is_urgent = |record: &RecoveryRecord| !matches!(record.fact, RecoveryFact::Reissue(_));
+    let added = recovery_records(after).unwrap().into_iter().filter(|one| !before.contains(one));
+    assert_eq!(added.filter(is_urgent).collect::<Vec<_>>(), [], "nothing wakes the recovery log");
 }
 
 impl Cluster for Memory {
