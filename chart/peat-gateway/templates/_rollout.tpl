@@ -1,4 +1,4 @@
-{{/* Whether the pods pause a rollout that would lose the quorum (ADR 0058). With --reuse-values, the value may be absent. */}}
+{{/* Whether the pods pause a rollout that would lose the quorum (ADR 0039). With --reuse-values, the value may be absent. */}}
 {{- define "peat.guardsRollouts" }}{{ if and .Values.followStatefulSet (ne (toString .Values.guardRollouts) "false") }}yes{{ end }}{{ end }}
 
 {{/* The Role's rules for the guard. Arguments: the StatefulSet's name, and the names of all its possible pods. */}}

@@ -1,4 +1,4 @@
-//! Sends a sink snapshots of the documents that it lacks, between the journal's events. (ADR 0064)
+//! Sends a sink snapshots of the documents that it lacks, between the journal's events. (ADR 0033)
 //!
 //! ```text
 //!   feed     … 41 42 │ a b c │ 43 44 … 57 │ d e │ 58 …

@@ -1,4 +1,4 @@
-//! Answers what a sink's destination lacks, from the sink's record of skips. (ADR 0064)
+//! Answers what a sink's destination lacks, from the sink's record of skips. (ADR 0033)
 
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::{

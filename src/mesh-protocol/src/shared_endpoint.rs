@@ -1,4 +1,4 @@
-//! One QUIC endpoint for many formations (ADR 0048).
+//! One QUIC endpoint for many formations (ADR 0030).
 //!
 //! ```text
 //!   QUIC ─┬► sync: the formation that certified the peer's key ─┬► the formation's queue ──► its Acceptor

@@ -1,4 +1,4 @@
-//! Keeps the record of what each sink lacks, and its backfills. (ADR 0064)
+//! Keeps the record of what each sink lacks, and its backfills. (ADR 0033)
 
 use super::work::{ApplyContext, Decided, check_revision, truncated};
 use super::{cursors, sink_row, version};

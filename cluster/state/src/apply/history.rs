@@ -1,4 +1,4 @@
-//! Checkpoints, trims and the forgetting of change hashes (ADR 0050).
+//! Checkpoints, trims and the forgetting of change hashes (ADR 0029).
 //!
 //! The leader prepares each command from an older view, so every handler checks that the command still
 //! fits the document.

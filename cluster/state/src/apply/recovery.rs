@@ -1,4 +1,4 @@
-//! Replays the recovery log in a restored cluster, and decides whether that may be released (ADR 0066).
+//! Replays the recovery log in a restored cluster, and decides whether that may be released (ADR 0007).
 
 use super::work::{ApplyContext, Decided, reject};
 use super::{enrollment, erased};

@@ -1,4 +1,4 @@
-//! Commands for checkpoints and history retention (ADR 0050). All of them require cluster version 8.
+//! Commands for checkpoints and history retention (ADR 0029). All of them require cluster version 8.
 
 use minicbor::{Decode, Encode};
 

@@ -1,4 +1,4 @@
-//! Derives the recovery log from the state, and compares a record with it (ADR 0066).
+//! Derives the recovery log from the state, and compares a record with it (ADR 0007).
 
 use super::device_keys::former_keys;
 use super::restore::all_formations;

@@ -1,4 +1,4 @@
-//! What a sink's cursor has passed without delivering it. (ADR 0064)
+//! What a sink's cursor has passed without delivering it. (ADR 0033)
 //!
 //! ```text
 //!   sequence   1 ······ 40 ·········· 90 ·········· 120     the cursor

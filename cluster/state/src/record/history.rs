@@ -1,4 +1,4 @@
-//! Checkpoints of documents, and the retention of their history (ADR 0050).
+//! Checkpoints of documents, and the retention of their history (ADR 0029).
 //!
 //! ```text
 //!   document sequence   0 ········· floor ············ checkpoint ········· newest

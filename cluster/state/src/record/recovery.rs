@@ -1,4 +1,4 @@
-//! What a restored cluster has to catch up on, and the records from which it does (ADR 0066). Since cluster version 10.
+//! What a restored cluster has to catch up on, and the records from which it does (ADR 0007). Since cluster version 10.
 
 use minicbor::{Decode, Encode};
 

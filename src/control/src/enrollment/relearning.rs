@@ -1,4 +1,4 @@
-//! Recovers the certificates and revocations that a restored cluster's backup lacks (ADR 0066).
+//! Recovers the certificates and revocations that a restored cluster's backup lacks (ADR 0007).
 //!
 //! Both are documents in the mesh, and both carry the authority's signature. Any device can write a document, so one
 //! without a valid signature is ignored.

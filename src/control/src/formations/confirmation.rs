@@ -1,4 +1,4 @@
-//! Lets devices that a restored cluster knows only from its backup have a rotated secret. (ADR 0066)
+//! Lets devices that a restored cluster knows only from its backup have a rotated secret. (ADR 0007)
 
 use peat_gateway_api_types::{ConfirmationBody, RotationView};
 use peat_gateway_state::command::TrustChange;

@@ -1,4 +1,4 @@
-//! The UDP ports that formations actually have, if the configuration doesn't determine them (ADR 0051).
+//! The UDP ports that formations actually have, if the configuration doesn't determine them (ADR 0030).
 //!
 //! ```text
 //!   the leader binds a port ──► record ──► table ◄── followers poll the leader

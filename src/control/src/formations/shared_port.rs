@@ -1,5 +1,5 @@
 //! The UDP port that formations share: who may use it, the gateway's identity on it, and which formation a
-//! device belongs to (ADR 0048).
+//! device belongs to (ADR 0030).
 
 use std::cmp::Reverse;
 

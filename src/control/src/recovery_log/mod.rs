@@ -1,5 +1,5 @@
 //! Keeps revocations, rotations and erasures beside the backups as they happen, and replays them after a restore.
-//! (ADR 0066)
+//! (ADR 0007)
 //!
 //! ```text
 //!   each node:   state ──► all records ──► signed ──► encrypted ──► .recovery/peat-DOMAIN-CLUSTER-NODE.log

@@ -1,4 +1,4 @@
-//! Explains what a sink's destination lacks, and starts backfills and repairs. (ADR 0064)
+//! Explains what a sink's destination lacks, and starts backfills and repairs. (ADR 0033)
 
 use peat_gateway_api_types::{
     BackfillBody, BackfillView, DeliveryExplanation, SinkCoverage, SkipView,

@@ -1,4 +1,4 @@
-//! Describes what an update would expose, drop or resume, before it is made. (ADR 0064)
+//! Describes what an update would expose, drop or resume, before it is made. (ADR 0033)
 
 use peat_gateway_api_types::{SinkSpec, SinkUpdatePreview, SpecUsage};
 use peat_gateway_cdc::sinks::{Settings, SinkType};

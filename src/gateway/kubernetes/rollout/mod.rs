@@ -1,4 +1,4 @@
-//! Keeps a rolling update from restarting a pod that the quorum depends on (ADR 0058).
+//! Keeps a rolling update from restarting a pod that the quorum depends on (ADR 0039).
 //!
 //! ```text
 //!   a pod is down ──► the leader raises the StatefulSet's partition, so no rollout restarts another pod

@@ -1,4 +1,4 @@
-//! Looks up changes in a document's committed history, for replicas that keep only the newest hashes. (ADR 0049)
+//! Looks up changes in a document's committed history, for replicas that keep only the newest hashes. (ADR 0029)
 
 use std::collections::{BTreeMap, HashSet};
 

@@ -1,6 +1,6 @@
 //! Keeps documents quick to load. Runs in the background, one document at a time.
 //!
-//! A document whose state is materialized gets a checkpoint, and keeps its changes as rows (ADR 0050). Any other
+//! A document whose state is materialized gets a checkpoint, and keeps its changes as rows (ADR 0029). Any other
 //! document's changes are compacted into one saved form. Both wait until the new changes are large in proportion
 //! to what has to be rewritten, so the amortized cost per change is constant.
 

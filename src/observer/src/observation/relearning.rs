@@ -1,5 +1,5 @@
 //! Passes on the revocations that devices hold while a restored cluster relearns them, even if a policy or a quota keeps
-//! their documents out of the journal. (ADR 0066)
+//! their documents out of the journal. (ADR 0007)
 
 use std::collections::HashSet;
 use std::hash::BuildHasher as _;

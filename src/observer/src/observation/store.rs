@@ -1,4 +1,4 @@
-//! Reads a formation's committed documents, including what a replica doesn't keep in memory. (ADR 0049)
+//! Reads a formation's committed documents, including what a replica doesn't keep in memory. (ADR 0029)
 
 use std::time::Duration;
 

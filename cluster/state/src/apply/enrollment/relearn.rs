@@ -1,4 +1,4 @@
-//! Stores the certificates and revocations that a restored cluster finds in its meshes (ADR 0066).
+//! Stores the certificates and revocations that a restored cluster finds in its meshes (ADR 0007).
 //!
 //! The result doesn't depend on the order in which they are found: a revocation wins over any certificate of its key,
 //! and otherwise the newest certificate of a node ID wins.

@@ -1,4 +1,4 @@
-//! Keeps the cost of a replica independent of its document's age. (ADR 0049)
+//! Keeps the cost of a replica independent of its document's age. (ADR 0029)
 //!
 //! A replica has a materialized state, and only the newest hashes of a long history. The older hashes that a message
 //! mentions are recalled from the committed state first, so the rest of the observer needn't know.

@@ -1,4 +1,4 @@
-//! The hashes of a replica's changes: all of them, or for an old document, a window of the newest. (ADR 0049)
+//! The hashes of a replica's changes: all of them, or for an old document, a window of the newest. (ADR 0029)
 //!
 //! The window drops changes in causal order. So if it has a change, it also has all of that change's descendants,
 //! and a change that builds on the window without being in it can't have been applied.

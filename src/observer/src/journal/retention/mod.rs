@@ -1,4 +1,4 @@
-//! The leader's task that measures every organization's documents and applies its history retention (ADR 0050).
+//! The leader's task that measures every organization's documents and applies its history retention (ADR 0029).
 //!
 //! ```text
 //!   schedule ──► pass ──► per document: measure ─► checkpoint ─► trim ─► forget

@@ -1,4 +1,4 @@
-//! Searches for the point where a device's history leaves that of a partial replica. (ADR 0049)
+//! Searches for the point where a device's history leaves that of a partial replica. (ADR 0029)
 //!
 //! A filter of an old document's hashes would be large, and retention may have deleted them. So a request guesses a
 //! last sync instead: first the replica's heads, then ever earlier changes. A device that has the guess sends what
