@@ -59,8 +59,8 @@ def commands(run: Run, released: Iterable[str], command: str = PROGRAM) -> Listi
     for name in sorted(names):
         if name.startswith("--") and f"{command} {name}" not in found and (target := resolve_option(run, command, name)):
             found[f"{command} {name}"] = found.get(f"{command} {target}", [])
-    if section := re.search(r"^Commands:\n((?:  .*\n)+)", text, re.M):
-        subcommands = {*re.findall(r"^  (\S+)", section[1], re.M), *(name for name in names if name[0].isalpha())}
+    if sections := re.findall(r"^[\w ]*[Cc]ommands:\n((?:  .*\n)+)", text, re.M):
+        subcommands = {*re.findall(r"^  (\S+)", "".join(sections), re.M), *(name for name in names if name[0].isalpha())}
         for name in sorted(subcommands - {"help"}):
             found |= commands(run, below, f"{command} {name}")
     return found

@@ -263,6 +263,9 @@ fn secrets_move_between_providers_and_each_previous_one_can_be_removed() {
                 if known { Ok(()) } else { Err(keys.to_string()) }
             })
             .await;
+            let stopped =
+                run(&format!("http://127.0.0.1:{}", support::ports::free()), &["migrate-keys"]);
+            assert!(stopped.failed(6).contains("needs a running gateway"));
             let planned = run(&url, &["migrate-keys", "--dry-run"]);
             assert!(planned.stdout.starts_with("1 secret would be"), "{planned:?}");
             let moved = run(&url, &["migrate-keys"]);

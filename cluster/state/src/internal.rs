@@ -92,3 +92,6 @@ pub fn convert_row<'v>(
 ) -> Result<std::borrow::Cow<'v, [u8]>, crate::ReadError> {
     restoration.convert(space, key, value)
 }
+
+/// The cluster version since which a collection policy can name the fields of a position.
+pub const POSITION_FIELDS_FROM: u16 = 10;

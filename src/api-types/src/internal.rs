@@ -6,6 +6,11 @@ use serde_ignored::Path;
 use serde_json::{Map, Value, json};
 use utoipa::PartialSchema;
 
+/// Reads times as people and devices write them.
+pub mod times {
+    pub use crate::times::*;
+}
+
 /// A value that was read without dropping a field, at any depth.
 ///
 /// Types that appear in responses ignore unknown fields, so that they can grow. In a request, an unknown field is a

@@ -12,6 +12,7 @@ pub mod invisible_chars;
 pub mod join;
 pub mod query;
 pub mod statements;
+mod times;
 
 mod destinations;
 mod reports;

@@ -1,4 +1,4 @@
-//! Routes for finding documents by their content, and for the versions that policies keep.
+//! Routes for finding documents by their content, and for their earlier versions.
 
 use std::io;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use peat_gateway_api_types::query::{
 };
 use peat_gateway_api_types::{ObservedVersion, QueryResult};
 use peat_gateway_control::documents::queries::{Format, QueryExport, QueryPage};
+use peat_gateway_control::internal::export_warnings;
 use peat_gateway_control::{Error, Reply};
 use tokio::sync::mpsc;
 use utoipa_axum::router::OpenApiRouter;
@@ -27,6 +28,9 @@ use super::response::{ApiResponse, HandlerResult};
 
 /// An export is aborted if the client reads nothing for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum number of warnings in an export's header, and of characters in each. Proxies reject long headers.
+const HEADER_WARNINGS_MAX: usize = 3;
+const HEADER_WARNING_CHARACTERS_MAX: usize = 160;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -41,7 +45,7 @@ fn query_page(page: PageQuery, with_total: bool) -> Result<QueryPage, Error> {
 }
 
 /// Finds the documents that aren't deleted by their content, at the present or at a time in the past. All pages of a
-/// query share one audit entry.
+/// query share one audit entry, and show one view of the documents unless a page warns otherwise.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/query",
@@ -65,7 +69,8 @@ async fn query_documents(
 }
 
 /// Streams all matches of a query as a file, from one consistent view. The header `x-peat-total` has their number, and
-/// `x-peat-complete` is `false` if one may be missing. A failure during streaming aborts the connection.
+/// `x-peat-complete` is `false` if one may be missing. `x-peat-warnings` has the query's warnings, if any, as a JSON array. A
+/// failure during streaming aborts the connection.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/query/export",
@@ -100,7 +105,22 @@ async fn export_documents(
             format!("attachment; filename=\"{org}-{app}-{index}.{extension}\""),
         ),
     ];
-    Ok((headers, body_of(export)).into_response())
+    let warnings = warnings_header(export_warnings(&export));
+    Ok((headers, warnings, body_of(export)).into_response())
+}
+
+/// Lists the first warnings as JSON in ASCII, because they quote the request.
+fn warnings_header(warnings: &[String]) -> Option<[(HeaderName, String); 1]> {
+    let shortened = warnings
+        .iter()
+        .take(HEADER_WARNINGS_MAX)
+        .map(|warning| String::from_iter(warning.chars().take(HEADER_WARNING_CHARACTERS_MAX)));
+    let json = serde_json::Value::from_iter(shortened).to_string();
+    let ascii = json.encode_utf16().map(|unit| match u8::try_from(unit) {
+        Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    });
+    (!warnings.is_empty()).then(|| [(HeaderName::from_static("x-peat-warnings"), ascii.collect())])
 }
 
 /// Writes the parts from a task of their own, so that a client that stops reading can't hold on to the export's view.
@@ -122,7 +142,7 @@ fn body_of(mut export: QueryExport) -> Body {
     }))
 }
 
-/// Lists a document's current version and those that its collection's policy has kept, newest first.
+/// Lists a document's current version and the earlier ones that its history or its collection's policy has, newest first.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/versions",

@@ -1,5 +1,6 @@
 //! Parses and formats durations and sizes, such as `30d` and `512MiB`.
 
+use peat_gateway_api_types::internal::times;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -68,13 +69,7 @@ fn time_unit_ms(unit: &str) -> Option<u64> {
 /// # Errors
 /// The text is not a date or time. The message completes "invalid value: …".
 pub(super) fn timestamp(text: &str) -> Result<u64, String> {
-    let text = text.trim().to_ascii_uppercase().replace('/', "-").replace("UTC", "Z");
-    let text = text.replacen(' ', "T", 1).replace(' ', "");
-    let suffixes = ["", "Z", ":00Z", "T00:00:00Z"];
-    let read = suffixes
-        .iter()
-        .find_map(|suffix| OffsetDateTime::parse(&format!("{text}{suffix}"), &Rfc3339).ok());
-    read.and_then(|at| u64::try_from(at.unix_timestamp_nanos() / 1_000_000).ok())
+    times::parse(text).and_then(|nanos| u64::try_from(nanos / 1_000_000).ok())
         .ok_or_else(|| "expected the year first, such as 2026-03-01, '2026-03-01 14:30' (UTC) or 2026-03-01T14:30:00+01:00".to_owned())
 }
 

@@ -59,7 +59,7 @@ async fn describe_devices(context: &Context, formation: &Value) -> Result<String
     let mut lines: Vec<String> = behind.iter().filter_map(links::describe_progress).collect();
     if lines.len() > DESCRIBED_DEVICES_MAX {
         let unlisted = lines.split_off(DESCRIBED_DEVICES_MAX).len();
-        lines.push(format!("{unlisted} more; see `formation links`"));
+        lines.push(format!("{unlisted} more; see `device list --links`"));
     }
     let transfers = if_available(context, requests::list_waiting_transfers(&org, &app)).await?;
     lines.extend((!transfers.is_empty()).then(|| links::describe_transfers(transfers.len())));

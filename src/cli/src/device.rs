@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::amount::{self, format_duration, format_size, format_timestamp};
 use super::names::FormationArgument;
 use super::output::{self, Column, Format};
-use super::{Connection, Context, Failure};
+use super::{Connection, Context, Failure, links};
 
 /// Arguments of `device`.
 #[derive(Args, Debug)]
@@ -34,6 +34,9 @@ enum Verb {
         /// Only devices in this state
         #[arg(long, value_parser = ["connected", "disconnected", "silent", "retired", "never_seen"], ignore_case = true)]
         state: Option<String>,
+        /// Show each link's traffic, quality and outstanding documents instead
+        #[arg(long, conflicts_with = "state")]
+        links: bool,
     },
     /// Show a device's state, its keys, its link, and a week of contacts
     Get(Target),
@@ -47,7 +50,8 @@ enum Verb {
         /// Remove the interval. A device then has the formation's
         #[arg(long, conflicts_with = "every")]
         remove: bool,
-        /// Count an update of the document `COLLECTION:<node ID>` as contact, whoever relays it; '' turns that off
+        /// Count an update of the document `COLLECTION:<node ID>` as contact, whoever relays it, and expect it even of a
+        /// connected device; '' turns that off
         #[arg(long, value_name = "COLLECTION", conflicts_with = "device")]
         heartbeat_collection: Option<String>,
     },
@@ -138,7 +142,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let of_selection = |selection: Selection| (selection.app.id(), selection.device);
     let of_target = |target: Target| (target.formation, Some(target.device));
     let (app, device) = match arguments.verb {
-        Verb::List { app, state } => return list(&context, (org, &app.id()), state).await,
+        Verb::List { app, links: true, .. } => return links::list(&context, org, &app.id()).await,
+        Verb::List { app, state, .. } => return list(&context, (org, &app.id()), state).await,
         Verb::Get(target) => of_target(target),
         Verb::Expect { selection, every, remove, heartbeat_collection } => {
             (update.interval_ms, update.heartbeat_collection) =

@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::fields::{columns, field};
 use super::names::FormationArgument;
-use super::newest::Pages;
+use super::newest::{PAGE_ITEMS_MAX, Pages};
 use super::output::{Column, Format};
 use super::{Connection, Context, Exit, Failure, amount, confirm, document_query, output};
 
@@ -54,7 +54,18 @@ enum Verb {
     Get(Version),
     /// List a document's fields with their type, last change and its source, previous value and concurrent values
     Fields(Version),
-    /// List the changes of a document's current history, newest first; see `versions` for a latest-only document
+    /// List a document's versions, newest first, with the fields that each has changed
+    History {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        options: document_query::VersionOptions,
+        /// List the Automerge changes of the stored history instead, with their hashes and patches
+        #[arg(long, conflicts_with_all = ["from", "until", "fields"])]
+        changes: bool,
+    },
+    /// The same as `history --changes`
+    #[command(hide = true)]
     Changes {
         #[command(flatten)]
         target: Target,
@@ -62,7 +73,8 @@ enum Verb {
         #[arg(short = 'n', long, default_value_t = 50)]
         lines: usize,
     },
-    /// List the versions of a document that its collection's policy has kept, newest first
+    /// Like `history`, with each version's whole content
+    #[command(hide = true)]
     Versions {
         #[command(flatten)]
         target: Target,
@@ -213,16 +225,30 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (client, org) = (&context.client, &*context.org(arguments.org).await?);
     let text = match arguments.verb {
         Verb::List { selection, newest_first, lines } => {
-            let list =
-                requests::list_documents(org, selection.app.id()).query(&selection.query()).query(
-                    &DocumentOrderQuery { order: newest_first.then_some(DocumentOrder::Newest) },
-                );
-            let page = |limit, cursor| list.clone().query(&PageQuery { limit, cursor });
             let lines = lines.unwrap_or(usize::MAX);
-            let pages = Pages::fetch(client, lines, field!(PageQuery: cursor), page).await?;
-            context.rows(COLUMNS, &pages.into_rows())
+            // A document that changes between two pages would move to a page that was already read.
+            let sorts_here = newest_first && lines > PAGE_ITEMS_MAX;
+            let list = requests::list_documents(org, selection.app.id())
+                .query(&selection.query())
+                .query(&DocumentOrderQuery {
+                    order: (newest_first && !sorts_here).then_some(DocumentOrder::Newest),
+                });
+            let page = |limit, cursor| list.clone().query(&PageQuery { limit, cursor });
+            let wanted = if sorts_here { usize::MAX } else { lines };
+            let mut rows =
+                Pages::fetch(client, wanted, field!(PageQuery: cursor), page).await?.into_rows();
+            if sorts_here {
+                rows.sort_by_cached_key(|row| field!(SummaryView: last_modified).decode(row));
+                rows.reverse();
+                rows.truncate(lines);
+            }
+            context.rows(COLUMNS, &rows)
         }
         Verb::Query(query) => return query.run(&context, org).await,
+        Verb::History { target, options, changes: false } => {
+            let (app, document) = target.ids()?;
+            return options.history(&context, (org, &app, &document)).await;
+        }
         Verb::Versions { target, options } => {
             let (app, document) = target.ids()?;
             return options.run(&context, (org, &app, &document)).await;
@@ -296,7 +322,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 (Format::Json, _) => format!("{:#}\n", response.exact()),
             }
         }
-        Verb::Changes { target, lines } => {
+        Verb::Changes { target, lines }
+        | Verb::History { target, options: document_query::VersionOptions { lines, .. }, .. } => {
             let (app, document) = target.ids()?;
             let list = requests::list_document_changes(org, app, document);
             let page = |limit, before| list.clone().query(&DocumentChangesQuery { before, limit });

@@ -1,9 +1,11 @@
-//! `document query` and `document versions`: documents by their content, now or in the past.
+//! `document query` and `document history`: documents by their content, now or in the past.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 
 use clap::Args;
 use peat_gateway_api_types::ObservedVersion;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::{
     AsOfQuery, ContentQuery, PageQuery, QueryFormatQuery, VersionsQuery,
 };
@@ -11,11 +13,10 @@ use peat_gateway_client::requests;
 use serde_json::{Value, json};
 
 use super::names::FormationArgument;
+use super::newest::PAGE_ITEMS_MAX;
 use super::output::{self, Column, Format};
 use super::{Context, Failure, amount};
 
-/// The API's maximum page size.
-const PAGE_LIMIT_MAX: usize = 1000;
 const INCOMPLETE: &str = "warning: matches may be missing, because some documents can't be decoded, or their versions \
                           of that time weren't kept; see `formation policy update --keep-versions`";
 
@@ -30,7 +31,7 @@ pub(super) struct Query {
     /// Only keys with this prefix; with --collection, only IDs with this prefix
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
-    /// Condition on fields, such as 'battery lt 20 and status eq "active"'; the operators are eq, ne, lt, le, gt, ge,
+    /// Condition on fields, such as 'battery < 20 and status = "active"'; the operators are =, !=, <, <=, >, >=,
     /// co (contains), sw (starts with), ew (ends with) and pr (present)
     #[arg(long, visible_alias = "where", value_name = "CONDITION")]
     filter: Option<String>,
@@ -43,8 +44,8 @@ pub(super) struct Query {
     /// Comma-separated dotted paths to show instead of the whole content
     #[arg(long, value_name = "PATHS")]
     fields: Option<String>,
-    /// Field to sort by, with a leading `-` for descending order [default: the key]
-    #[arg(long, value_name = "PATH", allow_hyphen_values = true)]
+    /// Comma-separated fields to sort by, each with a leading `-` for descending order [default: the key]
+    #[arg(long, value_name = "PATHS", allow_hyphen_values = true)]
     sort: Option<String>,
     /// Query the documents as of this time, such as '2026-03-01 14:30' (UTC), or this long ago, such as 24h
     #[arg(long, value_name = "TIME", value_parser = amount::past)]
@@ -57,7 +58,7 @@ pub(super) struct Query {
     format: Option<String>,
 }
 
-/// The options of `document versions`.
+/// The options of `document history`.
 #[derive(Args, Debug)]
 pub(super) struct VersionOptions {
     /// Only versions that were current at this time or later, such as '2026-03-01 14:30' (UTC), or 24h
@@ -71,7 +72,7 @@ pub(super) struct VersionOptions {
     fields: Option<String>,
     /// Maximum number of versions to list
     #[arg(short = 'n', long, default_value_t = 50)]
-    lines: usize,
+    pub(super) lines: usize,
 }
 
 impl Query {
@@ -90,21 +91,27 @@ impl Query {
             if export.header("x-peat-complete") == Some("false") {
                 eprintln!("{INCOMPLETE}");
             }
+            let warnings =
+                export.header("x-peat-warnings").and_then(|json| serde_json::from_str(json).ok());
+            warn(warnings.unwrap_or_default());
             return copy_to_stdout(export).await;
         }
         let (lines, mut rows, mut cursor, mut is_complete) =
             (self.lines.unwrap_or(usize::MAX), Vec::new(), None, true);
+        let mut warnings = BTreeSet::new();
         while rows.len() < lines {
-            let page = PageQuery { limit: Some((lines - rows.len()).min(PAGE_LIMIT_MAX)), cursor };
+            let page = PageQuery { limit: Some((lines - rows.len()).min(PAGE_ITEMS_MAX)), cursor };
             let request =
                 requests::query_documents(org, &app).query(&query).query(&as_of).query(&page);
             let result = context.client.call(request).await?;
             rows.extend(result.documents);
+            warnings.extend(result.warnings);
             (cursor, is_complete) = (result.next_cursor, is_complete && result.complete);
             if cursor.is_none() {
                 break;
             }
         }
+        warn(warnings);
         if !is_complete {
             eprintln!("{INCOMPLETE}");
         }
@@ -112,17 +119,56 @@ impl Query {
     }
 }
 
+fn warn(warnings: BTreeSet<String>) {
+    warnings.iter().for_each(|warning| eprintln!("warning: {}", replace_invisible(warning)));
+}
+
+type Target<'t> = (&'t str, &'t str, &'t str);
+
 impl VersionOptions {
-    pub(super) async fn run(
+    /// Prints each version's content.
+    pub(super) async fn run(self, context: &Context, target: Target<'_>) -> Result<(), Failure> {
+        let rows = self.fetch(context, target, self.lines).await?;
+        print(context, ("FROM", "/received_from"), self.fields.as_deref(), &rows)
+    }
+
+    /// Prints what each version has changed, unless the content is asked for.
+    pub(super) async fn history(
         self,
         context: &Context,
-        (org, app, key): (&str, &str, &str),
+        target: Target<'_>,
     ) -> Result<(), Failure> {
+        if context.format == Format::Json || self.fields.is_some() {
+            return self.run(context, target).await;
+        }
+        let versions = self.fetch(context, target, self.lines.saturating_add(1)).await?;
+        if versions.len() == 1 && self.from.is_none() && self.until.is_none() {
+            eprintln!(
+                "no earlier version is known; a latest-only document needs `formation policy update --keep-versions`"
+            );
+        }
+        let contents = Vec::from_iter(
+            versions.iter().map(|one| serde_json::from_str(one.content.get()).unwrap_or_default()),
+        );
+        let rows = versions.iter().take(self.lines).enumerate().map(|(at, version)| {
+            let changed = difference(contents.get(at + 1).unwrap_or(&Value::Null), &contents[at]);
+            json!({"last_modified": version.last_modified, "received_from": version.received_from, "changed": changed})
+        });
+        let columns =
+            [("OBSERVED", "/last_modified"), ("FROM", "/received_from"), ("CHANGED", "/changed")];
+        context.print_rows(&columns, &rows.collect::<Vec<Value>>())
+    }
+
+    async fn fetch(
+        &self,
+        context: &Context,
+        (org, app, key): Target<'_>,
+        lines: usize,
+    ) -> Result<Vec<ObservedVersion>, Failure> {
         let (mut query, mut rows, mut cursor) = (VersionsQuery::default(), Vec::new(), None);
-        (query.from, query.until, query.fields) = (self.from, self.until, self.fields);
-        while rows.len() < self.lines {
-            let page =
-                PageQuery { limit: Some((self.lines - rows.len()).min(PAGE_LIMIT_MAX)), cursor };
+        (query.from, query.until, query.fields) = (self.from, self.until, self.fields.clone());
+        while rows.len() < lines {
+            let page = PageQuery { limit: Some((lines - rows.len()).min(PAGE_ITEMS_MAX)), cursor };
             let request =
                 requests::list_document_versions(org, app, key).query(&query).query(&page);
             let response = context.client.send(request).await?;
@@ -132,8 +178,39 @@ impl VersionOptions {
                 break;
             }
         }
-        print(context, ("FROM", "/received_from"), query.fields.as_deref(), &rows)
+        Ok(rows)
     }
+}
+
+/// Lists the fields in which a version differs from its predecessor. Null is a deleted or an unknown version.
+fn difference(old: &Value, new: &Value) -> String {
+    fn add<'v>(all: &mut BTreeMap<String, &'v Value>, path: &str, value: &'v Value) {
+        match value.as_object().filter(|members| !members.is_empty()) {
+            Some(members) => members.iter().for_each(|(name, inner)| {
+                add(
+                    all,
+                    &if path.is_empty() { name.clone() } else { format!("{path}.{name}") },
+                    inner,
+                )
+            }),
+            None if path.is_empty() => {
+                all.extend((!value.is_null()).then(|| ("value".to_owned(), value)))
+            }
+            None => drop(all.insert(path.to_owned(), value)),
+        }
+    }
+    if new.is_null() {
+        return "(deleted)".to_owned();
+    }
+    let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
+    add(&mut before, "", old);
+    add(&mut after, "", new);
+    let changed = after.iter().filter(|(path, value)| before.get(*path) != Some(value));
+    let removed = before.keys().filter(|path| !after.contains_key(*path));
+    let all = changed
+        .map(|(path, value)| format!("{path}={value}"))
+        .chain(removed.map(|path| format!("{path} removed")));
+    all.collect::<Vec<_>>().join(", ")
 }
 
 /// Copies a download to stdout.

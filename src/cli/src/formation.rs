@@ -196,7 +196,8 @@ enum Verb {
         #[arg(long, conflicts_with = "app")]
         formation: Option<String>,
     },
-    /// List the devices that the gateway has seen
+    /// List the keys that the gateway has seen; see `device list`
+    #[command(hide = true)]
     Peers {
         #[command(flatten)]
         app: FormationArgument,
@@ -207,7 +208,8 @@ enum Verb {
     /// Manage the key with which the devices encrypt their documents
     #[command(subcommand)]
     ApplicationKey(decoding::KeyVerb),
-    /// List each device's traffic, link quality and outstanding documents
+    /// The same as `device list --links`
+    #[command(hide = true)]
     Links {
         #[command(flatten)]
         app: FormationArgument,

@@ -100,7 +100,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn migrate(arguments: MigrateArguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let keys = context.client.call(requests::get_keys()).await?;
+    let keys = context.client.call(requests::get_keys()).await.map_err(|error| match error {
+        peat_gateway_client::Error::Unreachable { .. } => {
+            let remedy = "`migrate-keys` needs a running gateway, unlike that of the single-node gateway: start the \
+                          nodes with both the old and the new key, as docs/operations/keys.md describes, and run it again";
+            Failure::new(Exit::Unavailable, format!("{error}; {remedy}"))
+        }
+        other => other.into(),
+    })?;
     if !arguments.dry_run {
         // If the configured key is already active, only rewrap: a migration shouldn't create a new key version.
         let request = if keys.sealing == keys.configured {

@@ -111,7 +111,7 @@ pub enum Command {
     Enrollment(enrollment::Arguments),
     /// Manage the sinks that changes are delivered to
     Sink(sink::Arguments),
-    /// Inspect a formation's documents
+    /// Read, query and export documents, now or in the past
     Document(document::Arguments),
     /// Read the journal of changes
     Journal(journal::Arguments),
@@ -150,6 +150,7 @@ pub enum Command {
     /// Inspect and rotate the keys that encrypt secrets
     Keys(keys::Arguments),
     /// Rewrap all secrets with the configured key; the name of `keys rotate` in earlier versions
+    #[command(hide = true)]
     MigrateKeys(keys::MigrateArguments),
     /// Save, inspect and restore snapshots of the full state
     Snapshot(snapshot::Arguments),

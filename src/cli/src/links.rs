@@ -1,4 +1,4 @@
-//! `formation links`, `budget`, `check`, `dismiss` and `transfers`: the links between the gateway and devices.
+//! `device list --links`, `formation budget`, `check`, `dismiss` and `transfers`: the links between the gateway and devices.
 
 use clap::Args;
 use peat_gateway_api_types::{LinkBudget, LinkSelection, LinkView, WaitingTransfer};
@@ -72,7 +72,11 @@ pub(super) async fn list(context: &Context, org: &str, app: &str) -> Result<(), 
     let links = items(response.json());
     let text = match context.format {
         Format::Json => context.rows(COLUMNS, links),
-        Format::Table => context.rows(COLUMNS, &links.iter().map(row).collect::<Vec<_>>()),
+        Format::Table => {
+            let mut rows = Vec::from_iter(links.iter().map(row));
+            rows.sort_by_cached_key(|row| row["device"].to_string());
+            context.rows(COLUMNS, &rows)
+        }
     };
     Ok(output::write(&text)?)
 }
@@ -159,7 +163,7 @@ pub(super) async fn budget(context: &Context, org: &str, budget: Budget) -> Resu
 pub(super) async fn check(context: &Context, org: &str, devices: &Devices) -> Result<(), Failure> {
     let app = devices.app.id();
     context.client.send(requests::check_links(org, &app, &devices.selection())).await?;
-    eprintln!("Check requested. `formation links {app} --org {org}` shows its progress.");
+    eprintln!("Check requested. `device list {app} --links --org {org}` shows its progress.");
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::fields::{Field, items};
 
 /// Maximum number of items that a node returns per page.
-const PAGE_ITEMS_MAX: usize = 1000;
+pub(super) const PAGE_ITEMS_MAX: usize = 1000;
 
 /// The pages that hold the first items of a list.
 pub(super) struct Pages<T>(Vec<Response<Vec<T>>>);

@@ -65,9 +65,12 @@ pub(crate) struct Set {
     /// How long a disconnected device still counts as holding its documents [default: 24h]
     #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds)]
     absence: Option<u64>,
-    /// Keep each observed version for this long after it was superseded, for `document versions` and `--at`
+    /// Keep each observed version for this long after it was superseded, for `document history` and `--at`
     #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds, conflicts_with = "ignore")]
     keep_versions: Option<u64>,
+    /// Dotted paths of the position's coordinates, if the usual names don't find it
+    #[arg(long, value_name = "LATITUDE,LONGITUDE", value_parser = two_paths)]
+    position_fields: Option<(String, String)>,
     /// Don't ask for confirmation
     #[arg(short, long)]
     yes: bool,
@@ -82,16 +85,24 @@ pub(crate) struct Update {
     unset: Vec<String>,
 }
 
-/// The flag of each option, and its field.
-const OPTIONS: [(&str, &str); 7] = [
-    ("expire-after", "expire_after_ms"),
-    ("expire-unheld", "expire_unheld"),
-    ("soft-delete", "soft_delete"),
-    ("ignore", "ignore"),
-    ("version-field", "version_fields"),
-    ("absence", "absence_ms"),
-    ("keep-versions", "keep_versions_ms"),
+/// The flag of each option, and its fields.
+const OPTIONS: [(&str, &[&str]); 8] = [
+    ("expire-after", &["expire_after_ms"]),
+    ("expire-unheld", &["expire_unheld"]),
+    ("soft-delete", &["soft_delete"]),
+    ("ignore", &["ignore"]),
+    ("version-field", &["version_fields"]),
+    ("absence", &["absence_ms"]),
+    ("keep-versions", &["keep_versions_ms"]),
+    ("position-fields", &["latitude_field", "longitude_field"]),
 ];
+
+fn two_paths(text: &str) -> Result<(String, String), &'static str> {
+    match Vec::from_iter(text.split([',', ';']).map(str::trim))[..] {
+        [latitude, longitude] => Ok((latitude.to_owned(), longitude.to_owned())),
+        _ => Err("expected two dotted paths, such as gps.lat,gps.lon"),
+    }
+}
 
 impl Set {
     fn rule(self) -> PolicyRule {
@@ -101,6 +112,7 @@ impl Set {
         (rule.expire_unheld, rule.soft_delete, rule.ignore) =
             (self.expire_unheld, self.soft_delete, self.ignore);
         rule.keep_versions_ms = self.keep_versions;
+        (rule.latitude_field, rule.longitude_field) = self.position_fields.unzip();
         rule
     }
 }
@@ -155,9 +167,9 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
         Verb::Update(Update { set, unset }) => {
             let (yes, rule) = (set.yes, set.rule());
             let mut fields = applying(&body.policies, &rule.collection);
-            for (_, field) in OPTIONS.iter().filter(|(flag, _)| unset.iter().any(|one| one == flag))
+            for (_, names) in OPTIONS.iter().filter(|(flag, _)| unset.iter().any(|one| one == flag))
             {
-                fields.remove(*field);
+                fields.retain(|field, _| !names.contains(&field.as_str()));
             }
             fields.extend(options(&rule));
             fields.insert("collection".to_owned(), rule.collection.clone().into());
@@ -221,7 +233,15 @@ fn print(context: &Context, view: &PoliciesView) -> Result<(), Failure> {
             (false, true) => "never".to_owned(),
             (false, false) => expiry.join(", "),
         };
-        json!({"collection": rule.collection, "expires": expires, "soft": rule.soft_delete, "fields": rule.version_fields.join(", "), "kept": rule.keep_versions_ms.map(amount::format_duration)})
+        let position = rule.latitude_field.as_ref().zip(rule.longitude_field.as_ref());
+        json!({
+            "collection": rule.collection,
+            "expires": expires,
+            "soft": rule.soft_delete,
+            "fields": rule.version_fields.join(", "),
+            "kept": rule.keep_versions_ms.map(amount::format_duration),
+            "position": position.map(|(latitude, longitude)| format!("{latitude}, {longitude}")),
+        })
     };
     let columns = [
         ("COLLECTION", "/collection"),
@@ -229,6 +249,7 @@ fn print(context: &Context, view: &PoliciesView) -> Result<(), Failure> {
         ("SOFT DELETE", "/soft"),
         ("VERSION FIELDS", "/fields"),
         ("KEEPS VERSIONS", "/kept"),
+        ("POSITION FIELDS", "/position"),
     ];
     context.print_rows(&columns, &view.policies.iter().map(row).collect::<Vec<Value>>())
 }

@@ -8,7 +8,7 @@ pub use crate::audit::filter::{Filter as AuditFilter, Searches as AuditSearches}
 pub use crate::audit::forwarding_update::update as update_audit_forwarding;
 pub use crate::clock::change_clock;
 pub use crate::deletions::finish_deletions;
-pub use crate::devices::view::link_report as device_link_report;
+pub use crate::devices::view::{is_connected, link_report as device_link_report};
 pub use crate::documents::erasure::erase_document;
 pub use crate::documents::version_fields::{Content, DELETED};
 pub use crate::formations::confirmation::confirm_devices;
@@ -20,3 +20,8 @@ pub use crate::problems::{
 };
 pub use crate::recovery_log::RecoveryLog;
 pub use crate::restored::force::force_release;
+
+/// Returns why an export may not be what was meant.
+pub fn export_warnings(export: &crate::documents::queries::QueryExport) -> &[String] {
+    &export.warnings
+}

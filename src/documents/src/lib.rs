@@ -4,7 +4,9 @@
 mod error;
 mod fields;
 mod history;
+mod past;
 pub mod query;
+mod replay;
 #[cfg(test)]
 mod tests;
 mod timeline;
@@ -15,12 +17,20 @@ use peat_gateway_api_types::DocumentView;
 use peat_gateway_materialized::State;
 use peat_gateway_state::Reader;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
-use peat_gateway_state::query::{DocumentContent, document_base, erasures, past_version_at};
+use peat_gateway_state::query::{DocumentContent, document_base};
 use peat_gateway_state::record::Document;
 use serde_json::value::RawValue;
 
 pub use error::Error;
 pub use history::ChangePage;
+
+/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
+pub mod internal {
+    /// Returns the warnings of a scan that is done.
+    pub fn warnings(scan: &crate::query::Scan) -> &[String] {
+        &scan.warnings
+    }
+}
 
 /// The representation of a document's content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,7 +61,7 @@ pub enum AsOf {
     Known(Box<DocumentView>),
     /// It didn't exist yet.
     Absent,
-    /// Its collection's policy hasn't kept the version.
+    /// Neither its stored history nor its collection's policy has kept the version.
     NotKept,
 }
 
@@ -143,16 +153,14 @@ impl<'r> LoadedDocument<'r> {
     /// As for [`LoadedDocument::view`].
     pub fn view_at(&self, at: u64) -> Result<AsOf, Error> {
         let mut view = self.view(&ReadOptions::default())?;
-        if at >= view.last_modified {
+        let past = past::Past::new(self.reader, (&self.org, &self.app))?;
+        if past.is_current(&self.record, at) {
             return Ok(AsOf::Known(view.into()));
         }
-        let erasures = erasures(self.reader, &self.org)?;
-        let is_erasing =
-            erasures.iter().any(|one| one.app_id == self.app && one.document == self.key);
-        let version = match past_version_at(self.reader, (&self.org, &self.app), &self.key, at)? {
-            Some(past) if past.from == 0 => return Ok(AsOf::Absent),
-            Some(past) if !is_erasing => query::Version::from(past),
-            _ => return Ok(AsOf::NotKept),
+        let version = match past.version_at((&self.key, &self.record), at)? {
+            Some(version) if version.modified == 0 => return Ok(AsOf::Absent),
+            Some(version) => version,
+            None => return Ok(AsOf::NotKept),
         };
         let json = version.json.as_deref().unwrap_or("null");
         view.content = RawValue::from_string(json.to_owned()).map_err(Error::internal)?;

@@ -29,7 +29,7 @@ pub(super) struct Timeline<'l> {
     loaded: &'l LoadedDocument<'l>,
     base: Vec<u8>,
     /// The document sequence after which the rows start.
-    after: u64,
+    pub(super) after: u64,
     /// The number of changes before the first one, which can't be replayed.
     pub(super) skipped: usize,
 }

@@ -8,6 +8,7 @@
 //! ```
 
 mod encrypted_backup;
+mod help;
 mod man_pages;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use peat_gateway_leader::LeaderWork;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::error;
 
+use self::help::Grouped as _;
 #[doc(hidden)]
 pub use crate::compat::cli_exports::*;
 use crate::kubernetes::secrets;
@@ -36,7 +38,7 @@ use crate::{measure, otlp};
 
 /// Control plane for Peat meshes. With no subcommand, runs `serve` with settings from the environment.
 #[derive(Parser, Debug)]
-#[command(name = "peat-gateway", version, propagate_version = true, mut_subcommands = examples::add)]
+#[command(name = "peat-gateway", version, propagate_version = true, mut_subcommands = examples::add, grouped = ())]
 pub struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -46,9 +48,9 @@ pub struct Cli {
 enum Command {
     /// Run a gateway node; defaults to a single-node cluster in ./data
     Serve(Box<Flags>),
-    /// Run three nodes, a mesh node that writes documents, and a file sink, in this terminal (not in the container image)
+    /// Run a demo in this terminal: three nodes and a simulated fleet (not in the container image)
     Dev(tool::Arguments),
-    /// Run a mesh node that writes documents into a formation
+    /// Simulate a device that writes documents into a formation
     MeshNode(Box<peat_gateway_mesh_node::Arguments>),
     #[command(flatten)]
     Client(Box<peat_gateway_cli::Command>),
@@ -69,6 +71,7 @@ enum Command {
     #[command(subcommand)]
     Config(ConfigCommand),
     /// Create the key, tokens and certificates of a Kubernetes installation, unless they exist (run by the chart)
+    #[command(hide = true)]
     InitSecrets(Box<secrets::Arguments>),
     /// Print a shell completion script
     Completions {

@@ -118,8 +118,21 @@ fn every_command_has_an_example() {
     while let Some(command) = pending.pop() {
         let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
         assert!(help.starts_with("Examples:"), "add `{}` to examples.txt", command.get_name());
-        pending.extend(command.get_subcommands().cloned());
+        pending.extend(command.get_subcommands().filter(|one| !one.is_hide_set()).cloned());
     }
+}
+
+#[test]
+fn the_help_lists_every_visible_command_in_one_group_and_everyday_ones_first() {
+    let (mut command, help) = (Cli::command(), Cli::command().render_help().to_string());
+    let visible = command.get_subcommands_mut().filter(|one| !one.is_hide_set());
+    let mut visible = Vec::from_iter(visible.map(|one| one.get_name().to_owned()));
+    let rows = help.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let mut listed = Vec::from_iter(rows.filter(|name| name.starts_with(char::is_alphabetic)));
+    assert_eq!(listed[..3], ["device", "document", "sink"], "{help}");
+    visible.sort();
+    listed.sort_unstable();
+    assert_eq!(listed, visible, "add the new command to `help::GROUPS`");
 }
 
 #[test]

@@ -10,6 +10,18 @@ use crate::quoted;
 const FILTER_BYTES_MAX: usize = 4096;
 /// Maximum nesting of parentheses and brackets, which bounds the recursion.
 const DEPTH_MAX: usize = 16;
+const OPERATORS: [&str; 10] = ["eq", "ne", "lt", "le", "gt", "ge", "co", "sw", "ew", "pr"];
+/// The operator that each symbol stands for. A symbol precedes those that it starts with.
+const SYMBOLS: [(&str, &str); 8] = [
+    ("<=", "le"),
+    (">=", "ge"),
+    ("!=", "ne"),
+    ("<>", "ne"),
+    ("==", "eq"),
+    ("=", "eq"),
+    ("<", "lt"),
+    (">", "gt"),
+];
 
 /// A parsed filter, whose paths are as they were written.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,15 +63,20 @@ impl Expression {
     /// # Errors
     /// What is wrong with the text.
     pub fn parse(text: &str) -> Result<Self, String> {
-        if text.len() > FILTER_BYTES_MAX {
-            return Err(format!("it is longer than {FILTER_BYTES_MAX} bytes"));
-        }
-        let mut parser = Parser { rest: text };
-        let filter = parser.any(0)?;
-        match parser.rest.trim() {
-            "" => Ok(filter),
-            rest => Err(format!("unexpected {}", quoted(rest))),
-        }
+        parse(text, false)
+    }
+}
+
+/// Parses a filter. With `has_symbols`, it may also compare with `=`, `!=`, `<`, `<=`, `>` and `>=`, which SCIM lacks.
+pub(crate) fn parse(text: &str, has_symbols: bool) -> Result<Expression, String> {
+    if text.len() > FILTER_BYTES_MAX {
+        return Err(format!("it is longer than {FILTER_BYTES_MAX} bytes"));
+    }
+    let mut parser = Parser { rest: text, has_symbols };
+    let filter = parser.any(0)?;
+    match parser.rest.trim() {
+        "" => Ok(filter),
+        rest => Err(format!("unexpected {}", quoted(rest))),
     }
 }
 
@@ -86,6 +103,7 @@ impl Operator {
 
 struct Parser<'t> {
     rest: &'t str,
+    has_symbols: bool,
 }
 
 impl<'t> Parser<'t> {
@@ -119,7 +137,7 @@ impl<'t> Parser<'t> {
         if is_negated {
             return Err("`not` must be followed by a filter in parentheses".to_owned());
         }
-        let path = self.word();
+        let path = self.path();
         if path.is_empty() {
             return Err(format!("expected a name at {}", quoted(self.rest)));
         }
@@ -130,14 +148,14 @@ impl<'t> Parser<'t> {
         self.close(']')?;
         // Entra ID sends `emails[type eq "work"].value eq "…"`, which the grammar doesn't include.
         if self.symbol('.') {
-            let child = self.word();
+            let child = self.path();
             inner = Expression::All(vec![inner, self.comparison(child)?]);
         }
         Ok(Expression::Within(path.to_owned(), inner.into()))
     }
 
     fn comparison(&mut self, path: &str) -> Result<Expression, String> {
-        let word = self.word().to_ascii_lowercase();
+        let word = self.operator();
         let operator = match word.as_str() {
             "pr" => return Ok(Expression::Present(path.to_owned())),
             "eq" | "ne" => Operator::Equal,
@@ -148,14 +166,41 @@ impl<'t> Parser<'t> {
             "lt" | "le" => Operator::Ordered(Ordering::Less, word == "le"),
             _ => {
                 return Err(format!(
-                    "{} is not an operator; follow {} with eq, ne, lt, le, gt, ge, co, sw, ew or pr",
+                    "{} is not an operator; follow {} with {}, co, sw, ew or pr",
                     quoted(&word),
-                    quoted(path)
+                    quoted(path),
+                    if self.has_symbols { "=, !=, <, <=, >, >=" } else { "eq, ne, lt, le, gt, ge" }
                 ));
             }
         };
         let filter = Expression::Compare(path.to_owned(), operator, self.value()?);
         Ok(if word == "ne" { Expression::Not(filter.into()) } else { filter })
+    }
+
+    /// Reads a name. It ends at a symbol, as in `battery<20`, unless an operator or a bracket follows the whole word.
+    fn path(&mut self) -> &'t str {
+        let start = self.rest.trim_start();
+        let word = self.word();
+        let mut ahead = Parser { ..*self };
+        let is_whole = ahead.symbol('[') || OPERATORS.iter().any(|one| ahead.keyword(one));
+        let end = word.find(['<', '>', '=', '!']).filter(|_| self.has_symbols && !is_whole);
+        let (path, rest) = start.split_at(end.unwrap_or(word.len()));
+        self.rest = rest;
+        path
+    }
+
+    /// Reads an operator, and returns its name in lowercase.
+    fn operator(&mut self) -> String {
+        let text = self.rest.trim_start();
+        let symbol =
+            SYMBOLS.iter().find_map(|(symbol, name)| Some((text.strip_prefix(symbol)?, name)));
+        match symbol.filter(|_| self.has_symbols) {
+            Some((rest, name)) => {
+                self.rest = rest;
+                (*name).to_owned()
+            }
+            None => self.word().to_ascii_lowercase(),
+        }
     }
 
     fn value(&mut self) -> Result<Value, String> {

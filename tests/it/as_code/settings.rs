@@ -64,6 +64,8 @@ impl Model {
             _ if is_leaf => {}
             (Some(target), ..) => {
                 let schema = &self.schemas[target];
+                // An enum that later releases may extend lists its known values first.
+                let schema = schema["anyOf"].get(0).unwrap_or(schema);
                 let name = if schema["enum"].is_array() { name } else { target };
                 return self.fields(schema, (name, pointer), found);
             }

@@ -123,7 +123,7 @@ fn a_relayed_device_is_in_contact_through_its_heartbeats_and_a_lost_formation_ne
         site.json("certificate certify scout truck --formation field");
         site.operator.run("peat-gateway formation credentials field --org acme > credentials");
         let relay = format!("127.0.0.1:{}", ports::free());
-        let truck = site.device(
+        let mut truck = site.device(
             "truck",
             &format!("--credentials credentials --bind {relay} --peer peat-gateway@{}", site.mesh),
         );
@@ -148,6 +148,16 @@ fn a_relayed_device_is_in_contact_through_its_heartbeats_and_a_lost_formation_ne
         scout.write("platforms:scout", "tomorrow");
         site.until("device get field scout", |one| one["state"] == "disconnected").await;
         site.json("certificate revoke scout --formation field --yes");
+
+        // The connection stays, but the application has stopped writing.
+        site.receives(&mut truck, "platforms:truck").await;
+        site.json("device expect field --device truck --every 10s");
+        site.until("problems", |all| all.to_string().contains("heartbeat document is overdue"))
+            .await;
+        assert_eq!(states(&site.json("device list field")), ["truck silent"]);
+        truck.write("platforms:truck", "again");
+        site.until("device get field truck", |one| one["state"] == "connected").await;
+        site.json("device expect field --device truck --remove");
 
         truck.switch_off();
         site.until("problems", |all| {

@@ -48,11 +48,15 @@ fn any_node_answers_a_query_and_exports_it_with_one_audit_entry() {
             column(&site.json("document query field --text 'UNIT 117'"), "/doc_id"),
             json!(["units:117"])
         );
-        assert!(
-            site.cli("document query field --org acme --filter 'battery < 4'")
-                .failed(4)
-                .contains("eq, ne, lt")
-        );
+        for format in ["", "--format csv"] {
+            let typo =
+                site.cli(&format!("document query field --org acme --filter 'Battery<4' {format}"));
+            assert!(
+                typo.stderr
+                    .contains(r#"no document has the field "Battery"; did you mean "battery"?"#),
+                "{typo:?}"
+            );
+        }
         let export = |format: &str| {
             let command = format!(
                 "peat-gateway document query field --org acme --bbox -3.5,47,-1.5,49 --format {format}"
@@ -161,11 +165,67 @@ fn a_policy_keeps_versions_across_a_failover_until_they_expire_or_are_erased() {
         site.json("document erase field platforms:a --yes");
         assert_eq!(steps(&site, "platforms:a"), json!([null]));
         assert_eq!(api.get(&document(times[3])).await.unwrap().status, 404);
-        site.json("formation policy set field orders --keep-versions 1s --yes");
-        site.until("document versions field orders:c", |all| {
+        site.json("formation policy set field platforms --keep-versions 1s --yes");
+        site.until("document history field platforms:b", |all| {
             column(all, "/content/step") == json!([6])
         })
         .await;
-        assert_eq!(steps(&site, "platforms:b"), json!([6, 5, 4, 3]));
+        assert_eq!(steps(&site, "orders:c"), json!([6, 5, 4, 3]));
+    });
+}
+
+#[test]
+fn a_full_history_document_has_a_past_without_a_policy_until_it_is_erased() {
+    run(async || {
+        let site = Site::start(1, Vec::new()).await;
+        let (mut device, mut times) = (site.join("truck", ""), Vec::new());
+        for step in 1..4 {
+            times.push(drive(&site, &mut device, ("orders:c", "fields"), step).await);
+        }
+        let (api, formation) = (site.cluster.any(), "/orgs/acme/formations/field");
+        let document = |time: u64| format!("{formation}/documents/orders:c?at={time}");
+        assert_eq!(api.read(&document(times[1] - 1)).await["content"]["step"], 1);
+        for (time, steps) in [(times[0] - 1, json!([])), (times[1], json!([2]))] {
+            let result = api.read(&format!("{formation}/query?collection=orders&at={time}")).await;
+            assert_eq!(column(&result["documents"], "/content/step"), steps);
+            assert_eq!(result["complete"], true);
+        }
+        let table = site.cli("document history field orders:c --org acme").stdout;
+        let changed = table.lines().filter_map(|line| Some(line.split_once("truck")?.1.trim()));
+        assert_eq!(
+            Vec::from_iter(changed),
+            ["lon=3, step=3", "lon=2, step=2", "lat=48, lon=1, step=1"]
+        );
+
+        site.json("formation policy update field orders --position-fields step,lat");
+        let trail = site.json("document history field orders:c");
+        assert_eq!(column(&trail, "/position/latitude"), json!([3.0, 2.0, 1.0]));
+        site.json("document erase field orders:c --yes");
+        assert_eq!(api.get(&document(times[1])).await.unwrap().status, 404);
+    });
+}
+
+#[test]
+fn the_pages_of_a_listing_show_one_view_or_say_that_they_do_not() {
+    run(async || {
+        let site = Site::start(3, Vec::new()).await;
+        let mut device = site.join("truck", "");
+        for step in 1..5 {
+            drive(&site, &mut device, (&format!("units:{step}"), "fields"), step).await;
+        }
+        let path = "/orgs/acme/formations/field/query?collection=units&sort=step&limit=2";
+        let first = site.cluster.api(0).read(path).await;
+        assert_eq!(column(&first["documents"], "/doc_id"), json!(["units:1", "units:2"]));
+        // One would be listed twice, and one not at all.
+        drive(&site, &mut device, ("units:1", "fields"), 9).await;
+        drive(&site, &mut device, ("units:3", "fields"), 0).await;
+        site.json("document erase field units:4 --yes");
+
+        let next = format!("{path}&cursor={}", first["next_cursor"].as_str().expect("a cursor"));
+        let second = site.cluster.api(0).read(&next).await;
+        assert_eq!(column(&second["documents"], "/content/step"), json!([3]), "{second}");
+        assert_eq!(second.get("warnings"), None);
+        let elsewhere = site.cluster.api(1).read(&next).await;
+        assert!(elsewhere["warnings"][0].to_string().contains("listed twice"), "{elsewhere}");
     });
 }

@@ -15,7 +15,8 @@ use super::{
 };
 use crate::internal::{
     CLOCK_JUMPS_FROM, DELETION_STEPS_FROM, DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM,
-    FORMATION_SETTINGS_FROM, PROBLEM_ENDINGS_FROM, RECOVERY_LOG_FROM, RETENTION_FROM, UPTIME_FROM,
+    FORMATION_SETTINGS_FROM, POSITION_FIELDS_FROM, PROBLEM_ENDINGS_FROM, RECOVERY_LOG_FROM,
+    RETENTION_FROM, UPTIME_FROM,
 };
 
 /// The content of [`Command::Extension`].
@@ -91,6 +92,13 @@ impl Extension {
             }
             Self::ChangeDocument(ChangeDocument { terms: Some(_), .. }) => ERASURE_RECORDS_FROM,
             Self::RecordUptime(_) => UPTIME_FROM,
+            Self::SetPolicies(SetPolicies { policies, .. })
+                if policies
+                    .iter()
+                    .any(|one| one.latitude_field.is_some() || one.longitude_field.is_some()) =>
+            {
+                POSITION_FIELDS_FROM
+            }
             Self::TrimPastVersions(TrimPastVersions { before: Some(_), .. }) => RETENTION_FROM,
             Self::ChangePresence(change) if change.changes_keys() => DEVICE_KEYS_FROM,
             Self::ContinueDeletion(_) => DELETION_STEPS_FROM,

@@ -24,7 +24,8 @@
 //!               rotation of formations, renewal grace, relearning after a restore, trust in SCIM directories
 //!   version 10  the sink option `deletion_reasons`, revocations during a move, true names in audit entries,
 //!               formation settings, links and endings of notified problems, deletions in steps, jumps of the clock,
-//!               permanent records of erasures, the recovery log, the uptime of formations, a limit on kept versions
+//!               permanent records of erasures, the recovery log, the uptime of formations, a limit on kept versions,
+//!               position fields in collection policies
 //! ```
 //!
 //! # Adding a command or a new form of one

@@ -43,6 +43,12 @@ pub struct CollectionPolicy {
     /// A superseded version is kept for this long.
     #[n(7)]
     pub keep_versions_ms: Option<u64>,
+    /// The dotted path of the latitude. Since version 10.
+    #[n(8)]
+    pub latitude_field: Option<String>,
+    /// The dotted path of the longitude, which is set together with that of the latitude.
+    #[n(9)]
+    pub longitude_field: Option<String>,
 }
 
 impl CollectionPolicy {
@@ -76,6 +82,8 @@ impl CollectionPolicy {
             version_fields: _,
             absence_ms: _,
             keep_versions_ms: _,
+            latitude_field: _,
+            longitude_field: _,
         } = self;
         expire_after_ms.is_some() || *expire_unheld || *soft_delete || *ignore
     }
@@ -108,6 +116,15 @@ impl CollectionPolicy {
                 "must have at most {VERSION_FIELDS_MAX} dotted paths, such as `meta.updated_at`"
             );
             ("version_fields", rule)
+        } else if let Some(field) = match (&self.latitude_field, &self.longitude_field) {
+            (None, None) => None,
+            (latitude, _) if !latitude.as_ref().is_some_and(is_path) => Some("latitude_field"),
+            (_, longitude) => {
+                (!longitude.as_ref().is_some_and(is_path)).then_some("longitude_field")
+            }
+        } {
+            let rule = "must be a dotted path, such as `gps.lat`; name both coordinates or neither";
+            (field, rule.to_owned())
         } else {
             return None;
         })
@@ -126,6 +143,8 @@ impl std::fmt::Display for CollectionPolicy {
                 .then(|| format!("version_fields={}", self.version_fields.join("|"))),
             self.absence_ms.map(|ms| format!("absence_ms={ms}")),
             self.keep_versions_ms.map(|ms| format!("keep_versions_ms={ms}")),
+            self.latitude_field.as_ref().map(|path| format!("latitude_field={path}")),
+            self.longitude_field.as_ref().map(|path| format!("longitude_field={path}")),
         ];
         let settings: Vec<String> = settings.into_iter().flatten().collect();
         write!(f, "{}({})", self.collection, settings.join(" "))

@@ -110,7 +110,7 @@ pub struct ContentQuery {
     /// Only keys that start with this text. With `collection`, it applies to the ID after the `:`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// A condition in the syntax of SCIM filters, such as `battery lt 20 and status eq "active"`. Besides the dotted
+    /// A condition such as `battery < 20 and status = "active"`, or in the syntax of SCIM filters. Besides the dotted
     /// paths of the content, it can use `@key`, `@collection`, `@id`, `@modified` and `@sender`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
@@ -123,7 +123,8 @@ pub struct ContentQuery {
     /// The comma-separated dotted paths to return instead of the whole content.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fields: Option<String>,
-    /// The field to sort by, with a leading `-` for descending order. Documents that lack it come last. Default: the key.
+    /// The comma-separated fields to sort by, each with a leading `-` for descending order. Documents that lack one come
+    /// last. Default: the key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sort: Option<String>,
 }
@@ -144,7 +145,8 @@ pub struct ErasureQuery {
 #[into_params(parameter_in = Query)]
 #[non_exhaustive]
 pub struct AsOfQuery {
-    /// Reads what the gateway had at this Unix time in ms. The collection's policy must keep versions.
+    /// Reads what the gateway had at this Unix time in ms. For a latest-only document, the collection's policy must keep
+    /// versions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<u64>,
 }
@@ -176,7 +178,7 @@ pub struct QueryFormatQuery {
     pub format: Option<String>,
 }
 
-/// Selects a document's kept versions.
+/// Selects a document's versions.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[non_exhaustive]

@@ -19,6 +19,9 @@ pub struct QueryResult {
     pub unknown: u64,
     /// False if a match may be missing: `unknown` isn't 0, or a deletion since that time has been forgotten.
     pub complete: bool,
+    /// Why the result may not be what was meant, such as a field that no document has. Each is on one page only.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A document as the gateway observed it.

@@ -36,6 +36,13 @@ pub struct PolicyRule {
     /// Keeps each observed version for this many ms after it was superseded, for reads as of a time; at least 1000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_versions_ms: Option<u64>,
+    /// The dotted path of the latitude, for documents whose position isn't found by the usual names. Requires
+    /// `longitude_field`, and cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latitude_field: Option<String>,
+    /// The dotted path of the longitude.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub longitude_field: Option<String>,
 }
 
 impl PolicyRule {
@@ -81,6 +88,8 @@ impl From<PolicyRule> for CollectionPolicy {
         (policy.collection, policy.version_fields) = (rule.collection, rule.version_fields);
         (policy.expire_after_ms, policy.absence_ms) = (rule.expire_after_ms, rule.absence_ms);
         policy.keep_versions_ms = rule.keep_versions_ms;
+        (policy.latitude_field, policy.longitude_field) =
+            (rule.latitude_field, rule.longitude_field);
         (policy.expire_unheld, policy.soft_delete, policy.ignore) =
             (rule.expire_unheld, rule.soft_delete, rule.ignore);
         policy
@@ -98,6 +107,8 @@ impl From<CollectionPolicy> for PolicyRule {
             version_fields,
             absence_ms,
             keep_versions_ms,
+            latitude_field,
+            longitude_field,
             ..
         } = policy;
         Self {
@@ -109,6 +120,8 @@ impl From<CollectionPolicy> for PolicyRule {
             version_fields,
             absence_ms,
             keep_versions_ms,
+            latitude_field,
+            longitude_field,
         }
     }
 }

@@ -330,6 +330,10 @@ impl<'de, S: DeserializeSeed<'de>> Visitor<'de> for VariantName<S> {
 
     fn visit_str<E: Error>(self, name: &str) -> Result<S::Value, E> {
         let known = self.known.iter().copied().find(|known| known.eq_ignore_ascii_case(name));
+        // An enum that also appears in responses would take a typo for a value of a later release.
+        if known.is_none() && !self.known.is_empty() {
+            return Err(E::unknown_variant(name, self.known));
+        }
         self.seed.deserialize(StrDeserializer::<E>::new(known.unwrap_or(name)))
     }
 }

@@ -50,6 +50,8 @@ pub struct Device {
     certified_at: Option<u64>,
     /// Unix time in ms until which its contacts are known, if that isn't now.
     known_until: Option<u64>,
+    /// Unix time in ms at which its heartbeat document last changed, if it has ever had one.
+    heartbeat_at: Option<u64>,
 }
 
 impl Device {
@@ -65,6 +67,7 @@ impl Device {
             connected_since,
             certified_at,
             known_until: None,
+            heartbeat_at: None,
         }
     }
 
@@ -162,8 +165,11 @@ impl Roster {
             if let Some(collection) = &settings.heartbeat_collection {
                 let heartbeat =
                     DocumentKey::from_trusted(format!("{collection}:{}", device.name()));
-                let head =
-                    query::document(reader, org, app, &heartbeat)?.filter(|head| !head.deleted);
+                let head = query::document(reader, org, app, &heartbeat)?;
+                // Its expiry isn't a heartbeat, so it is overdue.
+                device.heartbeat_at =
+                    head.as_ref().map(|head| if head.deleted { 0 } else { head.last_modified });
+                let head = head.filter(|head| !head.deleted);
                 device.last_contact = device.last_contact.max(head.map(|head| head.last_modified));
             }
             listed.push(device);
@@ -176,6 +182,9 @@ impl Roster {
         let is_observed = self.formation.status == FormationStatus::Active;
         match device.stored.state {
             Some(PresenceState::Connected) if is_observed => PresenceState::Connected,
+            Some(PresenceState::Silent) if is_observed && self.misses_heartbeat(device, 0) => {
+                PresenceState::Silent
+            }
             // The leader's report follows within seconds.
             _ if device.connected_since.is_some() => PresenceState::Connected,
             _ if device.stored.is_retired => PresenceState::Retired,
@@ -185,10 +194,25 @@ impl Roster {
         }
     }
 
+    /// Whether a device's heartbeat is overdue, if it can have been sent only since a Unix time in ms.
+    fn misses_heartbeat(&self, device: &Device, since: u64) -> bool {
+        let due = device.heartbeat_at.zip(self.expectation(device).interval_ms);
+        !device.stored.is_retired
+            && due.is_some_and(|(at, ms)| self.now > at.max(since).saturating_add(ms))
+    }
+
     /// Returns the state that a device should have. The leader has observed the formation since `observed_since`.
     pub(super) fn next_state(&self, device: &Device, observed_since: u64) -> PresenceState {
         let (stored, now) = (&device.stored, self.now);
         let last_seen = device.peer.as_ref().map(|peer| peer.last_seen);
+        // A connection shows that the mesh library runs, but not that the application does.
+        let expected_since = match stored.state {
+            Some(PresenceState::Silent) => Some(0),
+            _ => device.connected_since.map(|since| since.max(observed_since)),
+        };
+        if expected_since.is_some_and(|since| self.misses_heartbeat(device, since)) {
+            return PresenceState::Silent;
+        }
         if device.connected_since.is_some() || last_seen.is_some_and(|at| now < at + LINGER_MS) {
             return PresenceState::Connected;
         }

@@ -35,6 +35,11 @@ pub fn link_report(
     query::link_report(reader, org, app, &key.unwrap_or(device.key))
 }
 
+/// Whether a device has a connection, which a silent one can have too.
+pub fn is_connected(device: &Device) -> bool {
+    device.connected_since.is_some()
+}
+
 impl<'v> Viewer<'v> {
     pub(super) fn new(
         reader: &'v dyn Reader,

@@ -6,6 +6,7 @@ pub mod expiry;
 pub mod history;
 pub mod lifecycle;
 pub mod listing;
+mod open_listings;
 pub mod queries;
 mod query_thread;
 pub(crate) mod version_fields;

@@ -1,4 +1,4 @@
-//! Runs document queries and exports, and reads the versions that policies keep. (ADR 0069)
+//! Runs document queries and exports, and lists the versions of a document. (ADR 0069)
 
 use std::time::{Duration, Instant};
 
@@ -8,14 +8,16 @@ use peat_gateway_documents::AsOf;
 pub use peat_gateway_documents::query::Format;
 use peat_gateway_documents::query::{Export, Extent, Fields, Query, Scan, Source};
 use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::internal::erased_document;
 use peat_gateway_state::record::AuditAction;
 
 use super::Documents;
 use super::lifecycle::document_key;
+use super::open_listings::ViewId;
 use super::query_thread::Session;
 use crate::access::{Authenticator, Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
-use crate::{Call, Caller, Error, Kind, Reply};
+use crate::{Call, Caller, Error, Kind, Reply, Snapshot};
 
 /// A query that has to examine everything fails after this long.
 const SCAN_TIME_MAX: Duration = Duration::from_secs(20);
@@ -27,6 +29,11 @@ const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(2);
 const EXPORT_TIME_MAX: Duration = Duration::from_secs(1800);
 /// Size of the content at which a page of versions is cut short.
 const PAGE_BYTES: usize = 4 << 20;
+/// The cluster version since which every node understands a cursor that names its view.
+const VIEW_CURSORS_FROM: u16 = 10;
+const VIEW_CHANGED: &str = "documents have changed since the previous page, whose view this node doesn't have, so a match may \
+                            be missing or listed twice; request all pages from one node within a minute of each other, or \
+                            use an export";
 
 /// Which page of a query to return.
 #[derive(Debug)]
@@ -56,6 +63,7 @@ pub struct QueryExport {
     pub total: u64,
     /// Whether no match can be missing.
     pub is_complete: bool,
+    pub(crate) warnings: Vec<String>,
     progress: Option<(Session, Export)>,
     began: Instant,
     access: (Authenticator, Caller, FormationRef),
@@ -79,15 +87,41 @@ impl Documents {
             Resource::Formation(formation.0, formation.1),
         )?;
         let extent = if page.with_total { Extent::Total } else { Extent::Page };
-        let scan =
-            Scan::new(Query::parse(parameters, at)?, extent, page.limit, page.cursor.as_deref())?;
-        let (session, index) =
-            self.begin(call, formation, "query", &describe(parameters, at)).await?;
-        let (session, mut scan) = finish(session, scan).await?;
+        let cursor = page.cursor.as_deref();
+        let named = cursor
+            .and_then(|cursor| cursor.split_once(' '))
+            .and_then(|(view, rest)| Some((view.parse::<u64>().ok()?, rest)));
+        let cursor = named.map(|(_, rest)| rest).or(cursor);
+        let scan = Scan::new(Query::parse(parameters, at)?, extent, page.limit, cursor)?;
+        let (current, scope) =
+            self.read(call, formation, "query", &describe(parameters, at)).await?;
+        let (id, listings) = (ViewId::of(&current, &scope)?, &self.query_thread.listings);
+        let wanted = id.at(named.map_or(id.sequence, |(sequence, _)| sequence));
+        let kept = named.and_then(|_| listings.take(&wanted));
+        let has_changed = kept.is_none() && wanted != id;
+        let (id, snapshot, newer) = match kept {
+            Some(kept) => (wanted, kept, Some(current)),
+            None => (id, current, None),
+        };
+        let index = newer.as_ref().unwrap_or(&snapshot).index();
+        let (session, mut scan) =
+            finish(self.query_thread.begin(snapshot, scope.clone())?, scan).await?;
         let describe = move |source: &mut Source<'_>, _| {
             Ok(scan.page(source, Instant::now() + DESCRIBE_TIME_MAX)?)
         };
-        Ok(Reply { value: session.step(describe).await?.1, index })
+        let (session, mut result) = session.step(describe).await?;
+        let snapshot = session.into_snapshot();
+        if let Some(newer) = newer {
+            drop_erased(&mut result.documents, (&newer, &scope), snapshot.index())?;
+        }
+        result.warnings.extend(has_changed.then(|| VIEW_CHANGED.to_owned()));
+        if let Some(cursor) = &mut result.next_cursor
+            && self.store.cluster_version() >= VIEW_CURSORS_FROM
+        {
+            *cursor = format!("{} {cursor}", id.sequence);
+            listings.keep(id, snapshot);
+        }
+        Ok(Reply { value: result, index })
     }
 
     /// Starts to export all documents that match a query.
@@ -111,6 +145,7 @@ impl Documents {
             self.begin(call, formation, "export", &describe(parameters, at)).await?;
         let (session, scan) = finish(session, scan).await?;
         let (total, is_complete) = (scan.total(), scan.is_complete());
+        let warnings = peat_gateway_documents::internal::warnings(&scan).to_vec();
         let access = (
             self.authenticator.clone(),
             call.caller.clone(),
@@ -118,12 +153,19 @@ impl Documents {
         );
         let progress = Some((session, Export::new(scan, format)?));
         Ok(Reply {
-            value: QueryExport { total, is_complete, progress, began: Instant::now(), access },
+            value: QueryExport {
+                total,
+                is_complete,
+                warnings,
+                progress,
+                began: Instant::now(),
+                access,
+            },
             index,
         })
     }
 
-    /// Returns a document's current version and those that its policy has kept, newest first.
+    /// Returns a document's current version and the earlier ones that are known, newest first.
     ///
     /// # Errors
     /// `not_found`, `invalid_query`, `overloaded`.
@@ -177,6 +219,18 @@ impl Documents {
         kind: &str,
         subject: &str,
     ) -> Result<(Session, u64), Error> {
+        let (snapshot, scope) = self.read(call, (org, app), kind, subject).await?;
+        let index = snapshot.index();
+        Ok((self.query_thread.begin(snapshot, scope)?, index))
+    }
+
+    async fn read(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        kind: &str,
+        subject: &str,
+    ) -> Result<(Snapshot, FormationRef), Error> {
         let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
         scope.formation(&snapshot)?;
         let target = format!("{kind}/{org}/{app}/{subject}");
@@ -187,9 +241,22 @@ impl Documents {
             AuditAction::ReadDocument,
             target,
         )?;
-        let index = snapshot.index();
-        Ok((self.query_thread.begin(snapshot, scope)?, index))
+        Ok((snapshot, scope))
     }
+}
+
+/// Removes the documents that were erased after a view's index, because an erasure doesn't wait for a listing to end.
+fn drop_erased(
+    rows: &mut Vec<ObservedVersion>,
+    (current, scope): (&Snapshot, &FormationRef),
+    index: u64,
+) -> Result<(), Error> {
+    for row in std::mem::take(rows) {
+        let key = DocumentKey::from_trusted(&row.doc_id);
+        let erased = erased_document(current.reader(), (&scope.org, &scope.app), &key)?;
+        rows.extend(erased.is_none_or(|erased| erased.index <= index).then_some(row));
+    }
+    Ok(())
 }
 
 /// Returns the version that a document had, or the error that says why there is none.

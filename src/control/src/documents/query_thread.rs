@@ -8,6 +8,7 @@ use peat_gateway_documents::query::{ContentCache, Source};
 use peat_gateway_state::ids::OrgId;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, oneshot};
 
+use super::open_listings::Listings;
 use crate::formation_ref::FormationRef;
 use crate::limits::Slots;
 use crate::{Error, Snapshot};
@@ -27,6 +28,7 @@ pub(super) struct QueryThread {
     slots: Arc<Slots>,
     /// The slots of the organizations that have a query in progress.
     own_slots: Arc<std::sync::Mutex<BTreeMap<OrgId, Weak<Slots>>>>,
+    pub(super) listings: Listings,
 }
 
 /// One query's view of a formation.
@@ -41,7 +43,12 @@ impl QueryThread {
     pub(super) fn new() -> Self {
         let slots =
             Slots::new(QUERIES_MAX, "queries and exports are in progress on this node; try again");
-        Self { cache: Arc::default(), slots: Arc::new(slots), own_slots: Arc::default() }
+        Self {
+            cache: Arc::default(),
+            slots: Arc::new(slots),
+            own_slots: Arc::default(),
+            listings: Listings::default(),
+        }
     }
 
     pub(super) fn begin(&self, snapshot: Snapshot, scope: FormationRef) -> Result<Session, Error> {
@@ -59,6 +66,7 @@ impl QueryThread {
 
     /// Frees the cached content of the formations that nobody queries any more, unless a query is running.
     pub(super) fn drop_idle(&self) {
+        self.listings.drop_idle();
         if let Ok(mut cache) = self.cache.try_lock() {
             cache.drop_idle();
         }
@@ -66,6 +74,10 @@ impl QueryThread {
 }
 
 impl Session {
+    pub(super) fn into_snapshot(self) -> Snapshot {
+        self.snapshot
+    }
+
     /// Waits for a turn, and runs `work`, which should return by the deadline that it is given.
     pub(super) async fn step<T: Send + 'static>(
         self,

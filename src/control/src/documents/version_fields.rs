@@ -1,8 +1,8 @@
 //! Reads the fields that a collection's policy gives a meaning: version fields, and the mark of a soft deletion.
 
 use std::cmp::Ordering;
-use std::ops::Range;
 
+use peat_gateway_api_types::internal::times::{self, NANOS_PER_SECOND};
 use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -11,9 +11,6 @@ use time::format_description::well_known::Rfc3339;
 pub const DELETED: &str = "_deleted";
 /// peat-protocol's document store keeps a document's fields in this map.
 const ROOT: &str = "root";
-/// Unix times in seconds that a number is taken for: the years 2001 to 2286. The ranges for finer units don't overlap.
-const UNIX_SECONDS: Range<i128> = 1_000_000_000..10_000_000_000;
-const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
 /// The value of a version field.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -54,11 +51,7 @@ impl Stamp {
     }
 
     fn of_integer(number: i128) -> Self {
-        let per_second = [1, 1_000, 1_000_000, NANOS_PER_SECOND]
-            .into_iter()
-            .find(|per| UNIX_SECONDS.contains(&(number / per)));
-        per_second
-            .map_or(Self::Counter(number), |per| Self::Time(number * (NANOS_PER_SECOND / per)))
+        times::of_unix_number(number).map_or(Self::Counter(number), Self::Time)
     }
 
     fn of_float(number: f64) -> Self {

@@ -16,6 +16,10 @@ use crate::Error;
 const DOCUMENTS_MAX: usize = 250_000;
 /// Maximum number of documents per part.
 const PART_DOCUMENTS_MAX: usize = 2000;
+/// The columns and properties that describe a document, besides its own fields.
+const METADATA: [&str; 2] = ["doc_id", "last_modified"];
+/// The number of digits that a spreadsheet keeps of a number.
+const SPREADSHEET_DIGITS_MAX: usize = 15;
 
 /// The file format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,10 +147,9 @@ impl Export {
         let mut table =
             csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(part);
         if is_first {
-            let names = ["doc_id", "last_modified"]
-                .into_iter()
-                .chain(self.columns.iter().map(String::as_str));
-            table.write_record(names.map(escape_formulas))?;
+            let is_taken = |name: &str| self.columns.iter().any(|column| column == name);
+            let names = self.columns.iter().map(|path| escape_formulas(&own_name(path, is_taken)));
+            table.write_record(METADATA.map(str::to_owned).into_iter().chain(names))?;
         }
         for row in rows {
             let members = fields::members(&row.content);
@@ -155,7 +158,7 @@ impl Export {
                 .iter()
                 .map(|path| fields::at(&members, path).map(cell).unwrap_or_default());
             table.write_record(
-                [escape_formulas(&row.doc_id), time(row.last_modified)].into_iter().chain(cells),
+                [text_cell(&row.doc_id), time(row.last_modified)].into_iter().chain(cells),
             )?;
         }
         table.flush()
@@ -177,8 +180,11 @@ impl Export {
             let (key, modified) =
                 (to_raw_value(&row.doc_id)?, to_raw_value(&time(row.last_modified))?);
             let mut properties = fields::members(&row.content);
-            properties.entry("doc_id".to_owned()).or_insert(&key);
-            properties.entry("last_modified".to_owned()).or_insert(&modified);
+            for (name, value) in METADATA.into_iter().zip([&key, &modified]) {
+                if let Some(own) = properties.insert(name.to_owned(), value) {
+                    properties.insert(own_name(name, |name| properties.contains_key(name)), own);
+                }
+            }
             let (separator, geometry) = (if is_first && at == 0 { "" } else { "," }, json!(point));
             let head =
                 format!(r#"{{"type":"Feature","id":{key},"geometry":{geometry},"properties":"#);
@@ -202,10 +208,32 @@ fn write_line(part: &mut Vec<u8>, row: &ObservedVersion) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns the name for a document's own field, which gets a prefix if it is also that of the metadata.
+fn own_name(path: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let mut name = path.to_owned();
+    while METADATA.contains(&path) && (name == path || is_taken(&name)) {
+        name.insert_str(0, "content.");
+    }
+    name
+}
+
+/// Keeps a spreadsheet from evaluating text, or from turning it into a number that loses digits.
+fn text_cell(text: &str) -> String {
+    let bare = text.trim();
+    let is_number =
+        bare.starts_with(|first: char| first.is_ascii_digit()) && bare.parse::<f64>().is_ok();
+    let has_leading_zero = matches!(bare.as_bytes(), [b'0', b'0'..=b'9', ..]);
+    let is_long = bare.len() > SPREADSHEET_DIGITS_MAX && !bare.contains('.');
+    match is_number && (has_leading_zero || is_long || bare.contains(['e', 'E'])) {
+        true => format!("'{text}"),
+        false => escape_formulas(text),
+    }
+}
+
 /// Converts JSON to a cell. A number stays a number, even if it is negative, and no text becomes a formula.
 fn cell(json: String) -> String {
     match json.as_bytes().first() {
-        Some(b'"') => escape_formulas(&serde_json::from_str::<String>(&json).unwrap_or(json)),
+        Some(b'"') => text_cell(&serde_json::from_str::<String>(&json).unwrap_or(json)),
         Some(b'[' | b'{') => escape_formulas(&json),
         Some(b'n') => String::new(),
         _ => json,

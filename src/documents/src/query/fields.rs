@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use super::filter::{WHOLE_VALUE, splits};
+use super::filter::{Candidate, WHOLE_VALUE, is_metadata, splits};
 use super::{InvalidQuery, invalid};
 
 /// Maximum number of chosen fields, and of the columns of a CSV file.
@@ -34,14 +34,18 @@ impl Fields {
         Ok(Self(paths))
     }
 
-    /// Returns an object of the fields that the content has, or else the whole content.
-    pub(super) fn project(&self, content: &RawValue) -> String {
+    /// Returns an object of the fields that a document has, or else its whole content.
+    pub(super) fn project(&self, content: &RawValue, document: &Candidate<'_>) -> String {
         if self.0.is_empty() {
             return content.get().to_owned();
         }
         let members = members(content);
         let found = self.0.iter().filter_map(|path| {
-            Some(format!("{}:{}", serde_json::Value::from(path.as_str()), at(&members, path)?))
+            let mut json = at(&members, path);
+            if json.is_none() && is_metadata(path) {
+                document.any(path, &mut |value| json.replace(value.to_string()).is_none());
+            }
+            Some(format!("{}:{}", serde_json::Value::from(path.as_str()), json?))
         });
         format!("{{{}}}", found.collect::<Vec<_>>().join(","))
     }

@@ -2,12 +2,12 @@
 //!
 //! As in SCIM, a path that passes through a list matches if any item does, and text is compared without regard to case.
 
-use std::cmp::Ordering;
-
+use peat_gateway_scim::internal::parse_with_symbols;
 use peat_gateway_scim::syntax::{Expression, Operator};
 use peat_gateway_state::ids::DocumentKey;
-use serde_json::{Number, Value};
+use serde_json::Value;
 
+use super::compare::{self, compare};
 use super::{InvalidQuery, invalid};
 
 /// The paths that describe a document instead of its content.
@@ -27,11 +27,11 @@ pub(super) struct Candidate<'c> {
 
 pub(super) fn parse(text: &str) -> Result<Expression, InvalidQuery> {
     let checked =
-        Expression::parse(text).and_then(|mut filter| prepare(&mut filter).map(|()| filter));
+        parse_with_symbols(text).and_then(|mut filter| prepare(&mut filter).map(|()| filter));
     checked.map_err(|why| {
         invalid(
             "filter",
-            format!("is invalid: {why} (an example: battery lt 20 and status eq \"ok\")"),
+            format!("is invalid: {why} (an example: battery < 20 and status = \"ok\")"),
         )
     })
 }
@@ -43,6 +43,21 @@ fn prepare(filter: &mut Expression) -> Result<(), String> {
         Expression::Not(inner) => prepare(inner),
         Expression::Present(path) => check_path(path),
         Expression::Within(path, inner) => check_path(path).and_then(|()| prepare(inner)),
+        Expression::Compare(path, Operator::Equal | Operator::Ordered(..), value)
+            if path == "@modified" && !value.is_null() =>
+        {
+            // A small number, such as 0, is a time in ms too.
+            match compare::time(value) {
+                Some(nanos) => *value = i64::try_from(nanos / 1_000_000).unwrap_or(i64::MAX).into(),
+                None if compare::number(value).is_some() => {}
+                None => {
+                    return Err(
+                        "compare @modified with a time such as \"2026-03-01 14:30\"".to_owned()
+                    );
+                }
+            }
+            Ok(())
+        }
         Expression::Compare(path, operator, value) => {
             match (operator, value) {
                 (_, Value::String(text)) => *text = text.to_lowercase(),
@@ -93,7 +108,7 @@ impl Candidate<'_> {
                 !self.any(path, &mut |value| !value.is_null())
             }
             Expression::Compare(path, operator, wanted) => {
-                self.any(path, &mut |value| compare(value, *operator, wanted))
+                self.any(path, &mut |value| compare(value, *operator, wanted) == Some(true))
             }
             Expression::Within(path, inner) => {
                 self.any(path, &mut |content| Candidate { content, ..*self }.matches(inner))
@@ -150,45 +165,6 @@ fn any_item(value: &Value, test: &mut dyn FnMut(&Value) -> bool) -> bool {
 /// Returns every way to split a path into a first name and the rest.
 pub(super) fn splits(path: &str) -> impl Iterator<Item = (&str, &str)> {
     path.match_indices('.').filter_map(|(at, _)| Some((path.get(..at)?, path.get(at + 1..)?)))
-}
-
-fn compare(value: &Value, operator: Operator, wanted: &Value) -> bool {
-    match (value, wanted) {
-        (_, Value::Number(wanted)) => number(value)
-            .and_then(|value| order(&value, wanted))
-            .is_some_and(|ordering| operator.holds_for(ordering)),
-        (Value::String(text), Value::String(wanted)) => {
-            operator.holds_for_text(&text.to_lowercase(), wanted)
-        }
-        (Value::Number(_) | Value::Bool(_), Value::String(wanted)) => {
-            !matches!(operator, Operator::Ordered(..))
-                && operator.holds_for_text(&value.to_string(), wanted)
-        }
-        _ => value == wanted,
-    }
-}
-
-/// Returns a value as a number. Devices also write numbers as text.
-pub(super) fn number(value: &Value) -> Option<Number> {
-    match value {
-        Value::Number(number) => Some(number.clone()),
-        Value::String(text) => {
-            let text = text.trim();
-            text.parse::<i64>()
-                .map(Number::from)
-                .ok()
-                .or_else(|| Number::from_f64(text.parse().ok()?))
-        }
-        _ => None,
-    }
-}
-
-/// Compares integers exactly, because timestamps in nanoseconds exceed the precision of a float.
-fn order(one: &Number, other: &Number) -> Option<Ordering> {
-    match (one.as_i128(), other.as_i128()) {
-        (Some(one), Some(other)) => Some(one.cmp(&other)),
-        _ => one.as_f64()?.partial_cmp(&other.as_f64()?),
-    }
 }
 
 fn append_values(value: &Value, text: &mut String) {

@@ -1,7 +1,7 @@
 //! Finds documents by their content, now or at a time in the past. (ADR 0069)
 //!
 //! ```text
-//!   head records ──► Source: JSON, through the cache or a kept version ──► Query: filter, words, box
+//!   head records ──► Source: JSON, through the cache or from the past ──► Query: filter, words, box
 //!                └── Scan: the first matches in sort order ──► rows ──► a page, or an Export
 //! ```
 //!
@@ -9,6 +9,8 @@
 //! one thread between all queries.
 
 mod cache;
+mod compare;
+mod doubts;
 mod export;
 mod fields;
 mod filter;
@@ -31,6 +33,8 @@ pub use source::{Source, Version};
 
 /// Maximum size of the words to search for, in bytes.
 const WORDS_BYTES_MAX: usize = 1024;
+/// Maximum number of fields to sort by.
+const SORT_FIELDS_MAX: usize = 8;
 
 /// A parameter is invalid.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,8 +62,8 @@ pub struct Query {
     words: Vec<String>,
     bounds: Option<BoundingBox>,
     fields: Fields,
-    /// The path, and whether the order is descending.
-    sort: Option<(String, bool)>,
+    /// Each path, and whether its order is descending.
+    sort: Vec<(String, bool)>,
     at: Option<u64>,
 }
 
@@ -83,11 +87,16 @@ impl Query {
         if words.len() > WORDS_BYTES_MAX {
             return Err(invalid("q", format!("is longer than {WORDS_BYTES_MAX} bytes")));
         }
-        let sort = given(&parameters.sort).map(|text| {
-            let path = text.trim_start_matches('-').trim_start();
-            filter::check_path(path).map_err(|problem| invalid("sort", problem))?;
-            Ok((path.to_owned(), text.starts_with('-')))
-        });
+        let sort =
+            given(&parameters.sort).into_iter().flat_map(|text| text.split(',')).map(|text| {
+                let path = text.trim().trim_start_matches('-').trim_start();
+                filter::check_path(path).map_err(|problem| invalid("sort", problem))?;
+                Ok((path.to_owned(), text.trim().starts_with('-')))
+            });
+        let sort = sort.take(SORT_FIELDS_MAX + 1).collect::<Result<Vec<_>, _>>()?;
+        if sort.len() > SORT_FIELDS_MAX {
+            return Err(invalid("sort", format!("has more than {SORT_FIELDS_MAX} fields")));
+        }
         Ok(Self {
             collection,
             prefix,
@@ -95,7 +104,7 @@ impl Query {
             words: words.split_whitespace().map(str::to_lowercase).collect(),
             bounds: given(&parameters.bbox).map(BoundingBox::parse).transpose()?,
             fields: Fields::parse(parameters.fields.as_deref())?,
-            sort: sort.transpose()?,
+            sort,
             at,
         })
     }
@@ -105,6 +114,6 @@ impl Query {
         self.filter.as_ref().is_some_and(filter::reads_content)
             || !self.words.is_empty()
             || self.bounds.is_some()
-            || self.sort.as_ref().is_some_and(|(path, _)| !filter::is_metadata(path))
+            || self.sort.iter().any(|(path, _)| !filter::is_metadata(path))
     }
 }

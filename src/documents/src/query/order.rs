@@ -3,9 +3,10 @@
 use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Number, Value};
 
-use super::filter::{self, Candidate};
+use super::compare;
+use super::filter::Candidate;
 
 /// The number of characters of a text that decide its order, which bounds the size of a rank.
 const SORTED_CHARACTERS: usize = 64;
@@ -19,6 +20,8 @@ pub(super) enum SortValue {
     Descending(Reverse<Scalar>),
     /// The document lacks the field, or the query doesn't sort.
     Absent,
+    /// One for each field of a query that sorts by several.
+    Several(Vec<SortValue>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -30,33 +33,47 @@ pub(super) enum Scalar {
     Text(String),
 }
 
-pub(super) fn rank(candidate: &Candidate<'_>, sort: Option<&(String, bool)>) -> Rank {
-    let mut found = None;
-    if let Some((path, _)) = sort {
+pub(super) fn rank(candidate: &Candidate<'_>, sort: &[(String, bool)]) -> Rank {
+    let value = |(path, is_descending): &(String, bool)| {
+        let mut found = None;
         candidate.any(path, &mut |value| {
             found = scalar(value);
             found.is_some()
         });
-    }
-    let value = match (found, sort) {
-        (Some(scalar), Some((_, true))) => SortValue::Descending(Reverse(scalar)),
-        (Some(scalar), _) => SortValue::Ascending(scalar),
-        (None, _) => SortValue::Absent,
+        match found {
+            Some(scalar) if *is_descending => SortValue::Descending(Reverse(scalar)),
+            Some(scalar) => SortValue::Ascending(scalar),
+            None => SortValue::Absent,
+        }
+    };
+    let value = match sort {
+        [] => SortValue::Absent,
+        [only] => value(only),
+        several => SortValue::Several(several.iter().map(value).collect()),
     };
     (value, candidate.key.to_string())
 }
 
 /// Returns the size of a rank's text.
 pub(super) fn bytes((value, key): &Rank) -> usize {
+    key.len() + value_bytes(value)
+}
+
+fn value_bytes(value: &SortValue) -> usize {
     match value {
         SortValue::Ascending(Scalar::Text(text))
-        | SortValue::Descending(Reverse(Scalar::Text(text))) => key.len() + text.len(),
-        _ => key.len(),
+        | SortValue::Descending(Reverse(Scalar::Text(text))) => text.len(),
+        SortValue::Several(all) => {
+            size_of_val(&all[..]) + all.iter().map(value_bytes).sum::<usize>()
+        }
+        _ => 0,
     }
 }
 
 fn scalar(value: &Value) -> Option<Scalar> {
-    if let Some(number) = filter::number(value) {
+    // A time sorts as its Unix time in ms, the form that devices most often mix with it.
+    let time = compare::written_time(value).and_then(|nanos| Number::from_f64(nanos as f64 / 1e6));
+    if let Some(number) = time.or_else(|| compare::number(value)) {
         // Adding zero turns -0 into 0.
         let float = number.as_f64()? + 0.0;
         let bits = float.to_bits().cast_signed();

@@ -1,12 +1,21 @@
 //! Finds a position in a document. Devices have no common schema, so this goes by the usual field names.
 
 use peat_gateway_api_types::GeoPosition;
+use peat_gateway_state::record::CollectionPolicy;
 use serde_json::{Map, Value};
 
-use super::{InvalidQuery, filter, invalid};
+use super::{InvalidQuery, compare, filter, invalid};
 
 /// Maximum depth of the object that holds the coordinates. The root has depth 0.
 const DEPTH_MAX: usize = 3;
+/// Words that name a document's own position.
+const OWN: &str = "position pos location loc current gps gnss fix geo geometry coordinates coords point center centre";
+/// Words that only group fields.
+const NEUTRAL: &str =
+    "root data value payload properties state status telemetry nav navigation kinematics";
+/// Words that name another place than the one where a unit is.
+const ELSEWHERE: &str = "base depot dest destination dropoff dst end from gcs goal home hq landing launch next objective \
+                         operator origin pickup planned prev previous rally start takeoff target tgt to waypoint wp";
 
 type Object = Map<String, Value>;
 
@@ -46,64 +55,139 @@ impl BoundingBox {
     }
 }
 
-/// Returns the least nested position. A `position` or `location` wins over its siblings, such as `home`.
-pub(super) fn find(content: &Value) -> Option<GeoPosition> {
-    let mut level = vec![content.as_object()?];
-    for _ in 0..=DEPTH_MAX {
-        if let Some(found) = level.iter().find_map(|object| within(object)) {
-            return Some(found);
-        }
-        let members = level.into_iter().flatten();
-        let mut objects: Vec<_> =
-            members.filter_map(|(name, value)| Some((name, value.as_object()?))).collect();
-        objects.sort_by_key(|(name, _)| {
-            !["position", "location"].iter().any(|usual| name.eq_ignore_ascii_case(usual))
-        });
-        level = objects.into_iter().map(|(_, object)| object).collect();
+/// Returns a document's own position, from the fields that its policy names, or else by the usual names.
+pub(super) fn find(content: &Value, policy: Option<&CollectionPolicy>) -> Option<GeoPosition> {
+    if let Some(CollectionPolicy {
+        latitude_field: Some(north), longitude_field: Some(east), ..
+    }) = policy
+    {
+        return pair(at(content, north)?, at(content, east)?);
     }
-    None
+    let mut found = Vec::new();
+    collect(content.as_object()?, Naming::default(), &mut found);
+    found.sort_by_key(|(naming, position)| {
+        let kind = (naming.has_other_word, naming.has_other_word && naming.lacks_own_word);
+        (kind, position.is_none(), *naming)
+    });
+    match found[..] {
+        // Nothing says which of `{"hq": …, "truck": …}` is the unit.
+        [(first, _), (second, Some(_)), ..]
+            if first.has_other_word && first.lacks_own_word == second.lacks_own_word =>
+        {
+            None
+        }
+        // A unit without a fix isn't at some other place that its document mentions.
+        _ => found.first()?.1,
+    }
 }
 
-fn within(object: &Object) -> Option<GeoPosition> {
+/// What the names on the way to a position say about it. The least is most likely the document's own.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Naming {
+    /// A word is in neither [`OWN`] nor [`NEUTRAL`].
+    has_other_word: bool,
+    /// There are words, and none is in [`OWN`].
+    lacks_own_word: bool,
+    words: usize,
+    depth: usize,
+}
+
+impl Naming {
+    /// Adds a name's words; `None` if one says that the position is another place.
+    fn with(mut self, words: &[String]) -> Option<Self> {
+        for word in
+            words.iter().map(|word| word.trim_end_matches(|last: char| last.is_ascii_digit()))
+        {
+            if ELSEWHERE.split(' ').any(|one| one == word) {
+                return None;
+            }
+            let is_own = OWN.split(' ').any(|one| one == word);
+            self.has_other_word |= !is_own && !NEUTRAL.split(' ').any(|one| one == word);
+            self.lacks_own_word = !is_own && (self.lacks_own_word || self.words == 0);
+            self.words += 1;
+        }
+        Some(self)
+    }
+}
+
+/// Adds every pair of coordinates in an object and below it, with its position if it is valid.
+fn collect(object: &Object, naming: Naming, found: &mut Vec<(Naming, Option<GeoPosition>)>) {
     if object.get("type").is_some_and(|kind| kind == "Point")
         && let Some(Value::Array(coordinates)) = object.get("coordinates")
     {
-        return pair(coordinates.get(1)?, coordinates.first()?);
+        found.push((
+            naming,
+            coordinates.first().zip(coordinates.get(1)).and_then(|(east, north)| pair(north, east)),
+        ));
+        return;
     }
-    let mut axes: Vec<_> =
-        object.iter().filter_map(|(name, value)| Some((axis(name)?, value))).collect();
-    // The longitude of each prefix then directly precedes its latitude, and the empty prefix comes first.
-    axes.sort_by(|one, other| one.0.cmp(&other.0));
-    axes.windows(2).find_map(|neighbors| match neighbors {
-        [((one, false), east), ((other, true), north)] if one == other => pair(north, east),
-        _ => None,
-    })
+    let mut axes = Vec::new();
+    for (name, value) in object {
+        let words = words(name);
+        match (axis(&words), value) {
+            (Some((prefix, is_latitude)), _) => axes.push((prefix, is_latitude, value)),
+            (None, Value::Object(inner)) if naming.depth < DEPTH_MAX => {
+                if let Some(named) = naming.with(&words) {
+                    collect(inner, Naming { depth: naming.depth + 1, ..named }, found);
+                }
+            }
+            (None, Value::Null)
+                if matches!(words.last().map(String::as_str), Some("position" | "location")) =>
+            {
+                found.extend(naming.with(&words).map(|named| (named, None)));
+            }
+            _ => {}
+        }
+    }
+    // The longitude of each prefix then directly precedes its latitude.
+    axes.sort_by(|one, other| (&one.0, one.1).cmp(&(&other.0, other.1)));
+    for neighbors in axes.windows(2) {
+        if let [(one, false, east), (other, true, north)] = neighbors
+            && one == other
+        {
+            found.extend(naming.with(one).map(|named| (named, pair(north, east))));
+        }
+    }
 }
 
-/// Returns the prefix of a name such as `lat`, `centerLongitude` or `lon_deg`, and whether it is a latitude.
-fn axis(name: &str) -> Option<(String, bool)> {
-    let mut snake = String::with_capacity(name.len() + 2);
-    let mut follows_lowercase = false;
+/// Splits a name such as `centerLongitude` or `lon_deg` into lowercase words.
+fn words(name: &str) -> Vec<String> {
+    let (mut spaced, mut follows_lowercase) = (String::with_capacity(name.len() + 2), false);
     for character in name.chars() {
         if follows_lowercase && character.is_ascii_uppercase() {
-            snake.push('_');
+            spaced.push(' ');
         }
         follows_lowercase = character.is_ascii_lowercase();
-        snake.push(character.to_ascii_lowercase());
+        spaced.push(character.to_ascii_lowercase());
     }
-    let bare =
-        snake.strip_suffix("_deg").or_else(|| snake.strip_suffix("_degrees")).unwrap_or(&snake);
-    match bare.rsplit_once('_').unwrap_or(("", bare)) {
-        (prefix, "lat" | "latitude") => Some((prefix.to_owned(), true)),
-        (prefix, "lon" | "lng" | "long" | "longitude") => Some((prefix.to_owned(), false)),
+    spaced.split([' ', '_', '-', '.']).filter(|word| !word.is_empty()).map(str::to_owned).collect()
+}
+
+/// Returns the words before a coordinate's name, and whether it is a latitude.
+fn axis(words: &[String]) -> Option<(Vec<String>, bool)> {
+    let bare = match words.split_last() {
+        Some((unit, bare)) if unit == "deg" || unit == "degrees" => bare,
+        _ => words,
+    };
+    let (name, prefix) = bare.split_last()?;
+    match name.as_str() {
+        "lat" | "latitude" => Some((prefix.to_vec(), true)),
+        "lon" | "lng" | "long" | "longitude" => Some((prefix.to_vec(), false)),
         _ => None,
     }
+}
+
+/// Returns the value at a dotted path, in which a number may select an item of a list.
+fn at<'v>(value: &'v Value, path: &str) -> Option<&'v Value> {
+    let child = |name: &str| value.get(name).or_else(|| value.get(name.parse::<usize>().ok()?));
+    child(path).or_else(|| filter::splits(path).find_map(|(name, rest)| at(child(name)?, rest)))
 }
 
 fn pair(north: &Value, east: &Value) -> Option<GeoPosition> {
     let degrees =
-        |value, max: f64| filter::number(value)?.as_f64().filter(|degrees| degrees.abs() <= max);
+        |value, max: f64| compare::number(value)?.as_f64().filter(|degrees| degrees.abs() <= max);
     let mut position = GeoPosition::default();
     (position.latitude, position.longitude) = (degrees(north, 90.0)?, degrees(east, 180.0)?);
-    Some(position)
+    // A receiver without a fix reports 0,0.
+    (position != GeoPosition::default()).then_some(position)
 }

@@ -7,8 +7,10 @@ use peat_gateway_api_types::{ObservedVersion, QueryResult};
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::record::Document;
 use peat_gateway_state::{ReadError, query};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::doubts::Doubts;
 use super::fields::COLUMNS_MAX;
 use super::filter::{Candidate, WHOLE_VALUE};
 use super::order::{self, Rank, SortValue};
@@ -52,6 +54,27 @@ pub struct Scan {
     unknown: u64,
     is_forgotten: bool,
     pub(super) columns: BTreeSet<String>,
+    doubts: Doubts,
+    has_read_content: bool,
+    /// Set when the last document has been examined.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Where a page ends: the sort order, the last match, and the numbers of the remaining [`Doubts`].
+#[derive(Serialize, Deserialize)]
+struct Cursor(
+    Option<(String, bool)>,
+    Rank,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")] Vec<usize>,
+);
+
+/// Describes a sort order for a cursor.
+fn order_of(query: &Query) -> Option<(String, bool)> {
+    let ((first, is_descending), rest) = query.sort.split_first()?;
+    let rest = rest
+        .iter()
+        .map(|(path, is_descending)| format!(",{}{path}", if *is_descending { "-" } else { "" }));
+    Some((rest.fold(first.clone(), |all, one| all + &one), *is_descending))
 }
 
 impl Scan {
@@ -65,17 +88,20 @@ impl Scan {
         limit: usize,
         cursor: Option<&str>,
     ) -> Result<Self, InvalidQuery> {
-        let after = cursor.map(|cursor| {
-            let parsed = serde_json::from_str::<(Option<(String, bool)>, Rank)>(cursor).ok();
-            let rank = parsed.filter(|(sort, _)| *sort == query.sort).map(|(_, rank)| rank);
-            rank.ok_or_else(|| invalid("cursor", "belongs to a different sort order"))
+        let cursor = cursor.map(|cursor| {
+            let parsed = serde_json::from_str::<Cursor>(cursor).ok();
+            let rest = parsed.filter(|one| one.0 == order_of(&query)).map(|one| (one.1, one.2));
+            rest.ok_or_else(|| invalid("cursor", "belongs to a different sort order"))
         });
-        let after = after.transpose()?;
+        let (after, doubts): (Option<Rank>, Option<Vec<usize>>) = cursor.transpose()?.unzip();
         let extent =
-            if query.sort.is_some() && extent == Extent::Page { Extent::Total } else { extent };
+            if !query.sort.is_empty() && extent == Extent::Page { Extent::Total } else { extent };
         let resumed = after.as_ref().filter(|_| extent == Extent::Page);
         Ok(Self {
             examined: resumed.map(|(_, key)| DocumentKey::from_trusted(key)),
+            doubts: Doubts::new(&query, doubts.as_deref()),
+            has_read_content: doubts.is_some(),
+            warnings: Vec::new(),
             query,
             extent,
             limit,
@@ -132,13 +158,16 @@ impl Scan {
             for (key, head) in heads {
                 self.examine(source, &key, &head)?;
                 self.examined = Some(key);
-                self.is_done = self.may_pause() && self.found.len() > self.limit;
+                // A doubt that a full page leaves is most likely a mistake, so it is worth reading on.
+                self.is_done =
+                    self.may_pause() && self.found.len() > self.limit && self.doubts.is_empty();
                 if self.is_done || Instant::now() >= deadline {
                     return Ok(self.is_done);
                 }
             }
             self.is_done = is_last;
         }
+        self.warnings.extend(self.doubts.take_warnings(self.has_read_content));
         Ok(true)
     }
 
@@ -152,8 +181,10 @@ impl Scan {
         if query.collection.as_ref().is_some_and(|name| name != key.collection()) {
             return Ok(());
         }
+        self.doubts.see_collection();
         let mut content = Value::Null;
         let version = if query.reads_content()
+            || self.doubts.need_content()
             || query.at.is_some()
             || head.deleted
             || self.extent == Extent::Columns
@@ -164,7 +195,7 @@ impl Scan {
             };
             match version.json.as_deref().map(serde_json::from_str) {
                 None => return Ok(()),
-                Some(Ok(parsed)) => content = parsed,
+                Some(Ok(parsed)) => (content, self.has_read_content) = (parsed, true),
                 Some(Err(_)) => {
                     self.unknown += 1;
                     return Ok(());
@@ -174,18 +205,18 @@ impl Scan {
         } else {
             Source::without_content(head)
         };
+        let position = query.bounds.and_then(|_| position::find(&content, source.policies.of(key)));
         let sender = source.names_of(version.sender)?;
         let candidate = Candidate { key, modified: version.modified, sender, content: &content };
+        self.doubts.see(&candidate, position.is_some());
         let is_match = query.filter.as_ref().is_none_or(|filter| candidate.matches(filter))
             && (query.words.is_empty() || candidate.contains(&query.words))
-            && query.bounds.is_none_or(|bounds| {
-                position::find(&content).is_some_and(|at| bounds.contains(at))
-            });
+            && query.bounds.is_none_or(|bounds| position.is_some_and(|at| bounds.contains(at)));
         if !is_match {
             return Ok(());
         }
         self.total += 1;
-        let rank = order::rank(&candidate, query.sort.as_ref());
+        let rank = order::rank(&candidate, &query.sort);
         if self.after.as_ref().is_none_or(|after| rank > *after) {
             self.found_bytes += order::bytes(&rank);
             self.found.insert(rank);
@@ -244,8 +275,9 @@ impl Scan {
             (true, false) => self.examined.as_ref().map(|key| (SortValue::Absent, key.to_string())),
             (false, _) => self.returned.clone(),
         };
-        result.next_cursor =
-            last.map(|rank| serde_json::json!([self.query.sort, rank]).to_string());
+        let cursor = last.map(|rank| Cursor(order_of(&self.query), rank, self.doubts.numbers()));
+        result.next_cursor = cursor.and_then(|cursor| serde_json::to_string(&cursor).ok());
+        result.warnings = std::mem::take(&mut self.warnings);
         result.total = (!self.may_pause()).then_some(self.total);
         (result.unknown, result.complete) = (self.unknown, self.is_complete());
         Ok(result)

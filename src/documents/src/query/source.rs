@@ -6,13 +6,16 @@ use std::sync::Arc;
 use peat_gateway_api_types::ObservedVersion;
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
-use peat_gateway_state::internal::restore_state;
-use peat_gateway_state::record::{Document, PastVersion};
+use peat_gateway_state::record::{CollectionPolicies, Document, PastVersion};
 use peat_gateway_state::{ReadError, Reader, query};
+use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::cache::{ContentCache, FormationCache};
+use super::filter::Candidate;
 use super::{Fields, position};
+use crate::Error;
+use crate::past::Past;
 
 /// What a document was at some time.
 #[derive(Clone, Debug, Default)]
@@ -46,10 +49,8 @@ pub struct Source<'s> {
     pub(super) reader: &'s dyn Reader,
     pub(super) formation: (&'s OrgId, &'s AppId),
     pub(super) cache: &'s mut FormationCache,
-    /// The documents whose kept versions are being erased.
-    erasing: Vec<DocumentKey>,
-    /// The periods of which restores have lost all versions.
-    lost: Vec<(u64, u64)>,
+    pub(super) policies: CollectionPolicies,
+    past: Past<'s>,
     names: BTreeMap<PublicKey, Vec<String>>,
 }
 
@@ -63,16 +64,12 @@ impl<'s> Source<'s> {
         formation: (&'s OrgId, &'s AppId),
         cache: &'s mut ContentCache,
     ) -> Result<Self, ReadError> {
-        let erasures = query::erasures(reader, formation.0)?.into_iter();
-        let erasing =
-            erasures.filter(|one| one.app_id == *formation.1).map(|one| one.document).collect();
-        let lost = restore_state(reader)?.lost;
         Ok(Self {
             reader,
             formation,
             cache: cache.of(formation),
-            erasing,
-            lost,
+            policies: query::collection_policies(reader, formation.0, formation.1)?,
+            past: Past::new(reader, formation)?,
             names: BTreeMap::new(),
         })
     }
@@ -88,12 +85,8 @@ impl<'s> Source<'s> {
         (key, head): (&DocumentKey, &Document),
         at: Option<u64>,
     ) -> Result<Option<Version>, ReadError> {
-        if at.is_some_and(|at| self.lost.iter().any(|(from, to)| *from < at && at < *to)) {
-            return Ok(None);
-        }
-        if let Some(at) = at.filter(|at| *at < head.last_modified) {
-            let past = query::past_version_at(self.reader, self.formation, key, at)?;
-            return Ok(past.filter(|_| !self.erasing.contains(key)).map(Version::from));
+        if let Some(at) = at.filter(|at| !self.past.is_current(head, *at)) {
+            return unless_unreadable(self.past.version_at((key, head), at)).map(Option::flatten);
         }
         let mut version = Self::without_content(head);
         if head.deleted {
@@ -109,7 +102,7 @@ impl<'s> Source<'s> {
         Version { modified, document_sequence, sender, json: None }
     }
 
-    /// Visits the kept versions of a document that were observed by `until`, newest first, while `visit` returns `true`.
+    /// Visits the superseded versions of a document that were observed by `until`, newest first, while `visit` returns `true`.
     /// `before` is the position of the last version that the caller has seen, which `visit` also receives.
     pub fn scan_past(
         &self,
@@ -118,22 +111,8 @@ impl<'s> Source<'s> {
         until: u64,
         mut visit: impl FnMut((u64, u64), Version) -> bool,
     ) -> Result<(), ReadError> {
-        if self.erasing.contains(key) {
-            return Ok(());
-        }
-        // The first version that was superseded after `until` is the last that can have been observed by then.
-        let last = query::past_version_after(self.reader, self.formation, key, until)?;
-        let end = last
-            .map(|last| (last.until, last.document_sequence + 1))
-            .into_iter()
-            .chain(before)
-            .min();
-        query::scan_past_versions(self.reader, self.formation, key, end, &mut |past| {
-            // The first row only says that the document didn't exist yet.
-            past.from == 0
-                || past.from > until
-                || visit((past.until, past.document_sequence), past.into())
-        })
+        let Some(head) = self.head(key)? else { return Ok(()) };
+        unless_unreadable(self.past.scan((key, &head), before, until, &mut visit)).map(drop)
     }
 
     /// Describes a version as the API returns it.
@@ -145,11 +124,14 @@ impl<'s> Source<'s> {
     ) -> Result<ObservedVersion, ReadError> {
         let mut row = ObservedVersion::default();
         (row.doc_id, row.last_modified) = (key.to_string(), version.modified);
-        row.received_from = self.names_of(version.sender)?.last().cloned();
+        let content = version.json.as_deref().and_then(|json| serde_json::from_str(json).ok());
+        row.position = content.and_then(|content| position::find(&content, self.policies.of(key)));
+        let sender = self.names_of(version.sender)?;
+        row.received_from = sender.last().cloned();
         let Some(json) = &version.json else { return Ok(row) };
-        row.position = serde_json::from_str(json).ok().as_ref().and_then(position::find);
-        let content =
-            serde_json::from_str::<&RawValue>(json).map(|content| fields.project(content));
+        let document = Candidate { key, modified: version.modified, sender, content: &Value::Null };
+        let content = serde_json::from_str::<&RawValue>(json)
+            .map(|content| fields.project(content, &document));
         row.content = content.and_then(RawValue::from_string).unwrap_or_default();
         Ok(row)
     }
@@ -163,5 +145,13 @@ impl<'s> Source<'s> {
             self.names.insert(device, vec![device.to_string(), name]);
         }
         Ok(self.names.get(&device).map_or(&[], Vec::as_slice))
+    }
+}
+
+/// Returns `None` for a history that can't be replayed, so that one document doesn't fail a whole query.
+fn unless_unreadable<T>(result: Result<T, Error>) -> Result<Option<T>, ReadError> {
+    match result {
+        Err(Error::Read(error)) => Err(error),
+        other => Ok(other.ok()),
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use peat_gateway_api_types::FormationPresence;
 use peat_gateway_control::devices::roster::{Device, Roster};
-use peat_gateway_control::internal::device_link_report;
+use peat_gateway_control::internal::{device_link_report, is_connected};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::internal::{INVALID_CERTIFICATES, kinds};
 use peat_gateway_host::periodic::Periodic;
@@ -142,10 +142,13 @@ fn describe(
     (app, device): (&str, &Device),
     certificate_expired_at: Option<u64>,
 ) {
-    let contact = device.last_contact.map_or_else(
-        || "it has never been in contact".to_owned(),
-        |at| format!("its last contact was at {}", timestamp(at)),
-    );
+    let contact = match device.last_contact {
+        _ if is_connected(device) => {
+            "it is connected, but its heartbeat document is overdue".to_owned()
+        }
+        Some(at) => format!("its last contact was at {}", timestamp(at)),
+        None => "it has never been in contact".to_owned(),
+    };
     let cause = certificate_expired_at.map(|at| {
         format!(
             ", and its certificate expired at {}; let it renew, or enroll it again",

@@ -13,6 +13,11 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     (policy.expire_after_ms, policy.absence_ms) = (Some(1000), Some(2000));
     (policy.expire_unheld, policy.soft_delete, policy.ignore) = (true, false, true);
     samples.add("full", &policy);
+    let mut positioned = policy.clone();
+    (positioned.latitude_field, positioned.longitude_field) = (Some("y".into()), Some("x".into()));
+    samples.add("position", &positioned);
+    let set = SetPolicies::new((org("acme"), app("alpha")), None, vec![positioned]);
+    samples.add("SetPolicies-position", &Extension::SetPolicies(set));
     let mut policies = CollectionPolicies::default();
     (policies.policies, policies.revision, policies.changed_at) = (vec![policy.clone()], 1, 2);
     samples.add("full", &policies);

@@ -1,5 +1,7 @@
 //! Queries agree with a plain evaluation of the same documents, however they are paged, stepped and cached.
 
+mod meaning;
+
 use std::time::{Duration, Instant};
 
 use automerge::transaction::Transactable as _;
@@ -173,7 +175,8 @@ fn filters_words_and_boxes_select_what_they_say() {
 #[test]
 fn invalid_parameters_are_named() {
     for (text, expected) in [
-        ("filter=battery<20", "eq, ne, lt"),
+        ("filter=battery less 20", "=, !=, <"),
+        (r#"filter=@modified gt "yesterday""#, "a time such as"),
         ("filter=status eq ok", "double quotes"),
         ("filter=status co 5", "double quotes"),
         ("filter=@name pr", "@sender"),
@@ -300,7 +303,7 @@ fn exports_keep_text_as_text_and_numbers_exact() {
 fn random_filters_are_rejected_or_evaluated_without_a_panic() {
     let tokens = [
         "a", "a.b", ".", "@key", "eq", "lt", "pr", "co", "and", "or", "not", "(", ")", "[", "]",
-        "\"", "\"é\"", "1", "null", "-", "\\",
+        "<", ">=", "!", "\"", "\"é\"", "1", "null", "-", "\\",
     ];
     let (mut below, mut formation, mut accepted) =
         (numbers(1), Formation::of(&[r#"{"a":[{"b":1},"é"]}"#]), 0);

@@ -1,5 +1,7 @@
 //! A long history has the same responses however it is stored, and they match Automerge's.
 
+mod past;
+
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 

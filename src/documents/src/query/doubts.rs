@@ -1,0 +1,170 @@
+//! Notices a query that can't mean what it says, such as one about a field that no document has.
+//!
+//! A scan starts by doubting every field and comparison, and drops each doubt at the first document that answers it.
+
+use peat_gateway_scim::syntax::{Expression, Operator};
+use serde_json::Value;
+
+use super::Query;
+use super::compare::compare;
+use super::filter::{self, Candidate, WHOLE_VALUE};
+
+/// What no examined document has answered yet.
+#[derive(Debug)]
+pub(super) struct Doubts(Vec<Doubt>);
+
+#[derive(Debug)]
+struct Doubt {
+    /// Its position among the query's doubts, by which a cursor names it.
+    number: usize,
+    subject: Subject,
+    /// A path that differs only in case, or a value that couldn't be compared.
+    evidence: Evidence,
+}
+
+#[derive(Debug, PartialEq)]
+enum Subject {
+    Collection(String),
+    Position,
+    Field(String, Option<(Operator, Value)>),
+}
+
+#[derive(Debug)]
+enum Evidence {
+    None,
+    Spelling(String),
+    Value(&'static str),
+}
+
+impl Doubts {
+    /// Starts with all of a query's doubts, or with those that an earlier page has left.
+    pub(super) fn new(query: &Query, left: Option<&[usize]>) -> Self {
+        // With a prefix, the scan doesn't see the collection's other documents.
+        let collection = query.collection.clone().filter(|name| *name == query.prefix);
+        let mut all = Vec::from_iter(collection.map(Subject::Collection));
+        all.extend(query.bounds.map(|_| Subject::Position));
+        query.filter.iter().for_each(|filter| add_conditions(&mut all, "", filter));
+        let paths = query.sort.iter().map(|(path, _)| path).chain(&query.fields.0);
+        all.extend(paths.map(|path| Subject::Field(path.clone(), None)));
+        all.retain(|one| !matches!(one, Subject::Field(path, _) if filter::is_metadata(path)));
+        let doubts = all.into_iter().enumerate().map(|(number, subject)| Doubt {
+            number,
+            subject,
+            evidence: Evidence::None,
+        });
+        Self(doubts.filter(|one| left.is_none_or(|left| left.contains(&one.number))).collect())
+    }
+
+    pub(super) fn numbers(&self) -> Vec<usize> {
+        self.0.iter().map(|one| one.number).collect()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether a doubt is about the content.
+    pub(super) fn need_content(&self) -> bool {
+        self.0.iter().any(|one| !matches!(one.subject, Subject::Collection(_)))
+    }
+
+    /// Notes that the collection has a document, even if it is deleted or unknown.
+    pub(super) fn see_collection(&mut self) {
+        self.0.retain(|one| !matches!(one.subject, Subject::Collection(_)));
+    }
+
+    /// Drops the doubts that a document answers.
+    pub(super) fn see(&mut self, candidate: &Candidate<'_>, has_position: bool) {
+        self.0.retain_mut(|Doubt { subject, evidence, .. }| match subject {
+            Subject::Collection(_) => false,
+            Subject::Position => !has_position,
+            Subject::Field(path, comparison) => {
+                let is_answered = candidate.any(path, &mut |value| {
+                    let Some((operator, wanted)) = comparison else { return true };
+                    *evidence = Evidence::Value(kind(value));
+                    value.is_null() || compare(value, *operator, wanted).is_some()
+                });
+                if !is_answered && matches!(evidence, Evidence::None) {
+                    match spelling(candidate.content, path) {
+                        // The field is an empty list.
+                        Some(found) if found == *path => return false,
+                        found => *evidence = found.map_or(Evidence::None, Evidence::Spelling),
+                    }
+                }
+                !is_answered
+            }
+        });
+    }
+
+    /// Removes the doubts, and describes them. Those about content need a document that could have answered them.
+    pub(super) fn take_warnings(&mut self, has_read_content: bool) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for Doubt { subject, evidence, .. } in std::mem::take(&mut self.0) {
+            let warning = match (subject, evidence) {
+                (Subject::Collection(name), _) => format!("no document is in the collection {name:?}"),
+                _ if !has_read_content => continue,
+                (Subject::Position, _) => "no document has a position; name its fields with `formation policy update --position-fields`".to_owned(),
+                (Subject::Field(path, Some((_, wanted))), Evidence::Value(kind)) => {
+                    format!("the field {path:?} holds {kind}, which can't be compared with {wanted}")
+                }
+                (Subject::Field(path, _), Evidence::Spelling(other)) => {
+                    format!("no document has the field {path:?}; did you mean {other:?}?")
+                }
+                (Subject::Field(path, _), _) => format!("no document has the field {path:?}"),
+            };
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        }
+        warnings
+    }
+}
+
+fn add_conditions(all: &mut Vec<Subject>, within: &str, filter: &Expression) {
+    let whole = |path: &str| match (within, path) {
+        ("", _) => path.to_owned(),
+        _ if filter::is_metadata(path) => path.to_owned(),
+        // Within a list of plain values, this names the item.
+        (_, WHOLE_VALUE) => within.to_owned(),
+        _ => format!("{within}.{path}"),
+    };
+    match filter {
+        Expression::Any(inner) | Expression::All(inner) => {
+            inner.iter().for_each(|one| add_conditions(all, within, one))
+        }
+        Expression::Not(inner) => add_conditions(all, within, inner),
+        Expression::Within(path, inner) => add_conditions(all, &whole(path), inner),
+        Expression::Present(path) => all.push(Subject::Field(whole(path), None)),
+        Expression::Compare(path, operator, value) => {
+            let is_checked = !value.is_null() && (within.is_empty() || path != WHOLE_VALUE);
+            all.push(Subject::Field(whole(path), is_checked.then(|| (*operator, value.clone()))));
+        }
+        _ => {}
+    }
+}
+
+/// Returns the path that a value has and that equals this one if case is ignored.
+fn spelling(value: &Value, path: &str) -> Option<String> {
+    match value {
+        Value::Array(items) => items.iter().find_map(|item| spelling(item, path)),
+        Value::Object(members) => members.iter().find_map(|(name, inner)| {
+            let (first, rest) = path.split_at_checked(name.len())?;
+            match rest.strip_prefix('.') {
+                _ if !first.eq_ignore_ascii_case(name) => None,
+                Some(rest) => Some(format!("{name}.{}", spelling(inner, rest)?)),
+                None => rest.is_empty().then(|| name.clone()),
+            }
+        }),
+        _ => None,
+    }
+}
+
+fn kind(value: &Value) -> &'static str {
+    match value {
+        _ if super::compare::written_time(value).is_some() => "a time",
+        Value::Number(_) => "a number",
+        Value::String(_) => "text",
+        Value::Bool(_) => "true or false",
+        _ => "an object",
+    }
+}

@@ -1,0 +1,111 @@
+//! A version from the stored history is the one that the gateway had at that time, in every layout.
+
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::record::{Arrival, PastVersion};
+
+use super::*;
+use crate::query::{ContentCache, Source};
+
+/// Stores a history in which each change sets `step` to its number, and arrives in the event `sequence(number)`. An event
+/// arrives at ten times its sequence.
+fn observed(layout: Layout, sequence: impl Fn(u64) -> u64) -> Rows {
+    let changes = history(|device, at| device.put(ROOT, "step", at as u64 + 1).unwrap());
+    let (((org, app), key), mut rows) = (names(), store(&changes, layout));
+    let row = keys::document(&org, &app, &key);
+    for (number, change) in (1..).zip(&changes) {
+        let arrival = Arrival { at: 10 * sequence(number), sender: PublicKey([1; 32]) };
+        let value = [&sequence(number).to_be_bytes()[..], &codec::encode(&arrival)].concat();
+        rows.0.insert(
+            (Space::ChangeIndex, keys::change_index(&row, &Hash32(change.hash().0))),
+            value,
+        );
+    }
+    let head = rows.0.get_mut(&(Space::Document, row)).unwrap();
+    let mut record: Document = codec::decode_exact(head).unwrap();
+    (record.document_sequence, record.last_modified) = (CHANGES as u64, 10 * CHANGES as u64);
+    *head = codec::encode(&record);
+    rows
+}
+
+/// Returns the step at a time: 0 before the first, and `None` if it is unknown.
+fn step_at(loaded: &LoadedDocument<'_>, at: u64) -> Option<u64> {
+    match loaded.view_at(at).unwrap() {
+        AsOf::Known(view) => json!(view)["content"]["step"].as_u64(),
+        AsOf::Absent => Some(0),
+        AsOf::NotKept => None,
+    }
+}
+
+/// Lists the superseded steps in pages.
+fn steps(rows: &Rows, until: u64, limit: usize) -> Vec<u64> {
+    let (((org, app), key), mut cache) = (names(), ContentCache::default());
+    let source = Source::new(rows, (&org, &app), &mut cache).unwrap();
+    let (mut all, mut before) = (Vec::new(), None);
+    loop {
+        let (full, cursor) = (all.len() + limit, before);
+        let list = |position, version: query::Version| {
+            let content: Value = serde_json::from_str(&version.json.unwrap()).unwrap();
+            all.extend(content["step"].as_u64());
+            before = Some(position);
+            all.len() < full
+        };
+        source.scan_past(&key, cursor, until, list).unwrap();
+        if all.len() < full {
+            return all;
+        }
+    }
+}
+
+#[test]
+fn every_retained_version_is_found_by_its_time_and_listed_once() {
+    for (base, checkpoint, oldest) in [
+        (Base::Empty, None, 1),
+        (Base::Empty, Some(200), 1),
+        (Base::Saved(100), Some(280), 1),
+        (Base::Saved(CHANGES), None, 1),
+        (Base::Trimmed(100), Some(CHANGES), 100),
+    ] {
+        let mut rows = observed(Layout { base, checkpoint }, |number| number);
+        let loaded = load(&rows);
+        for at in [0, 9, 10, 15, 995, 1000, 1010, 1999, 2000, 2015, 2799, 2800, 2999, 3000] {
+            let expected = Some(at / 10).filter(|step| *step >= oldest || oldest == 1);
+            assert_eq!(step_at(&loaded, at), expected, "{base:?} at {at}");
+        }
+        // A policy has kept some of the versions too.
+        let ((org, app), key) = names();
+        for step in (150..160).chain([250]) {
+            let mut kept = PastVersion::default();
+            (kept.from, kept.until, kept.document_sequence) = (10 * step, 10 * step + 10, step);
+            kept.content = json!({"step": step}).to_string().into_bytes();
+            let row = keys::past_version((&org, &app), &key, kept.until, step);
+            rows.0.insert((Space::DocumentCheckpoint, row), codec::encode(&kept));
+        }
+        for (until, newest, limit) in
+            [(u64::MAX, 299, 1000), (2555, 255, 49), (1555, 155, 70), (1205, 120, 1000)]
+        {
+            assert_eq!(
+                steps(&rows, until, limit),
+                Vec::from_iter((oldest..=newest).rev()),
+                "{base:?} until {until}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_base_does_not_pass_for_the_times_before_a_deletion_or_another_history() {
+    // The events 50 to 59 aren't in the history, and event 60 has brought eleven changes.
+    let rows = observed(Layout { base: Base::Saved(100), checkpoint: None }, |number| {
+        if (50..60).contains(&number) { 60 } else { number }
+    });
+    let loaded = load(&rows);
+    let found = [5, 300, 550, 605, 615, 1500].map(|at| step_at(&loaded, at));
+    assert_eq!(found, [Some(0), None, None, None, Some(61), Some(150)]);
+    assert_eq!(steps(&rows, u64::MAX, 1000), Vec::from_iter((61..300).rev()));
+
+    // The history of the first 100 events has returned in event 300.
+    let rows = observed(Layout { base: Base::Saved(CHANGES), checkpoint: None }, |number| {
+        number.div_ceil(3)
+    });
+    assert_eq!([500, 2000].map(|at| step_at(&load(&rows), at)), [None, None]);
+}
