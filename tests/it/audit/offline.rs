@@ -1,4 +1,4 @@
-//! `audit verify` on files. The fixtures follow the algorithm in `docs/operations/audit.md` and were generated
+//! `audit verify` on files. The fixtures follow the algorithm in `docs/reference/audit.md` and were generated
 //! without the gateway's code. The UI tests also use them.
 
 use super::{detail, verify};

@@ -1,7 +1,7 @@
 //! Derives what a request needs from its command's description: a permission, and perhaps a second person's approval.
 //!
 //! Some changes need more only if they go beyond what is stored. A review compares the two, and describes the whole
-//! change for the approver. `docs/operations/access.md` lists the results.
+//! change for the approver. `docs/reference/identity.md` lists the results.
 
 mod access;
 mod content;

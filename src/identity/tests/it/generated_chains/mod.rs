@@ -1,6 +1,6 @@
 //! Compares path and CRL validation with `openssl verify` on random chains. `PEAT_TEST_SEED` reproduces a run.
 //!
-//! The comparison excludes the deliberate differences that `docs/operations/providers/cac-piv.md` lists.
+//! The comparison excludes the deliberate differences that `docs/reference/identity.md` lists.
 
 mod der;
 mod generator;
