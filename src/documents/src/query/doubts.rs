@@ -97,18 +97,26 @@ impl Doubts {
     }
 
     /// Removes the doubts, and describes them. Those about content need a document that could have answered them.
-    pub(super) fn take_warnings(&mut self, has_read_content: bool) -> Vec<String> {
+    pub(super) fn take_warnings(
+        &mut self,
+        has_read_content: bool,
+        is_continued: bool,
+    ) -> Vec<String> {
         let mut warnings = Vec::new();
         for Doubt { subject, evidence, .. } in std::mem::take(&mut self.0) {
             let warning = match (subject, evidence) {
                 (Subject::Collection(name), _) => format!("no document is in the collection {name:?}"),
-                _ if !has_read_content => continue,
+                _ if !has_read_content && !is_continued => continue,
                 (Subject::Position, _) => "no document has a position; name its fields with `formation policy update --position-fields`".to_owned(),
                 (Subject::Field(path, Some((_, wanted))), Evidence::Value(kind)) => {
                     format!("the field {path:?} holds {kind}, which can't be compared with {wanted}")
                 }
                 (Subject::Field(path, _), Evidence::Spelling(other)) => {
                     format!("no document has the field {path:?}; did you mean {other:?}?")
+                }
+                // A cursor doesn't carry the evidence of earlier pages.
+                (Subject::Field(path, Some((_, wanted))), _) if is_continued => {
+                    format!("no document has a field {path:?} that can be compared with {wanted}")
                 }
                 (Subject::Field(path, _), _) => format!("no document has the field {path:?}"),
             };

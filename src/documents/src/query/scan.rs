@@ -100,7 +100,7 @@ impl Scan {
         Ok(Self {
             examined: resumed.map(|(_, key)| DocumentKey::from_trusted(key)),
             doubts: Doubts::new(&query, doubts.as_deref()),
-            has_read_content: doubts.is_some(),
+            has_read_content: false,
             warnings: Vec::new(),
             query,
             extent,
@@ -167,7 +167,8 @@ impl Scan {
             }
             self.is_done = is_last;
         }
-        self.warnings.extend(self.doubts.take_warnings(self.has_read_content));
+        self.warnings
+            .extend(self.doubts.take_warnings(self.has_read_content, self.after.is_some()));
         Ok(true)
     }
 
