@@ -89,7 +89,7 @@ test('a viewer sees which actions are denied, and why', async ({ user, site, pag
   await user.jump(FIELD);
   await user.button('Suspend').press('Enter');
   await user.sees(/Requires the formation:update permission/);
-  await expect(page.getByRole('link', { name: /^(Cluster|Access|Documents)$/ })).toHaveCount(0);
+  await expect(page.getByRole('link', { name: /^(Cluster|Access|Documents|Map)$/ })).toHaveCount(0);
   await user.jump(`${FIELD}/documents`);
   await user.sees(/document:read.*document-reader/);
 });

@@ -95,7 +95,7 @@ test('the first steps lead to a delivered document, with each kind of device', a
   await expect(cells('unit-1')).toContainText(['valid', /\d|unknown/, /in \d+ d/]);
   await inspect(user, 'fleet');
 
-  await user.click(user.link('Overview'));
+  await user.click(user.link(/^Overview/));
   await user.sees('Organizations');
   await expect(page.getByText('Getting started')).toBeHidden();
 });

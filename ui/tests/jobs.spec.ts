@@ -53,7 +53,7 @@ job('approve waiting devices', 3, async ({ user, site, mishap }) => {
   const key = await site.apply(first);
   await site.apply(second);
   await user.enter(site);
-  await user.click(user.link(/^Inbox/));
+  await user.click(await user.entry('Inbox'));
   await user.click(
     user.byKeyboard ? user.row(first).getByLabel('Details') : user.row(first).getByText(first),
   );
@@ -150,7 +150,7 @@ job('see who changed something, and that the log is intact', 2, async ({ user, s
 job('check whether a person can revoke certificates, and grant it', 4, async ({ user, site, mishap }) => {
   const name = `${site.name('ana')}@example.com`;
   await user.enter(site);
-  await user.click(user.link('Access'));
+  await user.click(await user.entry('Access'));
   await user.click(user.link('Check access'));
   await user.fill('Person', name);
   await expect(user.field('Identity provider')).toHaveValue('sso');

@@ -13,7 +13,7 @@ import type { User } from './support/user';
 test.beforeEach(({ spare }) => foundFleet(spare));
 
 async function openTab(user: User, tab: string) {
-  await user.click(user.link('Overview'));
+  await user.click(user.link(/^Overview/));
   await user.click(user.link(/^(acme\/)?field\b/));
   await user.click(user.link(tab));
 }
@@ -47,24 +47,34 @@ test('which devices have gone silent', async ({ user, spare, page }) => {
   await user.actByCommand(spare, 'Set interval…', { 'Contact interval': '10 s' });
   await scout.stop();
 
-  await user.click(user.link('Overview'));
+  await user.click(user.link(/^Overview/));
   const silent = user.link(/^1 device is silent in acme\/field scout/);
   await expect(silent).toBeVisible();
   await expect(page.getByText(/Health check/)).toHaveCount(0);
   await inspect(user, 'overview-silent');
+  await expect(user.link(/^field/)).toContainText('1 silent');
+  await expect(page.getByRole('table', { name: 'Devices' }).locator('[data-row]')).toHaveText([
+    /scout\s+silent/,
+    /truck\s+connected/,
+  ]);
   await user.click(silent);
   await expect(page.locator('[data-row]')).toHaveText([/scout\s+silent/]);
-  truck.write('platforms:scout', { battery: 40 });
+  truck.write('platforms:scout', { battery: 40, lat: 48, lon: 11 });
   const relay = page.getByRole('region', { name: 'Paths to the gateway' }).getByRole('listitem').first();
   await expect(relay).toContainText(/truck.*Through this relay: 1 device\s+scout/s);
+  await expect(user.row('scout').locator('[data-label=Relay]')).toHaveText('truck');
   await inspect(user, 'presence');
+  await user.click(user.link('Map'));
+  await expect(page.locator('.unit:has(path)')).toHaveText(/platforms:scout\s+silent/);
+  await expect(user.row('platforms:scout')).toContainText('silent');
+  await inspect(user, 'map-silent');
 
-  await user.click(user.row('scout').getByRole('link'));
+  await user.jump('scout');
   await expect(page.locator('[data-row]')).toContainText(['platforms:scout', 'notes:first']);
   await inspect(user, 'device-contacts');
   await user.act('Mute…', { 'Mute for': '2 h' });
   await user.sees('silent, muted');
-  await user.click(user.link('Overview'));
+  await user.click(user.link(/^Overview/));
   await user.sees('Nothing needs attention.');
 
   await user.jump(`${FIELD}/certificates/scout`);
@@ -122,7 +132,7 @@ test('tell me when something breaks', async ({ user, spare, page }) => {
   status = 500;
   await spare.api('PATCH', '/orgs/acme', { quotas: { max_formations: 1 } });
   await spare.api('PUT', '/cluster/notifiers/pager', { url: webhook, delay_ms: 1000 });
-  await user.click(user.link('Overview'));
+  await user.click(user.link(/^Overview/));
   await user.sees('Formation acme/field has lost all its devices');
   await user.sees('Organization acme is at or near its quota of formations');
   await user.sees('Notifier pager (platform) is failing');
@@ -160,7 +170,11 @@ test('which units have a battery below 20', async ({ user, spare, page }) => {
   await user.fill('Filter', 'power.battery <');
   await user.click('Run query');
   await expect(page.getByRole('alert')).toContainText('is invalid');
-  await user.fill('Filter', 'power.battery lt 20');
+  await user.fill('Filter', 'battery < 20');
+  await user.click('Run query');
+  await expect(page.getByRole('status').filter({ hasText: 'battery' })).toBeVisible();
+  await inspect(user, 'query-warning');
+  await user.fill('Filter', 'power.battery < 20');
   await user.click('Run query');
   await user.sees('4 matches');
   await user.click('power.battery');
@@ -188,11 +202,17 @@ test('which units have a battery below 20', async ({ user, spare, page }) => {
   expect((await exported('NDJSON')).split('\n')).toHaveLength(2);
   expect(JSON.parse(await exported('GeoJSON')).features).toHaveLength(2);
 
-  // No policy keeps the version that this write replaces.
+  // A full-history document has a past without a policy.
   const at = Date.now();
   truck.write('units:u1003', { name: 'Charged' });
   await stored(spare, 'name eq "Charged"', 1);
-  await user.jump(`${FIELD}/query?at=${at}`);
+  await user.jump(`${FIELD}/query?at=${at}&filter=power.battery=12`);
+  await expect(rows).toHaveText([/u1003/]);
+
+  await page.route(`${spare.url}${FIELD}/query?*`, (route) =>
+    route.fulfill({ json: { documents: [], unknown: 1, complete: false } }),
+  );
+  await page.reload();
   await user.sees('Matches may be missing.');
   await inspect(user, 'query-incomplete');
 });
@@ -206,15 +226,12 @@ test('where was this unit earlier', async ({ user, spare, page }) => {
   truck.write('units:bravo', { callsign: 'Bravo', lat: 50, lon: 8 });
   await user.enter(spare);
   await openTab(user, 'Map');
-  await user.sees('No policy keeps earlier versions');
-  await inspect(user, 'map-without-versions');
-  await user.click(user.link('collection policy'));
-  await user.act('New policy', { Collection: 'units', 'Keep versions for': '7 d' });
   await drive(48.1, 11.6);
-  await user.click(user.link('Map'));
   await expect(user.row('units:alpha')).toContainText('48.10000');
   await drive(49.5, 11.1);
   await expect(user.row('units:alpha')).toContainText('49.50000');
+  // A receiver without a fix reports 0,0.
+  await drive(0, 0);
   await drive(52.5, 13.4);
   await expect(user.row('units:alpha')).toContainText('52.50000');
   await page
@@ -226,8 +243,8 @@ test('where was this unit earlier', async ({ user, spare, page }) => {
 
   // The slider spans the formation's life so far, which gets longer while the test runs.
   const { created_at } = await spare.api('GET', FIELD);
-  const [third, second] = await spare.api('GET', `${FIELD}/documents/units:alpha/versions`);
-  const between = (second.last_modified + third.last_modified) / 2;
+  const [, lost, second] = await spare.api('GET', `${FIELD}/documents/units:alpha/versions`);
+  const between = (second.last_modified + lost.last_modified) / 2;
   await eventually(async () => {
     const share = (between - created_at) / (Date.now() - created_at);
     await page.getByRole('slider', { name: 'Time' }).fill(String(Math.round(share * 500)));
@@ -244,6 +261,12 @@ test('where was this unit earlier', async ({ user, spare, page }) => {
   await inspect(user, 'versions');
 
   await user.click(user.link('Policies'));
+  await user.actByCommand(spare, 'New policy', {
+    Collection: 'units',
+    'Keep versions for': '7 d',
+    'Latitude field': 'lon',
+    'Longitude field': 'lat',
+  });
   await user.click('Edit…');
   await user.fill('Keep versions for', '1 h');
   await user.click('Save');
@@ -252,7 +275,14 @@ test('where was this unit earlier', async ({ user, spare, page }) => {
   );
   await inspect(user, 'policy-versions');
   await user.submit();
-  await expect(user.row('units')).toContainText('1 h');
+  await expect(user.row('units')).toContainText(/1 h\s+lon, lat/);
+  await user.click(user.link('Map'));
+  await expect(user.row('units:bravo')).toContainText(/8\.00000\s+50\.00000/);
+
+  await user.fill('Filter', 'speed > 3');
+  await page.keyboard.press('Enter');
+  await expect(page.getByRole('status').filter({ hasText: 'speed' })).toBeVisible();
+  await inspect(user, 'map-warning');
 });
 
 test('the map shows a large fleet completely, and adds few audit entries', async ({ user, spare, page }) => {

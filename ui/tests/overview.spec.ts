@@ -24,6 +24,23 @@ test('the overview, lists and search cover all organizations', async ({ user, sp
   await user.click('Sign in');
   await user.sees('Nothing needs attention.');
   await expect(page.getByRole('heading', { name: /^Formations/ })).toContainText('5 of 6');
+  await user.sees('Devices in org-21/boat-1');
+  await user.click(user.link('Map'));
+  await page.getByRole('combobox', { name: 'Current formation' }).selectOption('org-21/boat-2');
+  await expect(page).toHaveURL(/boat-2\/map$/);
+  await user.jump('documents boat-3');
+  await expect(page).toHaveURL(/boat-3\/documents$/);
+
+  // The everyday pages are one click away on a phone too, and a reload keeps the formation.
+  await page.goto(`${spare.url}/_/cluster`);
+  await page.setViewportSize({ width: 320, height: 800 });
+  for (const name of ['Devices', 'Map', 'Documents', 'Sinks']) {
+    await user.click(user.link(name));
+    await expect(page).toHaveURL(new RegExp(`org-21/(formations/boat-3/)?${name}$`, 'i'));
+  }
+  await user.click('More');
+  await inspect(user, 'menu');
+  await user.click(user.link('Overview'));
   await user.click(user.link('All 12 organizations'));
   await user.fill('Search', 'LIFEBOATS');
   await user.sees('1 match');
@@ -40,7 +57,7 @@ test('the overview, lists and search cover all organizations', async ({ user, sp
   await user.sees('No matches.');
   await user.click(user.button(/^Jump to/));
   await user.fill('Jump to', '4711');
-  await user.click(page.getByRole('option', { name: /drone-4711/ }));
+  await user.click(page.getByRole('option', { name: /drone-4711 certificate/ }));
   await expect(page).toHaveURL(/drone-4711$/);
 
   await user.jump('/access/check');
@@ -63,7 +80,7 @@ test('the overview, lists and search cover all organizations', async ({ user, sp
     };
   }).filter((_, index) => index < 100 || index >= 124);
   await page.route('**/flow/history?*', (route) => route.fulfill({ json: { step_ms, intervals } }));
-  await user.jump('/orgs/org-21/sinks');
+  await page.goto(`${spare.url}/_/orgs/org-21/sinks`);
   await expect(page.getByRole('figure', { name: 'Changes/s' }).locator('polyline')).toHaveCount(2);
   await expect(page.getByRole('figure', { name: 'Lag (events)' })).toContainText('200K');
   await user.sees('Shaded: delivery errors');

@@ -27,6 +27,10 @@ test('a new gateway without a token needs no sign-in, and guides the user throug
   await page.goto(`${spare.url}/_/`);
   await user.sees('Getting started');
   await inspect(user, 'empty-overview');
+  await user.click(user.link('Map'));
+  await user.sees('This page belongs to a formation');
+  await inspect(user, 'no-formation');
+  await user.click(user.link('Get started'));
   await user.act('New organization', { ID: 'acme' });
   await user.act('New formation', { ID: 'field' });
   await user.jump(`${FIELD}/tokens`);

@@ -24,6 +24,7 @@ export const preferences = {
   singleKeys: new Preference('single-keys', 'on'),
   chartRange: new Preference('chart-range', '24 h'),
   organization: new Preference('organization', ''),
+  formation: new Preference('formation', ''),
 };
 
 export function switchZone() {

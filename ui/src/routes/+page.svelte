@@ -7,17 +7,21 @@
   import Notice from '$lib/components/Notice.svelte';
   import Part from '$lib/components/Part.svelte';
   import Skeleton from '$lib/components/Skeleton.svelte';
+  import { formationName } from '$lib/formations/acts';
   import OrganizationTable from '$lib/organizations/OrganizationTable.svelte';
   import FirstSteps from '$lib/overview/FirstSteps.svelte';
+  import Fleet from '$lib/overview/Fleet.svelte';
   import FlowCharts from '$lib/overview/FlowCharts.svelte';
   import Needs from '$lib/overview/Needs.svelte';
   import Topology from '$lib/overview/Topology.svelte';
   import { currentNeeds, needsAreKnown } from '$lib/overview/needs';
+  import { currentFormation } from '$lib/shell/current';
   import { eventsBehind, isTroubled } from '$lib/sinks/states';
   import { amount } from '$lib/text/units';
 
   const ORGANIZATIONS_MAX = 10;
   const needs = $derived(currentNeeds());
+  const formation = $derived(currentFormation());
   const first = $derived(
     session.maySomewhere('organization:read')
       ? read('/orgs', {}, { limit: ORGANIZATIONS_MAX, total: true })
@@ -47,18 +51,22 @@
       ?.name}."
   />
 {:else}
-  <Part title="Needs attention">
+  <section aria-label="Needs attention">
     {#if needs.length}
+      <h2>Needs attention</h2>
       <Needs {needs} />
     {:else if needsAreKnown()}
       <Notice tone="well">Nothing needs attention.</Notice>
     {:else}
       <Skeleton />
     {/if}
-  </Part>
+  </section>
   {#if known}
     {#if organizations.length <= 1 && session.may('organization:create')}
       <FirstSteps organization={organizations[0]} />
+    {/if}
+    {#if formation}
+      {#key formationName(formation)}<Fleet {formation} />{/key}
     {/if}
     <Topology />
     <FlowCharts />

@@ -27,6 +27,14 @@ export class User {
     return this.page.getByRole('link', { name, exact: true }).first();
   }
 
+  /** Returns an entry of the main menu. On a phone, this may open "More", which isn't counted as a click. */
+  async entry(name: string) {
+    const entry = this.page.getByRole('navigation', { name: 'Main' }).locator('a', { hasText: name });
+    await entry.waitFor({ state: 'attached' });
+    if (await entry.isHidden()) await this.button(/^More/).click();
+    return entry;
+  }
+
   field(label: string | RegExp) {
     return this.#reach.getByLabel(label, { exact: true }).and(this.page.locator('input, select, textarea'));
   }

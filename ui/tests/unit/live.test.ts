@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Resource } from '$lib/api/cache';
 import { WINDOW_MS, changeRate, seriesOf, withPoint } from '$lib/api/series';
-import { axisTop, runsOf, timeTicks } from '$lib/components/axes';
+import { axisStart, axisTop, runsOf, timeTicks } from '$lib/components/axes';
 import { holdOrder } from '$lib/components/order';
 import { mergeValues } from '$lib/forms/merge';
 
@@ -37,6 +37,8 @@ test('axes have round labels, and no line crosses a time without data', () => {
   expect([0, 0.4, 3, 10, 11, 585, 1001].map(axisTop)).toEqual([2, 2, 4, 10, 20, 600, 2000]);
   const hour = 3_600_000;
   expect(timeTicks(hour, 25 * hour, 2 * hour).map((at) => at / hour)).toEqual([4, 10, 16, 22]);
+  const starts = [0, 23 * hour, 25 * hour - 1, undefined].map((at) => axisStart(at, 25 * hour, 24 * hour));
+  expect(starts).toEqual([hour, 23 * hour, 25 * hour - 20_000, hour]);
   const samples = [0, 5, 15].map((at) => ({ at, value: 1 }));
   expect(runsOf(samples, 5).map(({ length }) => length)).toEqual([2, 1]);
 });

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { CLUSTER_RADIUS_PX, clustersOf, placeLabels } from '$lib/map/clusters';
 import { outlines } from '$lib/map/outlines';
 import { type Point, TILE_PX, ZOOM_MAX, fit, gridOf, offsetIn, project, tilesOf } from '$lib/map/projection';
+import { unitsOf } from '$lib/map/units';
 
 test('10,000 points are each in exactly one cluster, and no clusters overlap', () => {
   const points = Array.from({ length: 10_000 }, (_, index) =>
@@ -25,6 +26,17 @@ test('10,000 points are each in exactly one cluster, and no clusters overlap', (
       ).toBe(false);
   }
   expect(clustersOf(Array(10_000).fill(points[0]), ZOOM_MAX)).toHaveLength(1);
+});
+
+test('a unit is silent if its key or label names a silent device, and not if its sender is one', () => {
+  const position = { latitude: 48, longitude: 11 };
+  const versions = [
+    { doc_id: 'units:scout', content: {}, position },
+    { doc_id: 'units:7', content: { callsign: 'scout' }, position },
+    { doc_id: 'units:scout-2', content: {}, position, received_from: 'scout' },
+    { doc_id: 'notes:scout', content: {} },
+  ].map((version) => ({ ...version, last_modified: 1 }));
+  expect(unitsOf(versions, new Set(['scout'])).map(({ isSilent }) => isSilent)).toEqual([true, true, false]);
 });
 
 test('a label is omitted if it would cover a marker or an earlier label', () => {

@@ -1,7 +1,7 @@
 <!-- @component A value over time, with its current value as the headline. Times without data stay empty. -->
 <script lang="ts">
   import Table from '$lib/components/Table.svelte';
-  import { type Sample, axisTop, runsOf, spansDays, timeTicks } from '$lib/components/axes';
+  import { type Sample, axisTop, runsOf, spansDays, spansSeconds, timeTicks } from '$lib/components/axes';
   import { clockTime, dayName, offsetMinutes, toTimeInput } from '$lib/text/time';
   import { amount } from '$lib/text/units';
 
@@ -88,7 +88,9 @@
       </svg>
       {#each timeTicks(from, until, offsetMinutes(until) * 60_000) as at (at)}
         <small class="time" style:left="{x(at)}%">
-          {spansDays(from, until) ? dayName(at) : toTimeInput(at).slice(11, 16)}
+          {spansDays(from, until)
+            ? dayName(at)
+            : toTimeInput(at).slice(11, spansSeconds(from, until) ? 19 : 16)}
         </small>
       {/each}
       {#if !samples.length}

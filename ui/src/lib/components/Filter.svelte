@@ -7,34 +7,38 @@
   import { fromTimeInput, toTimeInput } from '$lib/text/time';
 
   const TYPING_PAUSE_MS = 200;
-  let {
-    name,
-    label,
-    choices,
-    time = false,
-  }: { name: string; label: string; choices?: Choice[]; time?: boolean } = $props();
+  interface Props {
+    name: string;
+    label: string;
+    choices?: Choice[];
+    time?: boolean;
+    placeholder?: string;
+    /** Applies on Enter or on leaving the field, because half-typed text is invalid. */
+    onEnter?: boolean;
+  }
+  let { name, label, choices, time = false, placeholder, onEnter = false }: Props = $props();
   let typing = $state<string>();
   let timer: ReturnType<typeof setTimeout>;
   const stored = $derived(time && param(name) ? toTimeInput(Number(param(name))) : param(name));
 
+  async function apply(text = typing) {
+    if (text === undefined) return;
+    await setParams({ [name]: time && text ? fromTimeInput(text) : text, open: '' });
+    if (typing === text) typing = undefined;
+  }
+
   function change(text = '') {
     typing = text;
     clearTimeout(timer);
-    timer = setTimeout(
-      async () => {
-        await setParams({ [name]: time && text ? fromTimeInput(text) : text, open: '' });
-        if (typing === text) typing = undefined;
-      },
-      choices ? 0 : TYPING_PAUSE_MS,
-    );
+    if (!onEnter) timer = setTimeout(() => apply(text), choices ? 0 : TYPING_PAUSE_MS);
   }
 
   onMount(() => () => clearTimeout(timer));
 </script>
 
-<div data-filter class={{ time }}>
+<div data-filter class={{ time, long: onEnter }} onchange={() => onEnter && apply()}>
   <Field
-    field={{ name, label, choices, kind: time ? 'time' : undefined }}
+    field={{ name, label, choices, placeholder, kind: time ? 'time' : undefined }}
     bind:value={() => typing ?? stored, change}
   />
 </div>
@@ -51,5 +55,9 @@
   }
   .time {
     flex-basis: 200px;
+  }
+  .long {
+    flex: 2 1 240px;
+    max-width: none;
   }
 </style>

@@ -4,6 +4,11 @@
   const PATHS = {
     mesh: `${circle(12, 5, 3)}${circle(4.5, 18, 3)}${circle(19.5, 18, 3)}M10.5 8 6 15M13.5 8 18 15M8 18h8`,
     overview: 'M2 13h5l3-8 4 14 3-6h5',
+    devices: 'M7 8h10v13H7zM9 8V3M10 12h4M12 17v.1',
+    map: 'M3 6l6-2 6 2 6-2v14l-6 2-6-2-6 2zM9 4v14M15 6v14',
+    documents: 'M6 3h8l5 5v13H6zM14 3v5h5M9 13h7M9 17h7',
+    sinks: 'M3 12h12M11 8l4 4-4 4M15 4h5v16h-5',
+    more: `${circle(5, 12, 1)}${circle(12, 12, 1)}${circle(19, 12, 1)}`,
     inbox: 'M3 13 6 5h12l3 8v6H3zM3 13h5l2 3h4l2-3h5',
     organizations: 'M5 20V4h9v16M14 10h5v10M3 20h18M9 8h1M9 12h1M9 16h1',
     cluster: 'M4 4h16v6H4zM4 14h16v6H4zM7 7h1M7 17h1',

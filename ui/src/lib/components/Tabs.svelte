@@ -2,6 +2,7 @@
 <script lang="ts">
   import { page } from '$app/state';
   import { session } from '$lib/api/session.svelte';
+  import type { Tab } from '$lib/shell/tabs';
 
   let {
     label,
@@ -10,7 +11,7 @@
     minor = false,
   }: {
     label: string;
-    tabs: [text: string, href: string, permission?: string][];
+    tabs: Tab[];
     current?: string;
     /** The tabs divide one tab of the row above. */
     minor?: boolean;

@@ -4,13 +4,24 @@
 export type Sample = { at: number; value: number; flagged?: boolean };
 
 const MINUTE_MS = 60_000;
-const TIME_STEPS_MINUTES = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360];
+const TIME_STEPS_MINUTES = [1 / 6, 1 / 2, 1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720];
 const DAY_STEPS_MINUTES = [1440, 2880];
 const TIME_TICKS_MAX = 4;
+const SPAN_MS_MIN = 20_000;
 
 /** Returns whether an axis is marked with days instead of times of day. */
 export function spansDays(from: number, until: number): boolean {
   return until - from > 2880 * MINUTE_MS;
+}
+
+/** Returns whether an axis is so short that its marks need seconds. */
+export function spansSeconds(from: number, until: number): boolean {
+  return until - from <= 2 * MINUTE_MS;
+}
+
+/** Returns the start of a time axis that fits the data: the first sample, within the range. */
+export function axisStart(first: number | undefined, until: number, rangeMs: number): number {
+  return Math.max(until - rangeMs, Math.min(first ?? 0, until - SPAN_MS_MIN));
 }
 
 /** Returns the top of the value axis: the least round number that covers the peak and whose half is whole. */

@@ -1,22 +1,25 @@
-<!-- @component A week of a device's contacts and link quality, by the hour. -->
+<!-- @component Up to a week of a device's contacts and link quality, by the hour. -->
 <script lang="ts">
   import { connection } from '$lib/api/connection.svelte';
   import type { Schemas } from '$lib/api/routes';
   import Chart from '$lib/components/Chart.svelte';
-  import type { Sample } from '$lib/components/axes';
+  import { type Sample, axisStart } from '$lib/components/axes';
 
   const HOUR_MS = 3_600_000;
   const HOURS = 7 * 24;
 
   let { contacts }: { contacts: Schemas['ContactHourView'][] } = $props();
   const until = $derived((Math.floor(connection.now / HOUR_MS) + 1) * HOUR_MS);
-  const from = $derived(until - HOURS * HOUR_MS);
+  const first = $derived(Math.min(until - HOUR_MS, ...contacts.map(({ began_at }) => began_at)));
+  const from = $derived(axisStart(first, until, HOURS * HOUR_MS));
   const minutes = $derived.by(() => {
     const byHour = new Map(contacts.map((hour) => [hour.began_at, hour.minutes.length]));
-    return Array.from({ length: HOURS }, (_, index) => from + index * HOUR_MS).map((at) => ({
-      at,
-      value: byHour.get(at) ?? 0,
-    }));
+    return Array.from({ length: (until - from) / HOUR_MS }, (_, index) => from + index * HOUR_MS).map(
+      (at) => ({
+        at,
+        value: byHour.get(at) ?? 0,
+      }),
+    );
   });
 
   function measured(field: 'round_trip_ms' | 'loss', factor = 1): Sample[] {

@@ -24,8 +24,8 @@
   const expanded = new SvelteSet<string>();
 </script>
 
-{#snippet chip(device: Device)}
-  {const { tone, text } = $derived(presenceState(device))}
+{#snippet chip(device: Device, hasRelay = false)}
+  {const { tone, text } = $derived(presenceState(device, hasRelay))}
   <a class="chip" href={devicePage(formation, device.endpoint_id)} title={text}>
     <State {tone} />
     <span class="clip"><Name text={deviceName(device)} /></span>
@@ -43,12 +43,12 @@
   </button>
 {/snippet}
 
-{#snippet group(id: string, title: string, devices: Device[])}
+{#snippet group(id: string, title: string, devices: Device[], hasRelay = false)}
   <div class="group">
     <small>{title}: {counted(devices.length, 'device')}</small>
     <div class="chips">
       {#each expanded.has(id) ? devices : devices.slice(0, DEVICES_MAX) as device (device.endpoint_id)}
-        {@render chip(device)}
+        {@render chip(device, hasRelay)}
       {/each}
       {#if devices.length > DEVICES_MAX}
         {@render toggle(id, `${amount(devices.length - DEVICES_MAX)} more`)}
@@ -75,7 +75,7 @@
                   {const name = $derived(relay ? deviceName(relay) : shortId(via))}
                   <li class={{ broken: relay?.state !== 'connected' }}>
                     {#if relay}{@render chip(relay)}{:else}<span class="chip">{name}</span>{/if}
-                    <ul><li>{@render group(via, 'Through this relay', devices)}</li></ul>
+                    <ul><li>{@render group(via, 'Through this relay', devices, true)}</li></ul>
                   </li>
                 {/each}
                 {#if relayed.length > RELAYS_MAX}

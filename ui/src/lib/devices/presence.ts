@@ -1,5 +1,6 @@
 // Whether devices are in contact: how their states are described, and the actions that set what is expected of them.
 
+import { read } from '$lib/api/cache';
 import { send } from '$lib/api/client';
 import { connection } from '$lib/api/connection.svelte';
 import type { InFormation, Schemas } from '$lib/api/routes';
@@ -8,12 +9,15 @@ import { formationPage } from '$lib/formations/acts';
 import type { Act } from '$lib/forms/acts.svelte';
 import { inWords, shortId, withMarks } from '$lib/text/names';
 import { commandLine, periodOption } from '$lib/text/shell';
-import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+import { TIME_UNITS, amount, counted, exactQuantity, sumOf } from '$lib/text/units';
 
 export type Device = Schemas['DevicePresenceView'];
 type Identity = Pick<Device, 'endpoint_id' | 'node_id'>;
 
+export const STATES = ['connected', 'disconnected', 'silent', 'retired', 'never_seen'] as const;
 const PERMISSION = 'formation:update';
+/** Twice the precision of a device's last contact. */
+const RELAYED_CONTACT_MS_MAX = 120_000;
 
 /** Returns the page of a device, by node ID or endpoint ID. */
 export function devicePage(formation: InFormation, device: string): string {
@@ -28,10 +32,35 @@ export function isMuted({ muted_until }: { muted_until?: number | null }): boole
   return (muted_until ?? 0) > connection.now;
 }
 
-export function presenceState(device: Device): { tone: Tone; text: string } {
+/** Returns the endpoint ID of a device's relay. That scans the documents' keys, so it is skipped if possible. */
+export function readVia(formation: InFormation, { state, endpoint_id }: Device): string | undefined {
+  if (state === 'connected' || state === 'retired') return undefined;
+  const relays = read('/orgs/{org_id}/formations/{app_id}/relays', formation).data;
+  return relays?.find((relay) => relay.endpoint_id === endpoint_id)?.via;
+}
+
+/** A device without a connection is shown as relayed if it has a relay and a recent contact. */
+export function presenceState(device: Device, hasRelay = false): { tone: Tone; text: string } {
+  const isRecent = connection.now - (device.last_contact ?? 0) < RELAYED_CONTACT_MS_MAX;
+  if (device.state === 'disconnected' && hasRelay && isRecent)
+    return orUnknown({ tone: 'well', text: 'relayed' });
   if (device.state === 'silent')
     return isMuted(device) ? { tone: 'off', text: 'silent, muted' } : { tone: 'warn', text: 'silent' };
   return orUnknown({ tone: device.state === 'connected' ? 'well' : 'off', text: inWords(device.state) });
+}
+
+/** Counts the devices, such as `12 devices, 9 connected, 1 silent`. The rest are relayed or disconnected. */
+export function presenceSummary(presence: Schemas['FormationPresence']): string {
+  const states = [...STATES, 'muted' as const].filter((state) => presence[state]);
+  return [
+    counted(
+      sumOf(states, (state) => presence[state]),
+      'device',
+    ),
+    ...states
+      .filter((state) => state !== 'disconnected')
+      .map((state) => `${amount(presence[state])} ${inWords(state)}`),
+  ].join(', ');
 }
 
 /** Without a device, changes the formation. */

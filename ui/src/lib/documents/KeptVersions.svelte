@@ -1,4 +1,4 @@
-<!-- @component The versions of a document that its policy keeps, and its content as of a time. -->
+<!-- @component The versions of a document that the gateway has stored, and its content as of a time. -->
 <script lang="ts">
   import { page } from '$app/state';
   import { numberParam } from '$lib/address';
@@ -11,9 +11,8 @@
   import Notice from '$lib/components/Notice.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
-  import NoVersions from '$lib/documents/NoVersions.svelte';
+  import KeepVersionsHint from '$lib/documents/KeepVersionsHint.svelte';
   import type { DocumentRef } from '$lib/documents/acts';
-  import { collectionOf } from '$lib/documents/address';
   import { cellText } from '$lib/documents/columns';
   import { prettyJson } from '$lib/text/json';
   import { shortId } from '$lib/text/names';
@@ -38,7 +37,6 @@
     urlOf(page.url.pathname, {}, { ...Object.fromEntries(page.url.searchParams), at });
 </script>
 
-<NoVersions formation={document} collection={collectionOf(document.document_id)} />
 <div class="row filters"><Filter name="at" label="As of ({zoneName()})" time /></div>
 {#if at}
   {const past = $derived(
@@ -86,3 +84,4 @@
     </td>
   {/snippet}
 </Table>
+{#if source.data && source.data.length < 2}<p class="quiet"><KeepVersionsHint formation={document} /></p>{/if}

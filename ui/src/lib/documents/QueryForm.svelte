@@ -24,8 +24,8 @@
     {
       name: 'filter',
       label: 'Filter',
-      placeholder: 'battery lt 20 and status eq "active"',
-      hint: 'Compare dotted paths, @key, @id, @modified or @sender with eq, ne, lt, le, gt, ge, co (contains), sw (starts with), ew (ends with) or pr (is present). Combine with and, or and not (…). Put text in double quotes.',
+      placeholder: 'battery < 20 and status = "active"',
+      hint: 'Compare dotted paths, @key, @id, @modified or @sender with =, !=, <, <=, >, >=, co (contains), sw (starts with), ew (ends with) or pr (is present). Combine with and, or and not (…). Put text in double quotes.',
     },
     { name: 'q', label: 'Text', placeholder: 'words in keys or values', half: true },
     {

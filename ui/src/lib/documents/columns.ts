@@ -26,7 +26,7 @@ export function deriveColumns(contents: unknown[], mentions = ''): string[] {
   const counts = new Map<string, number>();
   for (const path of contents.flatMap((content) => leafPaths(content, 1)))
     counts.set(path, (counts.get(path) ?? 0) + 1);
-  const words = new Set(mentions.split(/[\s()[\]]+/));
+  const words = new Set(mentions.split(/[\s()[\]<>=!,]+/));
   return [...counts]
     .filter(([path, count]) => words.has(path) || count >= contents.length * SHARE_MIN)
     .sort(([a, countA], [b, countB]) => Number(words.has(b)) - Number(words.has(a)) || countB - countA)

@@ -2,6 +2,7 @@
 
 import { read } from '$lib/api/cache';
 import { send } from '$lib/api/client';
+import { Problem } from '$lib/api/problem';
 import type { InFormation, Schemas } from '$lib/api/routes';
 import { session } from '$lib/api/session.svelte';
 import type { Act, Outcome } from '$lib/forms/acts.svelte';
@@ -32,7 +33,14 @@ const FIELDS: FieldSpec[] = [
   {
     name: 'keep_versions_ms',
     label: 'Keep versions for',
-    hint: 'How long a superseded version is kept, such as 7 d, for trails and for reads as of a time. Leave empty to keep none.',
+    hint: 'How long a superseded version is kept, such as 7 d. Latest-only documents need this for trails and for reads as of a time.',
+  },
+  { name: 'latitude_field', label: 'Latitude field', hint: 'A dotted path, such as gps.lat.', half: true },
+  {
+    name: 'longitude_field',
+    label: 'Longitude field',
+    hint: 'Leave both empty to detect the position.',
+    half: true,
   },
   { name: 'ignore', label: 'Ignore: neither store nor deliver the documents', kind: 'check' },
   {
@@ -96,7 +104,20 @@ export function withRule(policies: Rule[], rule: Rule): Rule[] {
     : policies.toSpliced(at, Number(policies[at].collection === rule.collection), rule);
 }
 
+export function positionFields({ latitude_field, longitude_field }: Rule): string[] {
+  return latitude_field && longitude_field ? [latitude_field, longitude_field] : [];
+}
+
 function ruleOf(form: Entered, collection: string): Rule {
+  const [latitude_field, longitude_field] = [
+    form.optional('latitude_field'),
+    form.optional('longitude_field'),
+  ];
+  if (!latitude_field !== !longitude_field)
+    throw Problem.ofField(
+      latitude_field ? 'longitude_field' : 'latitude_field',
+      'Enter both fields, or neither.',
+    );
   return {
     collection,
     expire_after_ms: form.milliseconds('expire_after_ms'),
@@ -106,6 +127,8 @@ function ruleOf(form: Entered, collection: string): Rule {
     version_fields: form.list('version_fields'),
     absence_ms: form.milliseconds('absence_ms'),
     keep_versions_ms: form.milliseconds('keep_versions_ms'),
+    latitude_field,
+    longitude_field,
   };
 }
 
@@ -154,6 +177,9 @@ export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule):
           'soft-delete': form.flag('soft_delete'),
           'version-field': form.list('version_fields').join(','),
           'keep-versions': periodOption(form.text('keep_versions_ms')),
+          'position-fields': [form.text('latitude_field'), form.text('longitude_field')]
+            .filter(Boolean)
+            .join(','),
           ignore: form.flag('ignore'),
           absence: form.text('absence_ms').replace(' ', ''),
         }),

@@ -6,7 +6,7 @@
   import { OUTLINE_ZOOM, outlines } from '$lib/map/outlines';
   import { TILE_PX, type View, ZOOM_MAX, fit, gridOf, offsetIn, tilesOf } from '$lib/map/projection';
   import { type TileSource, tileSource, tileUrl } from '$lib/map/tiles';
-  import type { Unit } from '$lib/map/units';
+  import { FEW_UNITS_MAX, type Unit } from '$lib/map/units';
 
   /** Closer than this, the coarse outlines would put markers on the wrong side of a coast. */
   const OUTLINE_ZOOM_MAX = 9;
@@ -24,6 +24,9 @@
     units: Unit[];
     selected?: Unit;
     trail: Unit[];
+    tails: Unit[][];
+    /** What the map shows, in a few words. */
+    summary: string;
     now: number;
     staleMs: number;
     onselect: (unit: Unit) => void;
@@ -32,7 +35,7 @@
     /** Controls directly below the map. */
     children: Snippet;
   }
-  let { units, selected, trail, now, staleMs, onselect, onstack, children }: Props = $props();
+  let { units, selected, trail, tails, summary, now, staleMs, onselect, onstack, children }: Props = $props();
   let width = $state(0);
   let height = $state(0);
   let view = $state.raw<View>(fit([], 0, 0));
@@ -46,10 +49,13 @@
   const scale = $derived(TILE_PX * 2 ** view.zoom);
   const grid = $derived(gridOf(view, width, height));
   const zoom = $derived(view.zoom);
+  // Tiles exist only for whole zooms. Without them, the units can fill more of the view.
+  const zoomStep = $derived(source ? 1 : 0.25);
   const clusters = $derived(
     clustersOf(
       units.filter((unit) => unit !== selected),
-      zoom,
+      // A few units are grouped only if their markers would touch.
+      units.length > FEW_UNITS_MAX ? zoom : zoom + 1,
     ),
   );
   const isInView = ({ x, y }: { x: number; y: number }, marginPx = 0) =>
@@ -70,10 +76,10 @@
   // Refitting on every update would make the map shake, so it waits until a unit is added or leaves the view.
   $effect(() => {
     if (moved) return;
-    const [points, state] = [[...units, ...trail], [units.length, width, height].join()];
+    const [points, state] = [[...units, ...trail], [units.length, width, height, zoomStep].join()];
     if (state === fitted && untrack(() => points.every((point) => isInView(offsetIn(view, point))))) return;
     fitted = state;
-    view = fit(points, width, height);
+    view = fit(points, width, height, zoomStep);
   });
 
   onMount(() => void tileSource().then((found) => (source = found)));
@@ -151,7 +157,7 @@
         <text class="degrees" x={at + 3} y={height / 2 - 4}>{text}</text>
       {/each}
     </svg>
-    {#if source}
+    {#if source && Number.isInteger(zoom)}
       {#each tilesOf(view, width, height) as { key, values, left, top } (key)}
         <img
           alt=""
@@ -174,6 +180,7 @@
         clusters={shown}
         {selected}
         {trail}
+        {tails}
         {now}
         {staleMs}
         {onselect}
@@ -187,9 +194,9 @@
     <button disabled={view.zoom <= 0} onclick={() => move(0, 0, -1)}>Zoom out</button>
     <button disabled={!moved} onclick={() => ([moved, fitted] = [false, ''])}>Show all</button>
     {#if trail.length}<button onclick={() => show(fit(trail, width, height))}>Show trail</button>{/if}
-    <span class="grow"></span>
+    <p class="grow quiet">{summary}</p>
     <small>
-      Hollow markers are stale, and a cluster's ring is its stale share.
+      Triangles are silent devices. Hollow markers are stale, and a cluster's ring is its stale share.
       {#if tilesFail}Tiles failed to load from the server in PEAT_UI_TILE_URL.{/if}
       {#if source?.credit}Tiles: {source.credit}.{/if}
       {view.zoom <= OUTLINE_ZOOM_MAX ? 'Coarse outlines: Natural Earth.' : 'Zoom out to see outlines.'}
@@ -200,7 +207,7 @@
 <style>
   .map {
     position: relative;
-    height: clamp(280px, 100dvh - 440px, 720px);
+    height: clamp(280px, 100dvh - 370px, 720px);
     overflow: hidden;
     border: var(--border);
     border-radius: var(--radius);

@@ -7,10 +7,13 @@
   import { amount, counted, duration, sumOf } from '$lib/text/units';
 
   const MARKER_PX = 7;
+  const TRIANGLE = 'M0-10 10 7H-10z';
   /** An estimate, because measuring hundreds of labels would make panning slow. */
   const CHARACTER_PX = 7;
   /** Maximum number of a trail's positions that get a dot. The line passes through all. */
   const DOTS_MAX = 200;
+  /** Closer dots would merge into a thick line. */
+  const DOT_GAP_PX_MIN = 6;
 
   interface Props {
     view: View;
@@ -20,13 +23,15 @@
     selected?: Unit;
     /** Oldest first. */
     trail: Unit[];
+    /** The recent positions of the other units. */
+    tails: Unit[][];
     /** The time that ages refer to. */
     now: number;
     staleMs: number;
     onselect: (unit: Unit) => void;
     onexpand: (units: Unit[]) => void;
   }
-  let { view, width, clusters, selected, trail, now, staleMs, onselect, onexpand }: Props = $props();
+  let { view, width, clusters, selected, trail, tails, now, staleMs, onselect, onexpand }: Props = $props();
 
   const isStale = ({ observedAt }: Unit) => now - observedAt > staleMs;
   const radiusOf = (count: number) => (count > 1 ? 9 + 2.5 * String(count).length : MARKER_PX);
@@ -43,7 +48,8 @@
     const all = [...chosen, ...clusters.filter(({ members }) => members.length === 1)].map(
       ({ x, y, members: [unit] }) => {
         const name = withMarks(unit.label.replace(/^(.{24}).+/su, '$1…'));
-        const age = duration(Math.floor((now - unit.observedAt) / 1000) * 1000);
+        const age =
+          (unit.isSilent ? 'silent, ' : '') + duration(Math.floor((now - unit.observedAt) / 1000) * 1000);
         const length = (name.length + age.length + 1) * CHARACTER_PX;
         const isFlipped = x > 0 && x + 12 + length > width / 2;
         const left = isFlipped ? x - 12 - length : x + 12;
@@ -67,10 +73,10 @@
   });
 
   /** Each step takes the short way, so that a trail across the antimeridian doesn't span the world. */
-  const path = $derived.by(() => {
+  function pathOf(positions: Unit[]) {
     const world = TILE_PX * 2 ** view.zoom;
     let previous = 0;
-    return trail
+    return positions
       .toReversed()
       .map((unit) => {
         const { x, y } = offsetIn(view, unit);
@@ -78,16 +84,27 @@
         return { x: previous, y, isPast: unit.observedAt <= now };
       })
       .toReversed();
-  });
+  }
+  const path = $derived(pathOf(trail));
+  const dots = $derived(
+    path
+      .filter(({ x, y }, index) => {
+        const next = path.at(index + 1);
+        return !next || Math.hypot(next.x - x, next.y - y) >= DOT_GAP_PX_MIN;
+      })
+      .slice(-DOTS_MAX),
+  );
   const pastCount = $derived(path.filter(({ isPast }) => isPast).length);
   const line = (points: Point[]) => points.map(({ x, y }) => `${x.toFixed(1)},${y.toFixed(1)}`).join(' ');
 </script>
 
+{#each tails as tail (tail[0].key)}<polyline class="tail" points={line(pathOf(tail))} />{/each}
 <polyline class="later" points={line(path.slice(Math.max(pastCount - 1, 0)))} />
 <polyline class="trail" points={line(path.slice(0, pastCount))} />
-{#each path.slice(-DOTS_MAX) as { x, y }, index (index)}<circle class="dot" cx={x} cy={y} r="2.5" />{/each}
+{#each dots as { x, y }, index (index)}<circle class="dot" cx={x} cy={y} r="2.5" />{/each}
 {#each groups as { x, y, members } (members[0].key)}
   {const stale = $derived(sumOf(members, (unit) => Number(isStale(unit))))}
+  {const silent = $derived(sumOf(members, ({ isSilent }) => Number(isSilent)))}
   {const radius = $derived(radiusOf(members.length))}
   <g
     class={['cluster', { stale: stale === members.length }]}
@@ -95,7 +112,7 @@
     transform="translate({x} {y})"
     onclick={() => onexpand(members)}
   >
-    <title>{counted(members.length, 'document')}, {amount(stale)} stale</title>
+    <title>{counted(members.length, 'document')}, {amount(stale)} stale, {amount(silent)} silent</title>
     <circle r={radius} />
     {#if stale && stale < members.length}
       <circle
@@ -106,20 +123,26 @@
       />
     {/if}
     <text y="4">{members.length}</text>
+    {#if silent}<path d={TRIANGLE} transform="translate({radius} {-radius})" />{/if}
   </g>
 {/each}
 {#each singles as { x, y, unit, name, age, isFlipped, isLabeled } (unit.key)}
   <g
     class={[
       'unit',
-      { stale: isStale(unit), selected: unit === selected, labeled: isLabeled || unit === selected },
+      {
+        stale: isStale(unit),
+        silent: unit.isSilent,
+        selected: unit === selected,
+        labeled: isLabeled || unit === selected,
+      },
     ]}
     role="presentation"
     transform="translate({x} {y})"
     onclick={() => onselect(unit)}
   >
     <circle class="target" r="11" />
-    <circle r="6" />
+    {#if unit.isSilent}<path d={TRIANGLE} />{:else}<circle r="6" />{/if}
     <text x={isFlipped ? -14 : 14} y="4" text-anchor={isFlipped ? 'end' : 'start'}>
       <tspan>{name}</tspan>
       <tspan class="age">{age}</tspan>
@@ -139,6 +162,11 @@
   .stale circle {
     fill: var(--ground);
     stroke: var(--off);
+  }
+  path {
+    fill: var(--warn);
+    stroke: var(--ground);
+    stroke-width: 2;
   }
   .unit .target {
     fill: transparent;
@@ -163,6 +191,9 @@
   .age {
     fill: var(--quiet);
   }
+  .silent .age {
+    fill: var(--warn);
+  }
   .unit text {
     display: none;
     fill: var(--text);
@@ -183,6 +214,10 @@
     stroke: var(--text);
     stroke-linejoin: round;
     stroke-width: 2;
+  }
+  .tail {
+    stroke: var(--accent);
+    opacity: 0.4;
   }
   .later {
     stroke: var(--off);

@@ -41,7 +41,7 @@ export function offsetIn(view: View, { x, y }: Point): Point {
 }
 
 /** Returns the closest view that shows all points, also if they straddle the antimeridian. */
-export function fit(points: Point[], width: number, height: number): View {
+export function fit(points: Point[], width: number, height: number, zoomStep = 1): View {
   if (points.length === 0) return { x: 0.5, y: 0.4, zoom: 1 };
   const xs = points.map(({ x }) => x).sort((a, b) => a - b);
   const ys = points.map(({ y }) => y);
@@ -49,7 +49,8 @@ export function fit(points: Point[], width: number, height: number): View {
   const gap = Math.max(...gaps);
   const [top, bottom, wide] = [Math.min(...ys), Math.max(...ys), Math.max(1 - gap, 0)];
   const room = (pixels: number) => Math.max(pixels - 2 * FIT_MARGIN_PX, 1) / TILE_PX;
-  const closest = Math.floor(Math.log2(Math.min(room(width) / wide, room(height) / (bottom - top))));
+  const exact = Math.log2(Math.min(room(width) / wide, room(height) / (bottom - top)));
+  const closest = Math.floor(exact / zoomStep) * zoomStep;
   const zoom = points.length === 1 ? FIT_SINGLE_ZOOM : Math.min(Math.max(closest, 0), FIT_ZOOM_MAX);
   return { x: (xs[gaps.indexOf(gap)] + wide / 2) % 1, y: (top + bottom) / 2, zoom };
 }

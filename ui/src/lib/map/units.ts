@@ -4,6 +4,8 @@ import { type Coordinates, type Point, project } from '$lib/map/projection';
 
 /** The fields that name a unit, in order of preference. Without one, its key does. */
 export const LABEL_FIELDS = ['callsign', 'name'];
+/** Up to this many units are drawn in more detail. */
+export const FEW_UNITS_MAX = 25;
 
 /** A version of a document that has a position, projected onto the map. */
 export interface Unit extends Point {
@@ -11,13 +13,20 @@ export interface Unit extends Point {
   label: string;
   position: Coordinates;
   observedAt: number;
+  /** Whether the device that the document describes is silent. */
+  isSilent: boolean;
 }
 
-export function unitsOf(versions: Schemas['ObservedVersion'][]): Unit[] {
+/**
+ * Skips versions without a position. `silent` has the IDs of the silent devices. A document describes the device that
+ * its key or label names. Its sender proves nothing, because that may be a relay.
+ */
+export function unitsOf(versions: Schemas['ObservedVersion'][], silent = new Set<string>()): Unit[] {
   return versions.flatMap(({ doc_id, position, last_modified, content }) => {
     if (!position) return [];
     const names = LABEL_FIELDS.map((field) => valueAt(content, field));
     const label = names.find((name): name is string => typeof name === 'string' && !!name.trim()) ?? doc_id;
-    return { key: doc_id, label, position, observedAt: last_modified, ...project(position) };
+    const isSilent = silent.size > 0 && [label, ...doc_id.split(/[:/]/)].some((name) => silent.has(name));
+    return { key: doc_id, label, position, observedAt: last_modified, isSilent, ...project(position) };
   });
 }

@@ -6,6 +6,7 @@
   import { type Measure, changeRate, deliveryRate } from '$lib/api/series';
   import Chart from '$lib/components/Chart.svelte';
   import Failure from '$lib/components/Failure.svelte';
+  import { axisStart } from '$lib/components/axes';
   import { preferences } from '$lib/preferences.svelte';
   import { DAY_MS, sumOf } from '$lib/text/units';
 
@@ -14,16 +15,18 @@
 
   let { org, sink }: { org?: string; sink?: string } = $props();
   const rangeMs = $derived(RANGES[preferences.chartRange.value] ?? DAY_MS);
-  const source = $derived(read('/flow/history', {}, { org_id: org, sink_id: sink, range_ms: rangeMs }));
-  const intervals = $derived(source.data?.intervals ?? []);
-  const stepMs = $derived(source.data?.step_ms ?? FINEST_STEP_MS);
+  const history = (range_ms: number) => read('/flow/history', {}, { org_id: org, sink_id: sink, range_ms });
   // The axis advances in steps, so that the lines aren't redrawn every second.
   const until = $derived(Math.ceil(connection.now / FINEST_STEP_MS) * FINEST_STEP_MS);
-  // A history that is shorter than the range is spread over the whole width.
-  const from = $derived(
-    Math.max(until - rangeMs, Math.min(intervals.at(0)?.at ?? 0, until - RANGES['15 min'])),
-  );
-  const axis = $derived({ stepMs, until, from });
+  // Only the shortest range has fine steps. It replaces a longer one that has no earlier data.
+  const source = $derived.by(() => {
+    const chosen = history(rangeMs);
+    const isShort = (chosen.data?.intervals.at(0)?.at ?? 0) >= until - RANGES['15 min'];
+    return isShort && history(RANGES['15 min']).data?.intervals.length ? history(RANGES['15 min']) : chosen;
+  });
+  const intervals = $derived(source.data?.intervals ?? []);
+  const stepMs = $derived(source.data?.step_ms ?? FINEST_STEP_MS);
+  const axis = $derived({ stepMs, until, from: axisStart(intervals.at(0)?.at, until, rangeMs) });
   const sinks = $derived(
     flow.sinks.filter(({ org_id, sink_id }) => org_id === (org ?? org_id) && sink_id === (sink ?? sink_id)),
   );

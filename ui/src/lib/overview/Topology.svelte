@@ -11,7 +11,7 @@
   import { type Tone, orUnknown } from '$lib/components/tone';
   import { formationName, formationPage } from '$lib/formations/acts';
   import { allCompleteness, completenessState } from '$lib/formations/completeness';
-  import { chosenOrganization } from '$lib/shell/destinations';
+  import { currentOrganization } from '$lib/shell/current';
   import { isTroubled, sinkName, sinkState } from '$lib/sinks/states';
   import { inWords } from '$lib/text/names';
   import { amount, counted } from '$lib/text/units';
@@ -28,7 +28,7 @@
   /** Maximum number of formations or sinks per column. The column heading links to the rest. */
   const BOXES_MAX = 5;
 
-  const chosen = $derived(chosenOrganization());
+  const chosen = $derived(currentOrganization());
   const cluster = $derived(session.may('cluster:read') ? read('/cluster', {}).data : undefined);
 
   const busiest = $derived(
@@ -44,13 +44,16 @@
     return [...shown].slice(0, BOXES_MAX).map(([name, one]): Box => {
       const report = completeness.find((other) => formationName(other) === name);
       const connected = 'connected' in one ? one.connected : 0;
-      const { tone, text } = orUnknown(
-        report && report.status !== 'complete'
-          ? { tone: completenessState(report).tone, text: inWords(report.status) }
-          : one.status === 'suspended'
-            ? { tone: 'off', text: one.status }
-            : { tone: connected ? 'well' : 'off', text: `${amount(connected)} connected` },
-      );
+      const silent = read('/orgs/{org_id}/formations/{app_id}/presence', one).data?.silent;
+      const state = (): { tone: Tone; text: string } => {
+        if (silent && report?.status !== 'incomplete')
+          return { tone: 'warn', text: `${amount(silent)} silent` };
+        if (report && report.status !== 'complete')
+          return { tone: completenessState(report).tone, text: inWords(report.status) };
+        if (one.status === 'suspended') return { tone: 'off', text: one.status };
+        return { tone: connected ? 'well' : 'off', text: `${amount(connected)} connected` };
+      };
+      const { tone, text } = orUnknown(state());
       const size = 'documents' in one ? counted(one.documents, 'document') : counted(one.gap_count, 'gap');
       return {
         name: one.app_id,

@@ -3,13 +3,21 @@
   import { tick, untrack } from 'svelte';
   import { read } from '$lib/api/cache';
   import { urlOf } from '$lib/api/routes';
+  import { session } from '$lib/api/session.svelte';
   import Dialog from '$lib/components/Dialog.svelte';
   import Failure from '$lib/components/Failure.svelte';
   import Name from '$lib/components/Name.svelte';
+  import { deviceName, devicePage } from '$lib/devices/presence';
+  import { formationName } from '$lib/formations/acts';
   import { acts } from '$lib/forms/acts.svelte';
+  import { CALLSIGN_CHARACTERS_MAX, CallsignSearch } from '$lib/shell/callsigns.svelte';
+  import { currentFormation } from '$lib/shell/current';
   import { destinations } from '$lib/shell/destinations';
+  import { type Hit, findPages } from '$lib/shell/pages';
   import { pageOfPasted, pageOfPath } from '$lib/shell/pasted';
   import { inWords } from '$lib/text/names';
+
+  const DEVICES_MAX = 5;
 
   interface Entry {
     name: string;
@@ -25,39 +33,74 @@
   const text = $derived(typed.trim());
   const pasted = $derived(pageOfPasted(text));
   const search = $derived(text.length > 1 && !pasted ? read('/search', {}, { q: text }) : undefined);
-  const searching = $derived(!!search && !search.data && !search.problem);
-  const link = (name: string, note: string, href: string): Entry => ({
-    name,
-    note,
-    choose: () => goto(href),
-  });
+  const formation = $derived(currentFormation());
+  const devices = $derived(
+    search &&
+      formation &&
+      read('/orgs/{org_id}/formations/{app_id}/devices', formation, {
+        q: text,
+        sort: 'node_id',
+        limit: DEVICES_MAX,
+      }),
+  );
+  const awaitsNames = $derived([search, devices].some((source) => source && !source.data && !source.problem));
 
+  const callsigns = new CallsignSearch();
+  const readsCallsigns = $derived(
+    !!search &&
+      text.length <= CALLSIGN_CHARACTERS_MAX &&
+      !!formation &&
+      session.may('document:read', formation),
+  );
+  const looked = $derived(callsigns.result?.text === text ? callsigns.result : undefined);
+  const searching = $derived(awaitsNames || (readsCallsigns && !looked));
+  // Only new text repeats the lookup, and not a refreshed list of formations.
+  $effect(() =>
+    readsCallsigns
+      ? callsigns.schedule(
+          untrack(() => formation!),
+          text,
+        )
+      : undefined,
+  );
+
+  const link = ({ name, note, href }: Hit): Entry => ({ name, note, choose: () => goto(href) });
+
+  // Results that arrive later are appended, so that the selected entry stays the same.
   const entries = $derived.by(() => {
-    if (pasted) return [link(pasted, 'URL', pasted)];
+    if (pasted) return [link({ name: pasted, note: 'URL', href: pasted })];
     const local = [
-      ...destinations().map(({ name, href }) => link(name, 'page', href)),
-      ...[...acts.offered].map((act) => ({
-        name: act().label,
-        note: 'on this page',
-        choose: () => acts.begin(act),
+      ...findPages(text).map(link),
+      ...[...acts.offered]
+        .map((act) => ({ name: act().label, note: 'on this page', choose: () => acts.begin(act) }))
+        .filter(({ name }) => name.toLowerCase().includes(text.toLowerCase())),
+    ];
+    if (!search || awaitsNames) return local;
+    const audit = searching ? undefined : destinations().find(({ name }) => name === 'Audit');
+    const found: Hit[] = [
+      ...(devices?.data ?? []).map((device) => ({
+        name: deviceName(device),
+        note: `device ${formationName(formation!)}`,
+        href: devicePage(formation!, device.endpoint_id),
       })),
-    ];
-    const found = search?.data?.map(({ kind, name, path, org_id, app_id }) =>
-      link(name, `${inWords(kind)} ${[org_id, app_id].filter(Boolean).join('/')}`, pageOfPath(path, app_id)),
-    );
-    const audit = destinations().find(({ name }) => name === 'Audit');
-    const inAudit =
-      audit && search && !searching
+      ...(search.data ?? []).map(({ kind, name, path, org_id, app_id }) => ({
+        name,
+        note: `${inWords(kind)} ${[org_id, app_id].filter(Boolean).join('/')}`,
+        href: pageOfPath(path, app_id),
+      })),
+      ...(looked?.hits ?? []),
+      ...(audit
         ? [
-            link(text, 'text in the audit log', urlOf(audit.href, {}, { text })),
-            link(text, 'request ID in the audit log', urlOf(audit.href, {}, { request_id: text })),
+            { name: text, note: 'text in the audit log', href: urlOf(audit.href, {}, { text }) },
+            {
+              name: text,
+              note: 'request ID in the audit log',
+              href: urlOf(audit.href, {}, { request_id: text }),
+            },
           ]
-        : [];
-    return [
-      ...local.filter(({ name }) => name.toLowerCase().includes(text.toLowerCase())),
-      ...(found ?? []),
-      ...inAudit,
+        : []),
     ];
+    return [...local, ...found.map(link)];
   });
 
   async function choose(entry: Entry) {
@@ -90,7 +133,7 @@
       aria-expanded="true"
       aria-controls={id}
       aria-activedescendant={entries[selected] && `${id}-${selected}`}
-      placeholder="Name, key, ID or URL"
+      placeholder="Page, callsign, name, key, ID or URL"
       autocapitalize="off"
       spellcheck="false"
       bind:value={typed}
@@ -123,6 +166,15 @@
       {searching ? 'Searching…' : 'No matches.'}
     </p>
   {/if}
+  {#if formation && readsCallsigns}
+    <small>
+      {#if looked?.problem}
+        Failed to search callsigns: {looked.problem.message}
+      {:else}
+        Callsigns are searched in {formationName(formation)}.
+      {/if}
+    </small>
+  {/if}
 </Dialog>
 
 <style>
@@ -131,6 +183,10 @@
     width: 100%;
     border: 0;
     text-align: left;
+  }
+  [role='option'] small {
+    overflow-wrap: anywhere;
+    text-align: right;
   }
   [aria-selected='true'] {
     outline: 1px solid var(--accent);

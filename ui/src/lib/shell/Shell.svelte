@@ -15,11 +15,12 @@
   import ActHost from '$lib/forms/ActHost.svelte';
   import { acts } from '$lib/forms/acts.svelte';
   import { currentNeeds } from '$lib/overview/needs';
-  import { preferences, switchZone } from '$lib/preferences.svelte';
+  import { switchZone } from '$lib/preferences.svelte';
   import Menu from '$lib/shell/Menu.svelte';
   import Palette from '$lib/shell/Palette.svelte';
   import SignIn from '$lib/shell/SignIn.svelte';
   import Strips from '$lib/shell/Strips.svelte';
+  import { remember } from '$lib/shell/current';
   import { breadcrumbs, destinations } from '$lib/shell/destinations';
   import { handleSingleKey } from '$lib/shell/keys';
   import { withMarks } from '$lib/text/names';
@@ -38,9 +39,7 @@
   });
 
   onMount(startWatching);
-  $effect(() => {
-    if (page.params.org_id) preferences.organization.value = page.params.org_id;
-  });
+  $effect(() => remember(page.params));
 
   beforeNavigate((navigation) => {
     const target = navigation.to?.url;
@@ -73,7 +72,7 @@
 </svelte:head>
 
 <a class="skip button" href="#content">Skip to content</a>
-<Menu />
+<Menu {needed} />
 <header>
   <nav class="grow" aria-label="Breadcrumbs">
     {#each crumbs as { title, href } (href)}<a class="clip" {href}><Name text={title} /></a>{/each}

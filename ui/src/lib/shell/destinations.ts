@@ -3,28 +3,30 @@ import { accessScope } from '$lib/access/scope';
 import { to } from '$lib/address';
 import { read } from '$lib/api/cache';
 import { flow } from '$lib/api/flow.svelte';
-import { session } from '$lib/api/session.svelte';
+import { type Scope, session } from '$lib/api/session.svelte';
 import { deviceName } from '$lib/devices/presence';
-import { preferences } from '$lib/preferences.svelte';
+import { currentFormation, currentOrganization, readOrganizations, sectionPage } from '$lib/shell/current';
 import { sinkName } from '$lib/sinks/states';
 import { shortId } from '$lib/text/names';
 
-/** Returns the most recently visited organization, or else the first one. */
-export function chosenOrganization(): string | undefined {
-  const ids = session.maySomewhere('organization:read')
-    ? read('/orgs', {}).data?.map(({ org_id }) => org_id)
-    : [];
-  return page.params.org_id ?? ids?.find((id) => id === preferences.organization.value) ?? ids?.[0];
-}
-
 /** Returns the menu entries that the user can read. `key` is the shortcut key to press after `g`. */
 export function destinations() {
-  const org_id = chosenOrganization();
+  const [org_id, formation] = [currentOrganization(), currentFormation()];
   const ownAudit = org_id && session.may('audit:read', { org_id }) && to`/orgs/${org_id}/audit`;
-  const alone = org_id && session.maySomewhere('organization:read') && read('/orgs', {}).data?.length === 1;
+  const alone = org_id && readOrganizations()?.data?.length === 1;
+  const section = (name: 'devices' | 'map' | 'documents' | 'sinks', permission: string, scope?: Scope) => ({
+    icon: name,
+    href: sectionPage(name) ?? to`/${name}`,
+    shown: scope ? session.may(permission, scope) : session.maySomewhere(permission),
+    everyday: true,
+  });
   return (
     [
-      { name: 'Overview', icon: 'overview', key: 'h', href: to`/`, shown: true },
+      { name: 'Overview', icon: 'overview', key: 'h', href: to`/`, shown: true, everyday: true },
+      { name: 'Devices', key: 'd', ...section('devices', 'formation:read', formation) },
+      { name: 'Map', key: 'm', ...section('map', 'document:read', formation) },
+      { name: 'Documents', key: 'f', ...section('documents', 'document:read', formation) },
+      { name: 'Sinks', key: 's', ...section('sinks', 'sink:read', org_id ? { org_id } : undefined) },
       {
         name: 'Inbox',
         icon: 'inbox',
@@ -70,6 +72,7 @@ const TITLES: Record<string, string> = {
 };
 
 function titleOf(segment: string): string {
+  if (segment === '[section=section]') return titleOf(page.params.section ?? '');
   const parameter = segment.match(/^\[(\w+)\]$/)?.[1];
   if (!parameter) return TITLES[segment] ?? segment[0].toUpperCase() + segment.slice(1);
   const value: string = Reflect.get(page.params, parameter);

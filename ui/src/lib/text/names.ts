@@ -73,5 +73,5 @@ export function inWords(word: string): string {
 
 /** Formats a gateway message, which starts in lowercase and has no final period, as a sentence. */
 export function asSentence(text: string): string {
-  return text.replace(/^[a-z](?=[a-z']*( |$))/, (first) => first.toUpperCase()).replace(/[^.]$/, '$&.');
+  return text.replace(/^[a-z](?=[a-z']*( |$))/, (first) => first.toUpperCase()).replace(/[^.?]$/, '$&.');
 }

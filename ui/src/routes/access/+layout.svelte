@@ -1,11 +1,10 @@
 <script lang="ts">
-  import { pickParams, to } from '$lib/address';
   import { read } from '$lib/api/cache';
-  import { urlOf } from '$lib/api/routes';
   import { session } from '$lib/api/session.svelte';
   import Filter from '$lib/components/Filter.svelte';
   import Heading from '$lib/components/Heading.svelte';
   import Tabs from '$lib/components/Tabs.svelte';
+  import { accessTabs } from '$lib/shell/tabs';
 
   let { children } = $props();
   const organizations = $derived(
@@ -13,7 +12,6 @@
       .data?.filter((organization) => session.may('access:read', organization))
       .map(({ org_id }) => org_id) ?? [],
   );
-  const tab = (path: string) => urlOf(to`/access` + path, {}, pickParams('org_id'));
 </script>
 
 <Heading title="Access" about="Roles and permissions. Anything that no role allows is denied.">
@@ -25,15 +23,5 @@
     />
   {/if}
 </Heading>
-<Tabs
-  label="Access"
-  tabs={[
-    ['People', tab('')],
-    ['API tokens', tab('/tokens')],
-    ['Sessions', tab('/sessions')],
-    ['Roles', tab('/roles')],
-    ['Identity providers', tab('/idps'), 'idp:read'],
-    ['Check access', tab('/check')],
-  ]}
-/>
+<Tabs label="Access" tabs={accessTabs()} />
 {@render children()}

@@ -1,11 +1,11 @@
 <script lang="ts">
   import { page } from '$app/state';
-  import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
   import { session } from '$lib/api/session.svelte';
   import { majoritySummary } from '$lib/cluster/members';
   import Heading from '$lib/components/Heading.svelte';
   import Tabs from '$lib/components/Tabs.svelte';
+  import { clusterTabs } from '$lib/shell/tabs';
 
   let { children } = $props();
   const cluster = $derived(session.may('cluster:read') ? read('/cluster', {}).data : undefined);
@@ -18,15 +18,6 @@
       ? `Version ${cluster.version} · ${majoritySummary(cluster)}`
       : "The gateway's own nodes"}
   />
-  <Tabs
-    label="Cluster"
-    tabs={[
-      ['Nodes', to`/cluster`, 'cluster:read'],
-      ['Backups', to`/cluster/backups`, 'cluster:read'],
-      ['Keys', to`/cluster/keys`, 'keys:read'],
-      ['Notifiers', to`/cluster/notifiers`, 'settings:read'],
-      ['Audit log', to`/cluster/audit`, 'cluster-audit:read'],
-    ]}
-  />
+  <Tabs label="Cluster" tabs={clusterTabs()} />
 {/if}
 {@render children()}

@@ -6,7 +6,7 @@
   import { destinations } from '$lib/shell/destinations';
 
   const KEYS = [
-    ['Ctrl K', 'Jump to a page, a name, or anything pasted'],
+    ['Ctrl K', 'Jump to a page, a callsign, a name, or anything pasted'],
     ['/', 'Filter the list'],
     ['j k', 'Next and previous row; Enter opens it'],
     ['a', 'Approve the open device in the inbox'],

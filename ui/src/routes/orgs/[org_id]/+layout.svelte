@@ -8,6 +8,7 @@
   import Tabs from '$lib/components/Tabs.svelte';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { changeOrganization, deleteOrganization } from '$lib/organizations/acts';
+  import { organizationTabs } from '$lib/shell/tabs';
 
   let { params, children: content } = $props();
   const base = $derived(to`/orgs/${params.org_id}`);
@@ -25,20 +26,7 @@
           />
         {/if}
       </Heading>
-      <Tabs
-        label="Organization"
-        tabs={[
-          ['Formations', base],
-          ['Sinks', `${base}/sinks`, 'sink:read'],
-          ['Notifiers', `${base}/notifiers`],
-          ['Journal', `${base}/journal`, 'journal:read'],
-          ['Identity providers', `${base}/idps`, 'idp:read'],
-          ['Admission rules', `${base}/policy-rules`, 'policy-rule:read'],
-          ['Ingress', `${base}/ingress`, 'ingress:read'],
-          ['Approvals', `${base}/approvals`],
-          ['Audit log', `${base}/audit`, 'audit:read'],
-        ]}
-      />
+      <Tabs label="Organization" tabs={organizationTabs(params.org_id)} />
       {@render content()}
     {/snippet}
     {#snippet gone()}<Gone kind="organization" org_id={params.org_id} />{/snippet}

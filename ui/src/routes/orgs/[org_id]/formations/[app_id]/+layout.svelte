@@ -9,17 +9,11 @@
   import Time from '$lib/components/Time.svelte';
   import { deleteFormation, formationPage, showCredentials, toggleFormation } from '$lib/formations/acts';
   import ActButton from '$lib/forms/ActButton.svelte';
+  import { deviceTabs, formationTabs } from '$lib/shell/tabs';
 
   let { params, children: content } = $props();
   const base = $derived(formationPage(params));
-  const deviceTabs = $derived<[string, string, string?][]>([
-    ['Presence', `${base}/devices`],
-    ['Certificates', `${base}/certificates`, 'certificate:read'],
-    ['Revocations', `${base}/revocations`, 'certificate:read'],
-    ['Tokens', `${base}/tokens`, 'token:read'],
-    ['Rotation', `${base}/rotation`],
-  ]);
-  const isAboutDevices = $derived(deviceTabs.some(([, href]) => href === page.url.pathname));
+  const isAboutDevices = $derived(deviceTabs(params).some(([, href]) => href === page.url.pathname));
 </script>
 
 {#if page.params.node_id || page.params.device}
@@ -37,18 +31,9 @@
       <Tabs
         label="Formation"
         current={isAboutDevices ? `${base}/devices` : undefined}
-        tabs={[
-          ['Status', base],
-          ['Connect a device', `${base}/connect`],
-          ['Devices', `${base}/devices`],
-          ['Documents', `${base}/documents`, 'document:read'],
-          ['Query', `${base}/query`, 'document:read'],
-          ['Map', `${base}/map`, 'document:read'],
-          ['Policies', `${base}/policies`],
-          ['Audit log', `${base}/history`, 'audit:read'],
-        ]}
+        tabs={formationTabs(params)}
       />
-      {#if isAboutDevices}<Tabs label="Devices" tabs={deviceTabs} minor />{/if}
+      {#if isAboutDevices}<Tabs label="Devices" tabs={deviceTabs(params)} minor />{/if}
       {#if formation.status === 'suspended'}
         <Notice tone="warn">
           Suspended: no changes are received from this formation. Last changed <Time

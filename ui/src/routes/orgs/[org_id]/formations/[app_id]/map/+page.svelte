@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { onMount, untrack } from 'svelte';
   import { page } from '$app/state';
   import { numberParam, param, pickParams, setParams } from '$lib/address';
   import { read } from '$lib/api/cache';
@@ -9,15 +10,17 @@
   import Name from '$lib/components/Name.svelte';
   import Notice from '$lib/components/Notice.svelte';
   import Skeleton from '$lib/components/Skeleton.svelte';
+  import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
-  import Incomplete from '$lib/documents/Incomplete.svelte';
-  import NoVersions from '$lib/documents/NoVersions.svelte';
-  import { collectionOf, documentPage } from '$lib/documents/address';
+  import KeepVersionsHint from '$lib/documents/KeepVersionsHint.svelte';
+  import QueryWarnings from '$lib/documents/QueryWarnings.svelte';
+  import { documentPage } from '$lib/documents/address';
   import { readKeptMs } from '$lib/formations/policies';
   import MapView from '$lib/map/MapView.svelte';
   import TimeSlider from '$lib/map/TimeSlider.svelte';
   import { Poll } from '$lib/map/poll.svelte';
+  import { Tails } from '$lib/map/tails.svelte';
   import { LABEL_FIELDS, type Unit, unitsOf } from '$lib/map/units';
   import { clockTime, zoneName } from '$lib/text/time';
   import { DAY_MS, amount, counted } from '$lib/text/units';
@@ -38,13 +41,14 @@
   const at = $derived(numberParam('at'));
   const now = $derived(at ?? connection.now);
   const staleMs = $derived(numberParam('stale') ?? STALE_MS_DEFAULT);
-  const keptMs = $derived(readKeptMs(formation, param('collection') || undefined));
+  // Full-history documents have a past without a policy, but a longer slider would be too coarse.
+  const pastMs = $derived(readKeptMs(formation, param('collection') || undefined) || DAY_MS);
   const createdAt = $derived(read('/orgs/{org_id}/formations/{app_id}', params).data?.created_at ?? 0);
 
   // Repetitions of a query share an audit entry, so its parameters must not depend on the viewport.
   const url = $derived(
     urlOf('/orgs/{org_id}/formations/{app_id}/query', formation, {
-      ...pickParams('collection', 'prefix'),
+      ...pickParams('collection', 'prefix', 'filter'),
       bbox: '-180,-90,180,90',
       at,
       ...PAGE,
@@ -52,7 +56,23 @@
   );
   const query = new Poll<Schemas['QueryResult']>(UNIT_PAGES_MAX);
   $effect(() => query.follow(url, !at));
-  const units = $derived(unitsOf(query.result?.pages.flatMap(({ documents }) => documents) ?? []));
+  // Only the present states of devices are known.
+  const silent = $derived(
+    at ? [] : read('/orgs/{org_id}/formations/{app_id}/devices', formation, { filter: 'state:silent' }).data,
+  );
+  const units = $derived(
+    unitsOf(
+      query.result?.pages.flatMap(({ documents }) => documents) ?? [],
+      new Set(silent?.flatMap(({ endpoint_id, node_id }) => [endpoint_id, node_id ?? endpoint_id])),
+    ),
+  );
+
+  const tails = new Tails(untrack(() => formation));
+  $effect(() => {
+    const latest = units;
+    untrack(() => tails.extend(latest));
+  });
+  onMount(() => () => tails.close());
 
   const document_id = $derived(param('unit'));
   const selected = $derived(units.find(({ key }) => key === document_id));
@@ -83,6 +103,7 @@
 </script>
 
 <div class="row filters">
+  <Filter name="filter" label="Filter" placeholder="battery < 20, then Enter" onEnter />
   <Filter name="prefix" label="Key prefix" />
   <Filter name="collection" label="Collection" choices={[['', 'all'], ...collections]} />
   <Filter
@@ -95,13 +116,7 @@
       [String(DAY_MS), '1 d'],
     ]}
   />
-  {#if keptMs !== 0 || at}<Filter name="at" label="As of ({zoneName()})" time />{/if}
-  <span class="grow wide-only"></span>
-  {#if query.result}
-    <p class="quiet">
-      {query.result.url === url ? `${counted(units.length, 'document')} on the map` : 'Loading…'}
-    </p>
-  {/if}
+  <Filter name="at" label="As of ({zoneName()})" time />
 </div>
 {#if query.problem}<Failure problem={query.problem} />{/if}
 {#if query.result}
@@ -110,18 +125,25 @@
       Only the first {amount(units.length)} positions are shown. Filter by collection or key to see the others.
     </Notice>
   {/if}
+  <QueryWarnings
+    {formation}
+    pages={query.result.pages}
+    isPast={!!at}
+    optional={LABEL_FIELDS.filter((field) => !param('filter').includes(field))}
+  />
   <MapView
     {units}
     {selected}
     {trail}
+    tails={tails.of(units).filter(([{ key }]) => key !== document_id)}
+    summary={query.result.url === url ? `${counted(units.length, 'document')} on the map` : 'Loading…'}
     {now}
     {staleMs}
     onselect={({ key }) => setParams({ unit: key === document_id ? '' : key })}
     onstack={listOnly}
   >
-    {#if keptMs}<TimeSlider from={Math.max(createdAt, connection.now - keptMs)} />{/if}
+    <TimeSlider from={Math.min(now, Math.max(createdAt, connection.now - pastMs))} />
   </MapView>
-  <Incomplete pages={query.result.pages} isPast={!!at} />
   {#if document_id}
     <section class="panel row" aria-label="Selected document">
       <div class="grow">
@@ -136,6 +158,8 @@
           {#if trail.length > 1}
             Its trail has {versions?.result?.hasMore ? 'the latest ' : ''}{amount(trail.length)} positions since
             {clockTime(trail[0].observedAt)}.
+          {:else if versions?.result?.pages.flat().length === 1}
+            <KeepVersionsHint {formation} />
           {/if}
         </p>
       </div>
@@ -146,9 +170,6 @@
       <button onclick={() => setParams({ unit: '' })}>Deselect</button>
     </section>
     {#if versions?.problem}<Failure problem={versions.problem} />{/if}
-  {/if}
-  {#if units.length || at}
-    <NoVersions {formation} collection={collectionOf(document_id) || param('collection') || undefined} />
   {/if}
   <div class="stack" bind:this={list}>
     {#if stacked}
@@ -161,15 +182,16 @@
       label="Positions"
       rows={listed}
       key={({ key }) => key}
-      filters={['collection', 'prefix', 'at']}
+      filters={['filter', 'collection', 'prefix', 'at']}
       columns={['Document', 'Name', 'Latitude', 'Longitude', 'Changed']}
       numeric={['Latitude', 'Longitude', 'Changed']}
-      empty="No document has coordinates. The map looks for fields such as lat and lon or latitude and longitude, and for GeoJSON points."
+      empty="No document has coordinates. The map looks for fields such as lat and lon or latitude and longitude, and for GeoJSON points. A collection policy can name other fields."
     >
-      {#snippet cells({ key, label, position, observedAt })}
+      {#snippet cells({ key, label, position, observedAt, isSilent })}
         <td><a href={hrefOf(key)} aria-current={key === document_id || undefined}><Name text={key} /></a></td>
         <td>
           {#if label !== key}<Name text={label} />{/if}
+          {#if isSilent}<State tone="warn" text="silent" />{/if}
         </td>
         <td>{position.latitude.toFixed(5)}</td>
         <td>{position.longitude.toFixed(5)}</td>

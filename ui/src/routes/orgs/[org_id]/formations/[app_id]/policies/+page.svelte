@@ -6,7 +6,7 @@
   import Part from '$lib/components/Part.svelte';
   import Table from '$lib/components/Table.svelte';
   import ApplicationKey from '$lib/formations/ApplicationKey.svelte';
-  import { addPreset, editPolicy, expiryOf, removePolicy } from '$lib/formations/policies';
+  import { addPreset, editPolicy, expiryOf, positionFields, removePolicy } from '$lib/formations/policies';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { commandLine } from '$lib/text/shell';
   import { TIME_UNITS, amount, exactQuantity } from '$lib/text/units';
@@ -26,7 +26,15 @@
         label="Collection policies"
         rows={stored.policies}
         key={({ collection }) => collection}
-        columns={['Collection', 'Expires', 'Soft deletion', 'Version fields', 'Keeps versions', '']}
+        columns={[
+          'Collection',
+          'Expires',
+          'Soft deletion',
+          'Version fields',
+          'Keeps versions',
+          'Position',
+          '',
+        ]}
         empty="No policies: documents stay until a device sends a tombstone."
         command={commandLine('formation policy preset', [params.app_id], { org: params.org_id })}
       >
@@ -36,6 +44,7 @@
           <td>{rule.soft_delete ? 'yes' : 'no'}</td>
           <td><Name text={rule.version_fields?.join(', ') || '–'} /></td>
           <td>{exactQuantity(rule.keep_versions_ms, TIME_UNITS) || 'no'}</td>
+          <td><Name text={positionFields(rule).join(', ') || 'detected'} /></td>
           <td>
             <ActButton act={editPolicy(params, stored, rule)} />
             <ActButton act={removePolicy(params, stored, rule)} />

@@ -5,9 +5,8 @@
   import Name from '$lib/components/Name.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
-  import Incomplete from '$lib/documents/Incomplete.svelte';
-  import NoVersions from '$lib/documents/NoVersions.svelte';
   import QueryForm from '$lib/documents/QueryForm.svelte';
+  import QueryWarnings from '$lib/documents/QueryWarnings.svelte';
   import { documentPage } from '$lib/documents/address';
   import { cellText, deriveColumns, valueAt } from '$lib/documents/columns';
   import { readMatches } from '$lib/documents/matches';
@@ -70,8 +69,7 @@
 </script>
 
 <QueryForm formation={params} columns={paths} onrepeat={repeat} />
-{#if query.at}<NoVersions formation={params} collection={query.collection || undefined} />{/if}
-<Incomplete pages={count?.pages ?? source.pages ?? []} isPast={!!query.at} />
+<QueryWarnings formation={params} pages={count?.pages ?? source.pages ?? []} isPast={!!query.at} />
 {#if rows?.length}
   <div class="row filters">
     <Filter

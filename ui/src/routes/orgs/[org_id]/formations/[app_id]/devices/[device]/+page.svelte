@@ -21,6 +21,7 @@
     isMuted,
     mute,
     presenceState,
+    readVia,
     replaceDevice,
     toggleRetired,
     unmute,
@@ -75,7 +76,7 @@
       <dl>
         <dt>State</dt>
         <dd>
-          <State {...presenceState(device)} />
+          <State {...presenceState(device, !!readVia(params, device))} />
           {#if device.retired && device.state !== 'retired'}<small>(retired once it disconnects)</small>{/if}
         </dd>
         <dt>Since</dt>
@@ -127,7 +128,10 @@
         <Keys formation={params} {device} />
       </Part>
     {/if}
-    <Part title="Last seven days" about="By the hour. The round-trip time is the highest of each hour.">
+    <Part
+      title="Contacts"
+      about="By the hour, for up to seven days. The round-trip time is the highest of each hour."
+    >
       <Contacts contacts={device.contacts} />
     </Part>
     <Part

@@ -1,0 +1,42 @@
+<!-- @component Shows a query's warnings, and warns if its pages may lack a match. -->
+<script lang="ts">
+  import type { InFormation, Schemas } from '$lib/api/routes';
+  import Notice from '$lib/components/Notice.svelte';
+  import KeepVersionsHint from '$lib/documents/KeepVersionsHint.svelte';
+  import { asSentence, withMarks } from '$lib/text/names';
+  import { counted, sumOf } from '$lib/text/units';
+
+  interface Props {
+    formation: InFormation;
+    pages: Schemas['QueryResult'][];
+    isPast: boolean;
+    /** Fields that the page requested on its own, and that documents needn't have. */
+    optional?: string[];
+  }
+  let { formation, pages, isPast, optional = [] }: Props = $props();
+  const warnings = $derived(
+    pages
+      .flatMap(({ warnings }) => warnings ?? [])
+      .filter((text) => !optional.some((field) => text.includes(`field "${field}"`))),
+  );
+  // Each page of a query that counts its matches has examined all documents.
+  const unknown = $derived(
+    typeof pages[0]?.total === 'number' ? pages[0].unknown : sumOf(pages, (page) => page.unknown),
+  );
+</script>
+
+{#each new Set(warnings) as warning (warning)}
+  <Notice tone="warn" role="status">{withMarks(asSentence(warning)).replaceAll('`', '')}</Notice>
+{/each}
+{#if pages.some(({ complete }) => !complete)}
+  <Notice tone="warn" role="status">
+    <strong>Matches may be missing.</strong>
+    {#if unknown}
+      The content of {counted(unknown, 'document')}
+      {isPast ? "at that time wasn't kept, or can't be decoded." : "can't be decoded."}
+      {#if isPast}<KeepVersionsHint {formation} />{/if}
+    {:else}
+      Documents that were deleted since that time are no longer known.
+    {/if}
+  </Notice>
+{/if}
