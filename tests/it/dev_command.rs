@@ -1,5 +1,6 @@
-//! The README's first command, driven interactively: three processes, a device and a sink.
+//! The README's first command, driven interactively: three processes, a fleet and a sink.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -8,6 +9,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal};
+use serde_json::Value;
 
 use crate::support;
 use crate::support::cluster::command;
@@ -58,6 +60,36 @@ impl Dev {
                 return line;
             }
         }
+    }
+
+    /// Returns the latest line about a device once it contains `text`.
+    fn wait_device(&mut self, name: &str, text: &str) -> String {
+        let prefix = format!("device {name} ");
+        let latest = self.seen.iter().rfind(|line| line.starts_with(&prefix));
+        match latest.filter(|line| line.contains(text)) {
+            Some(line) => line.clone(),
+            None => self.wait_line(&format!("{name} with {text}"), |line| {
+                line.starts_with(&prefix) && line.contains(text)
+            }),
+        }
+    }
+
+    /// Waits until more of a device's writes are in the sink, and checks that they have no gap.
+    fn wait_backlog(&mut self, name: &str) {
+        let (sink, key) = (self.data.join("sink"), format!("units:{name}"));
+        let sequences = || -> BTreeSet<u64> {
+            let events = events(&sink).into_iter().filter(|line| line.contains(&key));
+            let events = events.filter_map(|line| serde_json::from_str::<Value>(&line).ok());
+            let patches = events.filter_map(|event| event["patches"].as_array().cloned()).flatten();
+            let numbers = patches.filter(|patch| patch["path"][0] == "sequence");
+            numbers.filter_map(|patch| patch["value"].as_u64()).collect()
+        };
+        let before = sequences().len();
+        self.wait_line(&format!("the backlog of {name}"), |line| {
+            line.starts_with("fleet: ") && sequences().len() > before
+        });
+        let delivered = sequences();
+        assert!(delivered.iter().copied().eq(1..=delivered.len() as u64), "{name}: {delivered:?}");
     }
 
     fn send_key(&mut self, key: &str) {
@@ -117,9 +149,9 @@ fn dev_command(data: &Path, port: u16) -> Command {
     command
 }
 
-/// Counts the lines in the sink's files.
-fn delivered(sink: &Path) -> usize {
-    let mut total = 0;
+/// Returns the lines in the sink's files.
+fn events(sink: &Path) -> Vec<String> {
+    let mut lines = Vec::new();
     let mut open = vec![sink.to_path_buf()];
     while let Some(next) = open.pop() {
         for entry in std::fs::read_dir(next).into_iter().flatten().flatten() {
@@ -127,11 +159,62 @@ fn delivered(sink: &Path) -> usize {
                 open.push(entry.path());
             } else {
                 let text = std::fs::read_to_string(entry.path()).unwrap_or_default();
-                total += text.lines().count();
+                lines.extend(text.lines().map(str::to_owned));
             }
         }
     }
-    total
+    lines
+}
+
+fn delivered(sink: &Path) -> usize {
+    events(sink).len()
+}
+
+/// Runs a client command in the demo's organization, and returns the list that it prints without a warning.
+fn listed(port: u16, arguments: &[&str]) -> Vec<Value> {
+    let mut list = command();
+    list.args(arguments).args(["--org", "demo", "-o", "json", "--url"]);
+    list.arg(format!("http://127.0.0.1:{port}"));
+    let output = support::cli::finish(list);
+    assert_eq!(output.stderr, "", "{arguments:?}");
+    output.json().as_array().expect("a list").clone()
+}
+
+/// Parses a line with the fleet's totals: written, delivered, waiting and lost.
+fn totals(line: &str) -> Option<[u64; 4]> {
+    let words = line.strip_prefix("fleet: ")?.split([' ', ',']);
+    words.filter_map(|word| word.parse().ok()).collect::<Vec<_>>().try_into().ok()
+}
+
+/// Checks the manual's queries, and the devices on each kind of link.
+fn check_fleet(dev: &mut Dev, port: u16) {
+    let query = |more: &[&str]| listed(port, &[&["document", "query", "field"], more].concat());
+    assert_eq!(query(&["--bbox", "11.3,48.0,11.8,48.3"]).len(), 12);
+    assert!(!query(&["--collection", "units", "--filter", "battery lt 20"]).is_empty());
+    query(&["--at", "30s"]);
+    assert_eq!(listed(port, &["device", "list", "field"]).len(), 12);
+    dev.wait_device("truck-2", "link=64kbit/s state=connected");
+    dev.wait_device("team-1", "link=via-relay-1 state=relayed");
+    let events = events(&dev.data.join("sink"));
+    for (device, sender) in [("unit-1", "unit-1"), ("team-1", "relay-1"), ("team-2", "relay-1")] {
+        let event = events.iter().find(|line| line.contains(&format!("units:{device}")));
+        let event = event.expect("an event of each device");
+        assert!(event.contains(&format!(r#""received_from":"{sender}""#)), "{event}");
+    }
+    let silent = dev.wait_device("truck-3", "link=out-of-range state=silent");
+    assert!(!silent.ends_with("waiting=0"), "{silent}");
+}
+
+/// Waits until all writes so far are delivered, and checks that none was ever reported as lost.
+fn check_nothing_is_lost(dev: &mut Dev) {
+    let line = dev.wait_line("totals", |line| line.starts_with("fleet: "));
+    let [written, ..] = totals(&line).expect("four totals");
+    // One second of writes may be in flight.
+    dev.wait_line("the backlogs", |line| {
+        totals(line).is_some_and(|[_, delivered, waiting, _]| delivered > written && waiting < 50)
+    });
+    let lost = dev.seen.iter().find(|line| totals(line).is_some_and(|[.., lost]| lost > 0));
+    assert_eq!(lost, None);
 }
 
 fn wait_delivered(sink: &Path, goal: usize) -> usize {
@@ -175,8 +258,10 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
     assert_eq!(pids.iter().filter(|pid| alive(**pid)).count(), 3);
     (1..=3).for_each(|node| assert!(data.join(format!("node-{node}/log")).is_file()));
     let sink = data.join("sink");
-    let event = dev.wait_line("an event", |line| line.starts_with("sink: {"));
-    assert!(event.contains(r#""received_from":"unit-1""#), "the author is not a name: {event}");
+    dev.wait_line("an event", |line| line.starts_with("sink: {"));
+    check_fleet(&mut dev, port);
+    dev.send_key("c relay-1");
+    dev.wait_device("relay-1", "link=cut");
     let before = wait_delivered(&sink, 50);
 
     dev.kill_leader();
@@ -192,6 +277,15 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
         assert!(Instant::now() < limit, "r restarted no node");
         std::thread::sleep(support::POLL_INTERVAL);
     }
+    dev.send_key("c relay-1");
+    dev.wait_backlog("team-1");
+    dev.wait_device("truck-3", "link=direct state=connected");
+    dev.wait_backlog("truck-3");
+    check_nothing_is_lost(&mut dev);
+    // The next run has to deliver what this device writes from here on.
+    dev.send_key("c");
+    dev.wait_device("truck-1", "link=cut");
+    dev.wait_line("totals", |line| totals(line).is_some());
     let pids: Vec<_> = (1..=3).filter_map(|node| pid_of(&data, node)).collect();
     dev.signal(Signal::INT);
     assert!(dev.wait_exit().success());
@@ -200,6 +294,8 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
     let mut again = Dev::start(&data, port, &[]);
     again.wait_line("readiness", |line| line.starts_with("ready "));
     wait_delivered(&sink, after + 50);
+    again.wait_backlog("truck-1");
+    again.wait_line("totals", |line| totals(line).is_some_and(|[.., lost]| lost == 0));
     let second = dev_command(&data, port + 3).output().expect("a second dev runs");
     assert!(!second.status.success());
     let text = String::from_utf8_lossy(&second.stderr);
@@ -234,12 +330,8 @@ fn dev_delivers_to_a_given_server_and_shows_its_progress() {
         line.starts_with("Redis    running") && !line.contains("acknowledged=0 ")
     });
     assert_ne!(redis.query(&["XLEN", "peat_dev"]).trim(), "0");
-    let url = format!("http://127.0.0.1:{port}");
-    let mut list = command();
-    list.args(["sink", "list", "--org", "demo", "-o", "json", "--url", &url]);
-    let sinks = support::cli::finish(list).json();
-    let names: Vec<_> =
-        sinks.as_array().expect("a list").iter().map(|sink| &sink["name"]).collect();
+    let sinks = listed(port, &["sink", "list"]);
+    let names: Vec<_> = sinks.iter().map(|sink| &sink["name"]).collect();
     assert_eq!(names, ["Files", "Redis"]);
     dev.send_key("q");
     assert!(dev.wait_exit().success());

@@ -1,7 +1,6 @@
 //! The demo's processes and their last known state.
 
-use std::collections::VecDeque;
-use std::ffi::OsString;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -11,7 +10,7 @@ use peat_gateway_harness::{self as harness, Environment, Member};
 use serde_json::Value;
 
 use super::directory::Directory;
-use super::names::MESH_NODE;
+use super::fleet::{DeviceRow, Fleet, Tally};
 use super::plan::Plan;
 use super::process::Child;
 use super::secrets::Secrets;
@@ -23,19 +22,17 @@ use super::{Arguments, DevError};
 const MESSAGES_KEPT: usize = 50;
 /// Number of sink lines printed per second in plain mode.
 const SINK_LINES_PRINTED: usize = 3;
-/// Number of lines at the end of the mesh node's log that are searched for its status.
-const STATUS_LINES_SEARCHED: usize = 12;
 
-/// The gateway nodes, the mesh node, and the displayed status.
+/// The gateway nodes, the fleet, and the displayed status.
 pub(super) struct Demo {
     pub(super) directory: PathBuf,
     pub(super) nodes: Vec<Child>,
-    pub(super) mesh_node: Option<Child>,
+    pub(super) fleet: Option<Fleet>,
     /// An API client that tries each node in turn.
     pub(super) client: Client,
-    /// The port that the mesh node listens on.
+    /// The port of the device that is a static peer.
     pub(super) mesh_node_port: u16,
-    /// The mesh node's write rate, in changes per second; `None` to run without a mesh node.
+    /// The fleet's write rate, in changes per second; `None` to run without a fleet.
     pub(super) rate: Option<u32>,
     pub(super) status: DemoStatus,
     pub(super) sink: SinkTail,
@@ -48,6 +45,10 @@ pub(super) struct Demo {
     /// Whether messages are printed immediately. In full-screen mode they are only buffered.
     printing: bool,
     sink_shown: u64,
+    /// The link and state of each device, as last printed.
+    devices_shown: BTreeMap<&'static str, (String, String)>,
+    /// Writes that the journal counts although the fleet didn't make them.
+    written_before_fleet: u64,
 }
 
 impl Demo {
@@ -79,7 +80,7 @@ impl Demo {
         Ok(Self {
             directory: directory.path().to_owned(),
             nodes,
-            mesh_node: None,
+            fleet: None,
             client,
             mesh_node_port: plan.mesh_node_port,
             rate: (!arguments.no_mesh).then_some(arguments.rate),
@@ -91,6 +92,8 @@ impl Demo {
             messages: VecDeque::new(),
             printing: true,
             sink_shown: 0,
+            devices_shown: BTreeMap::new(),
+            written_before_fleet: written_by_mesh_node(directory.path()).unwrap_or_default(),
         })
     }
 
@@ -126,16 +129,12 @@ impl Demo {
         self.printing = true;
     }
 
-    fn processes(&mut self) -> impl Iterator<Item = &mut Child> {
-        self.nodes.iter_mut().chain(self.mesh_node.as_mut())
-    }
-
     /// Returns a setup error for the first process that has exited.
     ///
     /// # Errors
     /// The error includes the last lines of the process's log.
     pub(super) fn check_processes(&mut self) -> Result<(), DevError> {
-        for process in self.processes() {
+        for process in &mut self.nodes {
             if let Some(how) = process.died() {
                 return Err(DevError::Died {
                     name: process.name().to_owned(),
@@ -151,7 +150,8 @@ impl Demo {
     /// Refreshes the displayed status and reports any children that have exited.
     pub(super) async fn refresh(&mut self) {
         let dead: Vec<String> = self
-            .processes()
+            .nodes
+            .iter_mut()
             .filter_map(|process| {
                 let how = process.died()?;
                 let message = format!("{} {how}; press `r` to restart it", process.name());
@@ -161,14 +161,21 @@ impl Demo {
                 Some(format!("{message}. Last lines of its log:\n{}", process.log_tail()))
             })
             .collect();
-        for message in dead {
+        let errors = self.fleet.as_ref().map(Fleet::take_errors).unwrap_or_default();
+        for message in dead.into_iter().chain(errors) {
             self.log(&message);
         }
         self.status.fetch(&self.client, &self.sink_id).await;
-        self.sink.poll();
-        let written = self.mesh_node.as_ref().and_then(|node| written_by(node.log()));
-        // Log messages can push the status line out of the log's tail. That doesn't undo any writes.
-        self.status.sample(written.unwrap_or_else(|| self.status.totals().0), self.sink.total());
+        self.sink.poll(|line| self.fleet.iter().for_each(|fleet| fleet.record_event(line)));
+        let written = self.fleet.as_ref().map(|fleet| fleet.tally().written);
+        let written = written.map_or(0, |written| written + self.written_before_fleet);
+        self.status.sample(written, self.sink.total());
+    }
+
+    /// Cuts or restores the link of the named device, or else of the selected one.
+    pub(super) fn toggle_link(&mut self, device: Option<&str>) {
+        let message = self.fleet.as_ref().map(|fleet| fleet.toggle_link(device));
+        self.log(message.as_deref().unwrap_or("there are no devices with --no-mesh"));
     }
 
     /// Kills the leader with SIGKILL.
@@ -193,7 +200,7 @@ impl Demo {
     /// Restarts all dead processes.
     pub(super) fn restart_dead(&mut self) {
         let mut messages = Vec::new();
-        for process in self.processes().filter(|process| process.pid().is_none()) {
+        for process in self.nodes.iter_mut().filter(|process| process.pid().is_none()) {
             messages.push(match process.start() {
                 Ok(()) => format!("restarted {}", process.name()),
                 Err(error) => chain(&error),
@@ -207,24 +214,19 @@ impl Demo {
         }
     }
 
-    /// Stops all processes. The mesh node stops first, so that its last changes are still delivered.
+    /// Stops the fleet and then the nodes, so that the last changes are still delivered.
     pub(super) async fn stop(&mut self) {
-        if let Some(mut mesh_node) = self.mesh_node.take() {
-            mesh_node.terminate();
-            self.report_end(&mut mesh_node).await;
+        if let Some(fleet) = self.fleet.take() {
+            fleet.stop().await;
         }
         for node in &self.nodes {
             node.terminate();
         }
         let mut nodes = std::mem::take(&mut self.nodes);
         for node in &mut nodes {
-            self.report_end(node).await;
-        }
-    }
-
-    async fn report_end(&mut self, process: &mut Child) {
-        if let Some(wrong) = process.wait().await {
-            self.log(&format!("{} {wrong}", process.name()));
+            if let Some(wrong) = node.wait().await {
+                self.log(&format!("{} {wrong}", node.name()));
+            }
         }
     }
 
@@ -259,6 +261,7 @@ impl Demo {
             self.status.difference().map(|text| format!(" | {text}")).unwrap_or_default(),
         );
         text.extend(self.status.server_sinks.iter().map(|sink| format!("{}\n", sink.line)));
+        text.push_str(&self.fleet_lines());
         let new = usize::try_from(sink - self.sink_shown.min(sink)).unwrap_or(usize::MAX);
         self.sink_shown = sink;
         for line in self.sink.newest(new.min(SINK_LINES_PRINTED)) {
@@ -267,6 +270,27 @@ impl Demo {
             text.push('\n');
         }
         tool::write(&text)
+    }
+
+    /// Returns a line for each device whose link or state has changed since the last call, and the fleet's totals.
+    fn fleet_lines(&mut self) -> String {
+        let Some(rows) = self.fleet.as_ref().map(Fleet::rows) else { return String::new() };
+        let mut text = String::new();
+        for DeviceRow { name, link, state, battery, tally, .. } in &rows {
+            let shown = (link.clone(), state.clone());
+            if self.devices_shown.insert(name, shown.clone()) != Some(shown) {
+                let waiting = tally.waiting;
+                text += &format!(
+                    "device {name} link={link} state={state} battery={battery} waiting={waiting}\n"
+                );
+            }
+        }
+        text + &format!("fleet: {}\n", rows.iter().map(|row| row.tally).sum::<Tally>())
+    }
+
+    /// Creates a client for a single node, for readiness checks.
+    pub(super) fn client_of(&self, node: usize) -> Result<Client, Error> {
+        client(std::slice::from_ref(&self.urls[node]))
     }
 }
 
@@ -297,51 +321,14 @@ fn gateway_nodes(
     Ok(cluster.nodes().map(define).collect())
 }
 
-impl Demo {
-    /// Builds the process definition for the mesh node. Its credentials must already be in `home`.
-    pub(super) fn describe_mesh_node(&self, home: PathBuf, rate: u32) -> Child {
-        let arguments: Vec<OsString> = vec![
-            "mesh-node".into(),
-            "--name".into(),
-            MESH_NODE.into(),
-            "--credentials".into(),
-            home.join("credentials").into(),
-            "--bind".into(),
-            format!("127.0.0.1:{}", self.mesh_node_port).into(),
-            // Emulate a released peat-mesh version, because a lenient peer would hide its quirks. By default,
-            // that version permanently gives up on a gateway that has no leader, so disable that behavior.
-            "--like".into(),
-            "peat-mesh-0.6".into(),
-            "--failures".into(),
-            "1000000".into(),
-            "--rate".into(),
-            rate.to_string().into(),
-            "--state".into(),
-            home.join("state").into(),
-            "--output".into(),
-            "json".into(),
-        ];
-        // The emulated version makes Automerge log dozens of harmless warnings per second, which bury the status lines.
-        let log = std::env::var_os("PEAT_LOG").unwrap_or_else(|| "warn,automerge=error".into());
-        let environment = Environment::from([("PEAT_LOG".to_owned(), log)]);
-        Child::new("mesh-node".into(), arguments, environment, &home)
-    }
-
-    /// Creates a client for a single node, for readiness checks.
-    pub(super) fn client_of(&self, node: usize) -> Result<Client, Error> {
-        client(std::slice::from_ref(&self.urls[node]))
-    }
-}
-
 /// Returns a client without retries, because the demo checks between attempts that its processes are alive.
 fn client(urls: &[String]) -> Result<Client, Error> {
     let http = peat_gateway_net::builder(None).map_err(|error| Error::Usage(error.to_string()))?;
     Client::builder(urls).http(http).retries(0).build()
 }
 
-/// Returns the number of changes that the mesh node has written in all runs, from its latest status line.
-fn written_by(log: &Path) -> Option<u64> {
-    let tail = harness::log_tail(log, STATUS_LINES_SEARCHED);
-    let status = tail.lines().rev().find_map(|line| serde_json::from_str::<Value>(line).ok());
-    status?.get("written_in_all_runs")?.as_u64()
+/// Returns the number of writes by the single device that an earlier release ran in this directory.
+fn written_by_mesh_node(directory: &Path) -> Option<u64> {
+    let progress = std::fs::read(directory.join("mesh-node/state/workload.json")).ok()?;
+    serde_json::from_slice::<Value>(&progress).ok()?["written"].as_u64()
 }

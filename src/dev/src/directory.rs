@@ -6,7 +6,7 @@
 //!   DIR/tls/                CA and node certificates
 //!   DIR/secrets/            key-encryption key, cluster token
 //!   DIR/node-1/{data,pid,log} …
-//!   DIR/mesh-node/{pid,log,credentials,…}
+//!   DIR/devices/NAME/       each device's documents
 //!   DIR/sink/               output of the file sink
 //! ```
 

@@ -12,12 +12,16 @@ const REQUESTS_MAX: usize = 16;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A user command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Request {
     /// Kill the leader.
     Kill,
     /// Restart dead processes.
     Restart,
+    /// Cut or restore the link of the named device, or else of the selected one.
+    ToggleLink(Option<String>),
+    /// Move the selection by a number of rows.
+    Select(isize),
     /// The terminal was resized.
     Redraw,
     /// Stop all child processes and exit.
@@ -47,7 +51,7 @@ impl Input {
         })
     }
 
-    /// Reads the commands `k`, `r` and `q`, one per line. EOF is not treated as a command.
+    /// Reads the commands `c [DEVICE]`, `k`, `r` and `q`, one per line. EOF is not treated as a command.
     pub(super) fn lines() -> Self {
         Self::on_thread(|send| {
             for line in std::io::stdin().lock().lines().map_while(Result::ok) {
@@ -77,10 +81,12 @@ impl Input {
 }
 
 fn from_line(line: &str) -> Option<Request> {
-    match line.trim() {
-        "k" => Some(Request::Kill),
-        "r" => Some(Request::Restart),
-        "q" => Some(Request::Quit),
+    match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["c"] => Some(Request::ToggleLink(None)),
+        ["c", device] => Some(Request::ToggleLink(Some(device.to_owned()))),
+        ["k"] => Some(Request::Kill),
+        ["r"] => Some(Request::Restart),
+        ["q"] => Some(Request::Quit),
         _ => None,
     }
 }
@@ -93,6 +99,9 @@ fn from_event(event: &Event) -> Option<Request> {
             KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => {
                 Some(Request::Quit)
             }
+            KeyCode::Char('c') => Some(Request::ToggleLink(None)),
+            KeyCode::Up => Some(Request::Select(-1)),
+            KeyCode::Down => Some(Request::Select(1)),
             KeyCode::Char('k') => Some(Request::Kill),
             KeyCode::Char('r') => Some(Request::Restart),
             KeyCode::Char('q') => Some(Request::Quit),
@@ -115,7 +124,8 @@ mod tests {
         assert_eq!(key(KeyCode::Char('r'), KeyModifiers::NONE), from_line(" r "));
         assert_eq!(key(KeyCode::Char('q'), KeyModifiers::NONE), Some(Request::Quit));
         assert_eq!(key(KeyCode::Char('c'), KeyModifiers::CONTROL), Some(Request::Quit));
-        assert_eq!(key(KeyCode::Char('c'), KeyModifiers::NONE), None);
+        assert_eq!(key(KeyCode::Char('c'), KeyModifiers::NONE), from_line("c"));
+        assert_eq!(from_line("c team-1"), Some(Request::ToggleLink(Some("team-1".into()))));
         assert_eq!(from_line("kill"), None);
     }
 }

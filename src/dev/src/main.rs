@@ -1,8 +1,8 @@
-//! `peat-gateway dev`: three nodes, a mesh node and a sink in one terminal.
+//! `peat-gateway dev`: three nodes, a fleet of devices and a sink in one terminal.
 //!
 //! ```text
 //!   dev (this process) ── starts, watches, stops ─► serve × N    on 127.0.0.1, peers with mTLS
-//!        │                                          mesh-node    writes documents
+//!        ├── runs the fleet's devices, which sync with the leader over QUIC
 //!        ├── HTTP, like any client: organization, formation, sink, leader, progress
 //!        └── DIR/sink: what was delivered
 //! ```
@@ -12,6 +12,7 @@
 
 mod demo;
 mod directory;
+mod fleet;
 mod input;
 mod names;
 mod plan;
@@ -28,9 +29,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use peat_gateway_cli::tool::{SinkServers, on_this_thread};
+use peat_gateway_cli::tool::{SinkServers, on_all_cores};
 use peat_gateway_cli::{Exit, Failure, chain, parse_and_run};
 use peat_gateway_config::path_argument;
+use peat_gateway_mesh::node::workload::WRITES_PER_SECOND_MAX;
 use thiserror::Error;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{MissedTickBehavior, interval};
@@ -46,11 +48,12 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     parse_and_run(std::env::args_os(), |arguments| {
-        on_this_thread(run(arguments))?.map_err(|error| Failure::new(error.exit(), chain(&error)))
+        // The fleet runs on the worker threads, so it keeps writing while this one is blocked on stdout.
+        on_all_cores(run(arguments))?.map_err(|error| Failure::new(error.exit(), chain(&error)))
     })
 }
 
-/// Run three nodes, a mesh node that writes documents, and a file sink, in this terminal
+/// Run three nodes, a fleet of moving devices, and a file sink, in this terminal
 #[derive(Parser, Clone, Debug)]
 #[command(bin_name = "peat-gateway dev", version)]
 struct Arguments {
@@ -63,13 +66,13 @@ struct Arguments {
     /// HTTP port of the first node; the other nodes use consecutive ports
     #[arg(long, default_value_t = 8080)]
     port: u16,
-    /// Number of changes that the mesh node writes per second
-    #[arg(long, value_name = "CHANGES_PER_S", default_value_t = 20)]
+    /// Number of changes that the devices write per second, in total
+    #[arg(long, value_name = "CHANGES_PER_S", default_value_t = 20, value_parser = clap::value_parser!(u32).range(..=i64::from(WRITES_PER_SECOND_MAX)))]
     rate: u32,
     /// Delete everything in the data directory before starting
     #[arg(long)]
     fresh: bool,
-    /// Do not start a mesh node
+    /// Do not start the devices
     #[arg(long)]
     no_mesh: bool,
     /// Print plain lines instead of the full-screen UI; the default if stdout is not a terminal
@@ -132,10 +135,10 @@ enum DevError {
     /// Certificates or secrets could not be generated.
     #[error("could not generate certificates and secrets: {0}")]
     Certificates(String),
-    /// A child can't be started.
+    /// A child or the fleet can't be started.
     #[error("could not start {name}")]
     Spawn {
-        /// The name of the child that didn't start.
+        /// What didn't start.
         name: String,
         /// The spawn error.
         #[source]
@@ -205,7 +208,7 @@ async fn run(arguments: Arguments) -> Result<(), DevError> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut demo = Demo::new(&directory, &plan, http_ports, &arguments)?;
     let set_up = tokio::select! {
-        done = setup::run(&mut demo) => done,
+        done = Box::pin(setup::run(&mut demo)) => done,
         _ = terminate.recv() => Err(DevError::Interrupted),
         _ = interrupt.recv() => Err(DevError::Interrupted),
     };
@@ -253,6 +256,8 @@ async fn event_loop(
             request = input.next() => match request {
                 Request::Kill => demo.kill_leader(),
                 Request::Restart => demo.restart_dead(),
+                Request::ToggleLink(device) => demo.toggle_link(device.as_deref()),
+                Request::Select(rows) => demo.fleet.iter_mut().for_each(|fleet| fleet.select(rows)),
                 Request::Redraw => {}
                 Request::Quit => break,
             },

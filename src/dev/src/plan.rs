@@ -18,7 +18,7 @@ pub(super) const NODES_MAX: u16 = 9;
 pub(super) struct Plan {
     /// Peer port (TCP) of each node.
     pub(super) peer_ports: Vec<u16>,
-    /// Port (UDP) of the mesh node.
+    /// Port (UDP) of the device that is a static peer.
     pub(super) mesh_node_port: u16,
 }
 

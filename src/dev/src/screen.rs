@@ -1,18 +1,21 @@
-//! The full-screen UI: nodes, throughput, messages, and the events that the sink receives.
+//! The full-screen UI: the fleet, the nodes, throughput, messages, and the events that the sink receives.
 
 use std::io;
 
 use ratatui::layout::{Constraint, Layout};
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::Line;
-use ratatui::widgets::{Block, Paragraph, Row, Table};
+use ratatui::widgets::{Block, Borders, Paragraph, Row, Table, TableState};
 use ratatui::{DefaultTerminal, Frame};
 use serde_json::Value;
 
 use super::demo::Demo;
+use super::fleet::{DeviceRow, Fleet, Tally};
 
-/// Height of the messages pane in lines, including its border.
-const MESSAGES_HEIGHT: u16 = 8;
+/// Height of the messages pane in lines, including its title.
+const MESSAGES_HEIGHT: usize = 5;
+/// The part of that height that takes precedence over the throughput.
+const MESSAGES_HEIGHT_MIN: usize = 2;
 
 /// The terminal in raw mode; restored on drop.
 pub(super) struct Screen {
@@ -45,33 +48,73 @@ impl Drop for Screen {
 }
 
 fn draw(frame: &mut Frame, demo: &Demo) {
-    let nodes_height = u16::try_from(demo.nodes.len()).unwrap_or(u16::MAX).saturating_add(3);
+    let devices = demo.fleet.as_ref().map(Fleet::rows).unwrap_or_default();
     let flow_lines = flow_lines(demo);
-    let [link, nodes, flow, messages, sink, keys] = Layout::vertical([
-        Constraint::Length(1),
-        Constraint::Length(nodes_height),
-        Constraint::Length(2 + flow_lines.len() as u16),
-        Constraint::Length(MESSAGES_HEIGHT),
-        Constraint::Min(3),
-        Constraint::Length(1),
-    ])
+    // The panes get their lines in order of importance. All but the last three fit into 24 lines.
+    let mut left = usize::from(frame.area().height.saturating_sub(2));
+    let mut take = |wanted: usize| {
+        let granted = wanted.min(left);
+        left -= granted;
+        granted as u16
+    };
+    let tally_height = take(usize::from(!devices.is_empty()));
+    let fleet_height = take(if devices.is_empty() { 0 } else { devices.len() + 2 });
+    let nodes_height = take(demo.nodes.len() + 2);
+    let messages_height = take(MESSAGES_HEIGHT_MIN);
+    let flow_height = take(flow_lines.len() + 1);
+    let messages_height = messages_height + take(MESSAGES_HEIGHT - MESSAGES_HEIGHT_MIN);
+    let sink_height = take(usize::MAX);
+    let [link, fleet, tally, nodes, flow, messages, sink, keys] = Layout::vertical(
+        [1, fleet_height, tally_height, nodes_height, flow_height, messages_height, sink_height, 1]
+            .map(Constraint::Length),
+    )
     .areas(frame.area());
-    let bold = Style::new().add_modifier(Modifier::BOLD);
-    frame.render_widget(Line::styled(format!(" {}", demo.usage_hint()), bold), link);
+    frame.render_widget(Line::styled(demo.usage_hint(), Modifier::BOLD), link);
+    let selected = devices.iter().position(|device| device.is_selected);
+    let mut selection = TableState::new().with_selected(selected);
+    frame.render_stateful_widget(fleet_table(&devices), fleet, &mut selection);
+    let total: Tally = devices.iter().map(|device| device.tally).sum();
+    let style = Style::new().fg(if total.lost == 0 { Color::Green } else { Color::Red });
+    frame.render_widget(Line::styled(format!("  {total}"), style.bold()), tally);
     frame.render_widget(node_table(demo), nodes);
-    frame.render_widget(
-        Paragraph::new(flow_lines).block(Block::bordered().title(" changes ")),
-        flow,
-    );
-    let room = usize::from(MESSAGES_HEIGHT) - 2;
+    frame.render_widget(Paragraph::new(flow_lines).block(pane("changes")), flow);
     let lines: Vec<&str> = demo.messages().flat_map(str::lines).collect();
+    let room = usize::from(messages.height.saturating_sub(1));
     frame.render_widget(newest("messages", &lines, room), messages);
-    let room = usize::from(sink.height.saturating_sub(2));
+    let room = usize::from(sink.height.saturating_sub(1));
     let lines: Vec<String> = demo.sink.newest(room).map(event_line).collect();
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
     frame.render_widget(newest("file sink events", &lines, room), sink);
-    let help = " k kill the leader   r restart dead processes   q quit";
-    frame.render_widget(Line::styled(help, Style::new().add_modifier(Modifier::DIM)), keys);
+    let help = "↑↓ select   c cut or restore its link   k kill the leader   r restart   q quit";
+    frame.render_widget(Line::styled(help, Modifier::DIM), keys);
+}
+
+fn pane(title: &str) -> Block<'static> {
+    Block::new().borders(Borders::TOP).title(format!("─ {title} "))
+}
+
+fn fleet_table(devices: &[DeviceRow]) -> Table<'static> {
+    let rows = devices.iter().map(|device| {
+        let style = match device.state.as_str() {
+            "silent" => Style::new().fg(Color::Red),
+            _ if device.is_link_down => Style::new().fg(Color::Yellow),
+            _ => Style::new(),
+        };
+        Row::new([
+            device.name.to_owned(),
+            device.callsign.to_owned(),
+            device.link.clone(),
+            device.state.clone(),
+            format!("{:>6}%", device.battery),
+            format!("{:>14}", device.tally.waiting),
+        ])
+        .style(style)
+    });
+    let header = Row::new(["device", "callsign", "link", "state", "battery", "writes waiting"]);
+    Table::new(rows, [9, 10, 14, 13, 9, 14].map(Constraint::Length))
+        .header(header.style(Modifier::BOLD))
+        .highlight_symbol("> ")
+        .block(pane("fleet"))
 }
 
 fn node_table(demo: &Demo) -> Table<'static> {
@@ -108,7 +151,7 @@ fn node_table(demo: &Demo) -> Table<'static> {
     ];
     let header = Row::new(["node", "address", "role", "term", "applied", "pid"])
         .style(Style::new().add_modifier(Modifier::BOLD));
-    Table::new(rows, widths).header(header).block(Block::bordered().title(" peat-gateway dev "))
+    Table::new(rows, widths).header(header).block(pane("cluster"))
 }
 
 fn flow_lines(demo: &Demo) -> Vec<Line<'static>> {
@@ -131,7 +174,7 @@ fn event_line(line: &str) -> String {
         return line.to_owned();
     };
     format!(
-        "{:>8}  {:<8.12} {:<28} {:<9} {}",
+        "{:>8}  {:<8.12} {:<16} {:<9} {}",
         event["sequence"].as_u64().unwrap_or_default(),
         event["received_from"].as_str().unwrap_or("-"),
         event["document_id"].as_str().unwrap_or_default(),
@@ -147,7 +190,7 @@ fn newest(title: &str, lines: &[&str], room: usize) -> Paragraph<'static> {
         .skip(lines.len().saturating_sub(room))
         .map(|line| line.chars().filter(|c| !c.is_control()).collect::<String>().into())
         .collect();
-    Paragraph::new(lines).block(Block::bordered().title(format!(" {title} ")))
+    Paragraph::new(lines).block(pane(title))
 }
 
 #[cfg(test)]
@@ -169,7 +212,7 @@ mod tests {
 
     #[test]
     fn the_newest_lines_are_shown_and_control_characters_are_not() {
-        let mut terminal = Terminal::new(TestBackend::new(20, 4)).unwrap();
+        let mut terminal = Terminal::new(TestBackend::new(20, 3)).unwrap();
         let lines = ["old", "newer", "new\u{1b}[2Jest"];
         terminal.draw(|frame| frame.render_widget(newest("t", &lines, 2), frame.area())).unwrap();
         let shown: String =

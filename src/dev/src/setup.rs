@@ -1,24 +1,23 @@
-//! Sets up the demo: starts the nodes, creates an organization, formation and sink, and starts a mesh node.
+//! Sets up the demo: starts the nodes, creates an organization, formation and sink, and starts the fleet.
 
 use std::time::{Duration, Instant};
 
 use peat_gateway_client::types::{
-    Access, CertificateBody, EnrollmentBody, FileSink, FormationBody, FormationPatch,
-    NewOrganization, Policy, QuotasPatch, SinkResource, SinkSpec, SinkType, Start, TierName,
+    Access, EnrollmentBody, FileSink, FormationBody, FormationPatch, NewOrganization, Policy,
+    QuotasPatch, SinkResource, SinkSpec, SinkType, Start,
 };
 use peat_gateway_client::{Error, Request, requests};
 use serde::de::DeserializeOwned;
 
-use super::DevError;
 use super::demo::Demo;
-use super::directory::write_private;
 use super::names::{FORMATION, MESH_NODE, ORG, SERVER_SINK_NAME, SINK};
 use super::status::{LEGEND, ServerSink};
+use super::{DevError, fleet};
 
 /// Timeout for one step, long enough for a slow machine.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between polls.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts everything and returns when documents can flow.
 ///
@@ -46,7 +45,7 @@ pub(super) async fn run(demo: &mut Demo) -> Result<(), DevError> {
     sink(demo).await?;
     demo.log(&format!("file sink in {}", demo.directory.join("sink").display()));
     if let Some(rate) = demo.rate {
-        mesh_node(demo, rate).await?;
+        fleet::setup::run(demo, rate).await?;
         demo.log(&format!("mesh node {MESH_NODE}, {rate} changes/s"));
         for line in LEGEND {
             demo.log(line);
@@ -75,7 +74,7 @@ async fn ready(demo: &mut Demo, node: usize) -> Result<(), DevError> {
 }
 
 /// Runs a step, retrying while the cluster isn't ready.
-async fn step<T: DeserializeOwned>(
+pub(super) async fn step<T: DeserializeOwned>(
     demo: &mut Demo,
     name: &'static str,
     request: Request<T>,
@@ -202,46 +201,5 @@ async fn server_sinks(demo: &mut Demo, earlier: &[SinkResource]) -> Result<(), D
         demo.log(&format!("{kind} sink {}", sink.sink_type[kind]));
         demo.status.server_sinks.push(ServerSink { kind, id: sink.sink_id, line: kind.to_owned() });
     }
-    Ok(())
-}
-
-/// Certifies the mesh node, so that events and the UI show its name instead of its key. A rejection, for example
-/// because the user has revoked the key, doesn't stop the demo.
-async fn certify_mesh_node(demo: &mut Demo) -> Result<(), DevError> {
-    let body = CertificateBody {
-        node_id: MESH_NODE.into(),
-        public_key: None,
-        derive_key: true,
-        tier: TierName::Endpoint,
-        permissions: 0,
-        certificate_validity_ms: None,
-    };
-    let get = requests::get_certificate(ORG, FORMATION, MESH_NODE);
-    let issue = requests::issue_certificate(ORG, FORMATION, &body);
-    match ensure(demo, "certify the mesh node", get, issue).await {
-        Err(DevError::Step {
-            source: rejection @ Error::Problem { status: 400..500, .. }, ..
-        }) => {
-            demo.log(&format!("could not certify {MESH_NODE}: {rejection}"));
-            Ok(())
-        }
-        certified => certified.map(drop),
-    }
-}
-
-async fn mesh_node(demo: &mut Demo, rate: u32) -> Result<(), DevError> {
-    certify_mesh_node(demo).await?;
-    let export = requests::get_mesh_credentials(ORG, FORMATION);
-    let credentials = step(demo, "fetch the mesh node's credentials", export).await?.credentials;
-    let home = demo.directory.join("mesh-node");
-    std::fs::create_dir_all(&home).map_err(|source| DevError::Directory {
-        path: home.clone(),
-        action: "create".into(),
-        source,
-    })?;
-    write_private(&home.join("credentials"), credentials.as_bytes())?;
-    let mut process = demo.describe_mesh_node(home, rate);
-    process.start()?;
-    demo.mesh_node = Some(process);
     Ok(())
 }

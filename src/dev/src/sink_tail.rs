@@ -34,20 +34,26 @@ impl SinkTail {
         Self { root, files: BTreeMap::new(), lines: VecDeque::new(), total: 0 }
     }
 
-    /// Reads the lines written since the last poll. A file that can't be read is retried on the next poll.
-    pub(super) fn poll(&mut self) {
+    /// Passes the lines written since the last poll to `inspect`. A file that can't be read is retried on the next poll.
+    pub(super) fn poll(&mut self, mut inspect: impl FnMut(&str)) {
         let mut found = Vec::new();
         find(&self.root, DEPTH_MAX, &mut found);
         self.files.retain(|path, _| found.contains(path));
         for path in found {
             let position = self.files.entry(path.clone()).or_default();
+            let before = position.offset;
             let Ok(new) = read_new(&path, position) else { continue };
             for line in new {
+                inspect(&line);
                 self.total += 1;
                 self.lines.push_back(line);
                 if self.lines.len() > LINES_KEPT {
                     self.lines.pop_front();
                 }
+            }
+            // This file may have more lines, which precede those of the next one.
+            if position.offset == before + READ_BYTES_MAX {
+                return;
             }
         }
     }
@@ -104,15 +110,15 @@ mod tests {
         let directory = root.path().join("demo/stream");
         std::fs::create_dir_all(&directory).unwrap();
         let mut tail = SinkTail::new(root.path().to_owned());
-        tail.poll();
+        tail.poll(|_| {});
         assert_eq!(tail.total(), 0);
         let mut first = File::create(directory.join("1.ndjson")).unwrap();
         first.write_all(b"a\nb\nunfini").unwrap();
-        tail.poll();
+        tail.poll(|_| {});
         assert_eq!(tail.total(), 2);
         first.write_all(b"shed\n").unwrap();
         std::fs::write(directory.join("2.ndjson"), "c\n").unwrap();
-        tail.poll();
+        tail.poll(|_| {});
         assert_eq!(tail.total(), 4);
         assert_eq!(tail.newest(2).collect::<Vec<_>>(), ["unfinished", "c"]);
     }
@@ -123,11 +129,11 @@ mod tests {
         let path = root.path().join("1.ndjson");
         std::fs::write(&path, "a\ntorn").unwrap();
         let mut tail = SinkTail::new(root.path().to_owned());
-        tail.poll();
+        tail.poll(|_| {});
         std::fs::write(&path, "a\n").unwrap();
-        tail.poll();
+        tail.poll(|_| {});
         std::fs::write(&path, "a\nb\n").unwrap();
-        tail.poll();
+        tail.poll(|_| {});
         assert_eq!(tail.newest(9).collect::<Vec<_>>(), ["a", "b"]);
     }
 }

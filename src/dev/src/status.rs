@@ -87,7 +87,7 @@ pub(super) struct DemoStatus {
 /// Changes per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Rates {
-    /// Written by the mesh node.
+    /// Written by the devices.
     pub(super) mesh: f64,
     /// Committed in the journal.
     pub(super) journal: f64,
@@ -124,7 +124,7 @@ impl DemoStatus {
         }
     }
 
-    /// Returns the totals written by the mesh node, appended to the journal, and written by the sink.
+    /// Returns the totals written by the devices, appended to the journal, and written by the sink.
     pub(super) fn totals(&self) -> (u64, u64, u64) {
         self.samples.back().map_or((0, 0, 0), |last| (last.mesh, last.journal, last.sink))
     }

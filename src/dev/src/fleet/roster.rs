@@ -1,0 +1,135 @@
+//! The demo's devices, and the document that each writes.
+
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+
+use super::route::{Route, battery};
+use crate::names::{COLLECTION, MESH_NODE};
+
+/// The device that relays for others.
+pub(super) const RELAY: &str = "relay-1";
+/// Minimum interval between two writes on the slow link. Each write restarts an exchange of several round trips.
+const SLOW_LINK_PERIOD_MIN: Duration = Duration::from_secs(2);
+
+/// How a device reaches the gateway.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Link {
+    Direct,
+    /// Over a narrow, lossy radio link.
+    Slow,
+    /// Directly, except while it is out of range.
+    Intermittent,
+    /// Only through [`RELAY`].
+    Relayed,
+}
+
+/// A device's description.
+#[derive(Debug)]
+pub(super) struct Member {
+    /// The node ID.
+    pub(super) name: &'static str,
+    pub(super) callsign: &'static str,
+    kind: &'static str,
+    pub(super) link: Link,
+    pub(super) route: Route,
+}
+
+/// The devices. [`RELAY`] comes before those that dial it.
+#[rustfmt::skip]
+pub(super) static ROSTER: [Member; 12] = [
+    member("truck-1", "Bison", "truck", Link::Direct, (14.0, 30.0),
+        &[(-300, -200), (600, 100), (1500, 150), (2300, 900), (2100, 1700), (900, 1500), (200, 800)]),
+    member("truck-2", "Mule", "truck", Link::Slow, (11.0, 40.0),
+        &[(-500, -400), (-1400, -700), (-2500, -600), (-3000, -1400), (-2100, -1900), (-900, -1500)]),
+    member("truck-3", "Yak", "truck", Link::Intermittent, (12.0, 20.0),
+        &[(400, -700), (1300, -900), (2000, -1600), (2900, -1500), (3000, -600), (1900, -300)]),
+    member("medic-1", "Mercy", "ambulance", Link::Direct, (17.0, 45.0),
+        &[(-700, 300), (-1500, 500), (-2400, 1300), (-1900, 1900), (-1000, 1400)]),
+    member("drone-1", "Hawk", "drone", Link::Direct, (20.0, 0.0),
+        &[(600, 400), (600, 1900), (1000, 1900), (1000, 600), (1400, 600), (1400, 1900), (1800, 1900), (1800, 400)]),
+    member("drone-2", "Kite", "drone", Link::Direct, (16.0, 0.0),
+        &[(-200, -900), (700, -1300), (900, -1900), (0, -2100), (-600, -1600)]),
+    member(RELAY, "Heron", "drone", Link::Direct, (12.0, 0.0),
+        &[(-2800, 600), (-2450, 450), (-2300, 100), (-2450, -250), (-2800, -400), (-3150, -250), (-3300, 100), (-3150, 450)]),
+    member("team-1", "Alpha", "team", Link::Relayed, (1.4, 60.0),
+        &[(-3500, 700), (-3300, 950), (-3000, 1000), (-3150, 750)]),
+    member("team-2", "Bravo", "team", Link::Relayed, (1.3, 60.0),
+        &[(-2900, 0), (-2650, 150), (-2600, -100), (-2800, -200)]),
+    member("team-3", "Charlie", "team", Link::Direct, (1.5, 45.0),
+        &[(2500, 100), (2800, 250), (3100, 150), (2900, 500), (2550, 400)]),
+    member("rover-1", "Badger", "rover", Link::Direct, (4.0, 15.0),
+        &[(-400, 1200), (0, 1300), (100, 1800), (-300, 2000), (-600, 1600)]),
+    member(MESH_NODE, "Anchor", "command", Link::Direct, (7.0, 120.0),
+        &[(0, 0), (300, -350), (-100, -550), (-350, -150)]),
+];
+
+const fn member(
+    name: &'static str,
+    callsign: &'static str,
+    kind: &'static str,
+    link: Link,
+    (speed, stop_s): (f64, f64),
+    waypoints: &'static [(i16, i16)],
+) -> Member {
+    Member { name, callsign, kind, link, route: Route { waypoints, speed, stop_s } }
+}
+
+impl Member {
+    /// Returns the key of the device's document.
+    pub(super) fn key(&self) -> String {
+        format!("{COLLECTION}:{}", self.name)
+    }
+
+    /// Returns the interval between the device's writes if the fleet writes `rate` changes per second, unless that is 0.
+    pub(super) fn period(&self, rate: u32) -> Option<Duration> {
+        let devices = ROSTER.len() as u32;
+        let slow = Duration::from_secs(devices.into()).checked_div(rate)?.max(SLOW_LINK_PERIOD_MIN);
+        let rest = f64::from(rate) - slow.as_secs_f64().recip();
+        let others = Duration::from_secs_f64(f64::from(devices - 1) / rest);
+        Some(if self.link == Link::Slow { slow } else { others })
+    }
+}
+
+/// Returns a device's index in [`ROSTER`].
+pub(super) fn index_of(name: &str) -> Option<usize> {
+    ROSTER.iter().position(|member| member.name == name)
+}
+
+/// Returns the charge of a device's battery at a Unix time in seconds.
+pub(super) fn battery_of(device: usize, time_s: f64) -> u8 {
+    // The stride has no factor in common with the number of devices, so neighbors in the list differ widely.
+    battery(time_s, (device * 5 % ROSTER.len()) as f64 / ROSTER.len() as f64)
+}
+
+/// Returns the content of a device's document. `sequence` numbers the device's writes from 1.
+pub(super) fn report(device: usize, time_s: f64, sequence: u64) -> Map<String, Value> {
+    let Member { callsign, kind, route, .. } = &ROSTER[device];
+    let fix = route.fix(time_s);
+    let fields = [
+        ("callsign", json!(callsign)),
+        ("kind", json!(kind)),
+        ("lat", json!(fix.lat)),
+        ("lon", json!(fix.lon)),
+        ("battery", json!(battery_of(device, time_s))),
+        ("status", json!(if fix.speed > 0.0 { "moving" } else { "parked" })),
+        ("speed", json!(fix.speed)),
+        ("heading", json!(fix.heading)),
+        ("sequence", json!(sequence)),
+    ];
+    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_devices_share_the_rate() {
+        for rate in [0, 1, 6, 20, 1000] {
+            let periods = ROSTER.iter().filter_map(|member| member.period(rate));
+            let total: f64 = periods.map(|period| period.as_secs_f64().recip()).sum();
+            assert!((total - f64::from(rate)).abs() < 0.001, "{total} instead of {rate}");
+        }
+    }
+}
