@@ -16,7 +16,7 @@ pub use crate::query::maintenance::{
     uptime,
 };
 pub use crate::query::recovery::{
-    erased_document, lacks_record, recovery_destinations, recovery_records,
+    erased_after, erased_document, lacks_record, recovery_destinations, recovery_records,
 };
 pub use crate::query::restore::{
     all_formations, awaits_confirmation, cursor_lag, is_held, reopened_rotations, restore_state,

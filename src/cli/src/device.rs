@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use peat_gateway_api_types::{DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
+use peat_gateway_host::clock::unix_ms;
 use serde_json::{Value, json};
 
 use super::amount::{self, format_duration, format_size, format_timestamp};
@@ -103,6 +104,8 @@ struct Selection {
     device: Option<String>,
 }
 
+/// How long after its last contact a device behind a relay is shown as relayed, as in the admin UI.
+const RELAYED_CONTACT_MS_MAX: u64 = 120_000;
 const COLUMNS: &[Column] = &[
     ("DEVICE", "/device"),
     ("STATE", "/state"),
@@ -224,9 +227,11 @@ fn name(device: &DevicePresenceView) -> &str {
 }
 
 fn row(device: &DevicePresenceView, via: Option<&str>) -> Value {
+    let is_recent = device.last_contact.is_some_and(|at| unix_ms() < at + RELAYED_CONTACT_MS_MAX);
+    let is_relayed = device.state == "disconnected" && via.is_some() && is_recent;
     json!({
         "device": name(device),
-        "state": device.state.replace('_', " "),
+        "state": if is_relayed { "relayed".to_owned() } else { device.state.replace('_', " ") },
         "contact": device.last_contact.map(format_timestamp),
         "interval": device.interval_ms.map(format_duration),
         "muted": device.muted_until.map(format_timestamp),

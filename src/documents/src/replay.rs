@@ -2,8 +2,8 @@
 //! change arrived.
 //!
 //! A history doesn't show the deletions and the unrelated versions that came between its changes, so a version counts
-//! only if the gateway provably had it: its event is stored as a row, or it is in the base and no event is missing from
-//! there on.
+//! only if the gateway provably had it: its event is stored as a row, or it is in a base that lacks none of the
+//! document's events.
 
 use std::collections::VecDeque;
 
@@ -47,7 +47,7 @@ struct Event {
     sequence: u64,
     arrival: Option<Arrival>,
     changes: Vec<Change>,
-    /// Whether the event before it is in the history too, or it is the document's first.
+    /// Whether all of the document's earlier events are in the history too.
     is_connected: bool,
     /// When the next event arrived, if this one's version lasted until then.
     superseded_at: Option<u64>,
@@ -89,6 +89,7 @@ impl LoadedDocument<'_> {
     ) -> Result<Replayed, Error> {
         let (mut replayed, base_end) = (Replayed::default(), self.record.base_sequence);
         let mut newest = first.as_ref().map_or(0, |first| first.sequence);
+        let mut is_connected = first.is_none();
         // The newest events wait, because only their versions are written out.
         let (mut events, mut bytes, mut is_past_window) = (VecDeque::from_iter(first), 0, false);
         timeline.for_each(|change| {
@@ -98,11 +99,12 @@ impl LoadedDocument<'_> {
                     replayed.created_at.or_else(|| next.arrival.map(|arrival| arrival.at));
             }
             if next.sequence != newest || events.is_empty() {
-                next.is_connected = next.sequence == newest + 1;
+                is_connected &= next.sequence == newest + 1;
+                next.is_connected = is_connected;
                 if let Some(last) = events.back_mut().filter(|_| !is_past_window) {
                     last.superseded_at = next.arrival.map(|arrival| arrival.at);
                 }
-                if next.sequence < newest || newest < base_end && !next.is_connected {
+                if next.sequence < newest || newest < base_end && !is_connected {
                     events.iter_mut().for_each(|event| event.superseded_at = None);
                     next.arrival.take_if(|_| next.sequence < newest);
                 }

@@ -1,4 +1,4 @@
-//! Writes the stores of the single-node gateway, as `docs/operations/migrate.md` describes them.
+//! Writes the stores of the single-node gateway, as `docs/reference/migration.md` describes them.
 
 use std::path::Path;
 

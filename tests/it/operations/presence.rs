@@ -143,6 +143,7 @@ fn a_relayed_device_is_in_contact_through_its_heartbeats_and_a_lost_formation_ne
         );
 
         site.json("device expect field --heartbeat-collection platforms");
+        assert!(site.cli("device list field --org acme").stdout.contains("relayed"));
         site.json("device expect field --device scout --every 10s");
         site.until("device get field scout", |one| one["state"] == "silent").await;
         scout.write("platforms:scout", "tomorrow");

@@ -197,6 +197,12 @@ fn a_full_history_document_has_a_past_without_a_policy_until_it_is_erased() {
             ["lon=3, step=3", "lon=2, step=2", "lat=48, lon=1, step=1"]
         );
 
+        let newest =
+            api.get(&format!("{formation}/documents/orders:c/versions?limit=1")).await.unwrap();
+        let link = newest.headers["link"].to_str().unwrap();
+        let next = link.split(['<', '>']).nth(1).expect("a URL");
+        assert_eq!(column(&api.read(next).await, "/content/step"), json!([2]));
+
         site.json("formation policy update field orders --position-fields step,lat");
         let trail = site.json("document history field orders:c");
         assert_eq!(column(&trail, "/position/latitude"), json!([3.0, 2.0, 1.0]));
@@ -224,7 +230,7 @@ fn the_pages_of_a_listing_show_one_view_or_say_that_they_do_not() {
         let next = format!("{path}&cursor={}", first["next_cursor"].as_str().expect("a cursor"));
         let second = site.cluster.api(0).read(&next).await;
         assert_eq!(column(&second["documents"], "/content/step"), json!([3]), "{second}");
-        assert_eq!(second.get("warnings"), None);
+        assert_eq!((second.get("warnings"), &second["total"]), (None, &json!(3)));
         let elsewhere = site.cluster.api(1).read(&next).await;
         assert!(elsewhere["warnings"][0].to_string().contains("listed twice"), "{elsewhere}");
     });

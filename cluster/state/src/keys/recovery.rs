@@ -35,3 +35,8 @@ pub(crate) fn unconfirmed((org, app): (&OrgId, &AppId), subject: &PublicKey) -> 
 pub(crate) fn unconfirmed_range((org, app): (&OrgId, &AppId)) -> KeyRange {
     of_formation(org, app).text("unconfirmed").range()
 }
+
+/// Returns the range of a formation's [`erased_document`] rows.
+pub(crate) fn erased_document_range((org, app): (&OrgId, &AppId)) -> KeyRange {
+    OwnedRow::ErasedDocuments.prefix().text(org.as_str()).text(app.as_str()).range()
+}

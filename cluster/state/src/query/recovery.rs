@@ -1,5 +1,7 @@
 //! Derives the recovery log from the state, and compares a record with it (ADR 0007).
 
+use std::collections::BTreeSet;
+
 use super::device_keys::former_keys;
 use super::restore::all_formations;
 use super::{record, scan_records};
@@ -19,6 +21,21 @@ pub fn erased_document(
     document: &DocumentKey,
 ) -> Result<Option<ErasedDocument>, ReadError> {
     record(reader, Space::Cluster, &keys::recovery::erased_document(formation, document))
+}
+
+/// Returns the documents of a formation that were erased after a log index.
+pub fn erased_after(
+    reader: &dyn Reader,
+    formation: (&OrgId, &AppId),
+    index: u64,
+) -> Result<BTreeSet<DocumentKey>, ReadError> {
+    let (range, mut found) = (keys::recovery::erased_document_range(formation), BTreeSet::new());
+    scan_records(reader, Space::Cluster, &range, false, &mut |key, erased: ErasedDocument| {
+        let document = keys::recovery::erased_document_of(key).filter(|_| erased.index > index);
+        found.extend(document.map(|(_, _, document)| document));
+        true
+    })?;
+    Ok(found)
 }
 
 /// Returns where the cluster's nodes keep the recovery log, oldest first.

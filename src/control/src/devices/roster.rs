@@ -166,9 +166,11 @@ impl Roster {
                 let heartbeat =
                     DocumentKey::from_trusted(format!("{collection}:{}", device.name()));
                 let head = query::document(reader, org, app, &heartbeat)?;
-                // Its expiry isn't a heartbeat, so it is overdue.
-                device.heartbeat_at =
-                    head.as_ref().map(|head| if head.deleted { 0 } else { head.last_modified });
+                // A deletion stands in for the heartbeat before it, whose time is gone, but it doesn't end a silence.
+                let is_silent = device.stored.state == Some(PresenceState::Silent);
+                device.heartbeat_at = head
+                    .as_ref()
+                    .map(|head| if head.deleted && is_silent { 0 } else { head.last_modified });
                 let head = head.filter(|head| !head.deleted);
                 device.last_contact = device.last_contact.max(head.map(|head| head.last_modified));
             }

@@ -8,7 +8,6 @@ use peat_gateway_documents::AsOf;
 pub use peat_gateway_documents::query::Format;
 use peat_gateway_documents::query::{Export, Extent, Fields, Query, Scan, Source};
 use peat_gateway_state::ids::DocumentKey;
-use peat_gateway_state::internal::erased_document;
 use peat_gateway_state::record::AuditAction;
 
 use super::Documents;
@@ -17,6 +16,7 @@ use super::open_listings::ViewId;
 use super::query_thread::Session;
 use crate::access::{Authenticator, Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
+use crate::store::Store;
 use crate::{Call, Caller, Error, Kind, Reply, Snapshot};
 
 /// A query that has to examine everything fails after this long.
@@ -66,6 +66,7 @@ pub struct QueryExport {
     pub(crate) warnings: Vec<String>,
     progress: Option<(Session, Export)>,
     began: Instant,
+    store: Store,
     access: (Authenticator, Caller, FormationRef),
 }
 
@@ -104,22 +105,19 @@ impl Documents {
             None => (id, current, None),
         };
         let index = newer.as_ref().unwrap_or(&snapshot).index();
-        let (session, mut scan) =
-            finish(self.query_thread.begin(snapshot, scope.clone())?, scan).await?;
+        let mut session = self.query_thread.begin(snapshot, scope)?;
+        newer.map(|newer| session.omit_erased(&newer)).transpose()?;
+        let (session, mut scan) = finish(session, scan).await?;
         let describe = move |source: &mut Source<'_>, _| {
             Ok(scan.page(source, Instant::now() + DESCRIBE_TIME_MAX)?)
         };
         let (session, mut result) = session.step(describe).await?;
-        let snapshot = session.into_snapshot();
-        if let Some(newer) = newer {
-            drop_erased(&mut result.documents, (&newer, &scope), snapshot.index())?;
-        }
         result.warnings.extend(has_changed.then(|| VIEW_CHANGED.to_owned()));
         if let Some(cursor) = &mut result.next_cursor
             && self.store.cluster_version() >= VIEW_CURSORS_FROM
         {
             *cursor = format!("{} {cursor}", id.sequence);
-            listings.keep(id, snapshot);
+            listings.keep(id, session.into_snapshot());
         }
         Ok(Reply { value: result, index })
     }
@@ -159,6 +157,7 @@ impl Documents {
                 warnings,
                 progress,
                 began: Instant::now(),
+                store: self.store.clone(),
                 access,
             },
             index,
@@ -190,7 +189,10 @@ impl Documents {
             let current = (before.is_none() && head.last_modified <= until)
                 .then(|| source.version((&key, &head), None));
             let mut found = Vec::from_iter(
-                current.transpose()?.flatten().map(|version| ((u64::MAX, 0), version)),
+                current
+                    .transpose()?
+                    .flatten()
+                    .map(|version| ((u64::MAX, head.document_sequence), version)),
             );
             let (mut bytes, mut has_more) = (0, false);
             source.scan_past(&key, before, until, |position @ (superseded_at, _), version| {
@@ -245,20 +247,6 @@ impl Documents {
     }
 }
 
-/// Removes the documents that were erased after a view's index, because an erasure doesn't wait for a listing to end.
-fn drop_erased(
-    rows: &mut Vec<ObservedVersion>,
-    (current, scope): (&Snapshot, &FormationRef),
-    index: u64,
-) -> Result<(), Error> {
-    for row in std::mem::take(rows) {
-        let key = DocumentKey::from_trusted(&row.doc_id);
-        let erased = erased_document(current.reader(), (&scope.org, &scope.app), &key)?;
-        rows.extend(erased.is_none_or(|erased| erased.index <= index).then_some(row));
-    }
-    Ok(())
-}
-
 /// Returns the version that a document had, or the error that says why there is none.
 pub(super) fn known(as_of: AsOf, app: &str, key: &DocumentKey) -> Result<DocumentView, Error> {
     match as_of {
@@ -280,7 +268,7 @@ impl QueryExport {
     /// # Errors
     /// The caller has lost its access, the export has taken too long, or the state can't be read.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, Error> {
-        let Some((session, mut export)) = self.progress.take() else { return Ok(None) };
+        let Some((mut session, mut export)) = self.progress.take() else { return Ok(None) };
         if self.began.elapsed() > EXPORT_TIME_MAX {
             return Err(Error::new(
                 Kind::Unavailable,
@@ -295,6 +283,7 @@ impl QueryExport {
             Operation::ReadDocument,
             Resource::Formation(scope.org.as_str(), scope.app.as_str()),
         )?;
+        session.omit_erased(&self.store.read_local().await?)?;
         let write = move |source: &mut Source<'_>, deadline| {
             Ok((export.next_part(source, deadline)?, export))
         };

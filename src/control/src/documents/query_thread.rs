@@ -1,11 +1,13 @@
 //! Keeps queries from slowing anything else: they take turns on one thread at a time, which has the lowest priority.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use peat_gateway_documents::internal::omit_erased;
 use peat_gateway_documents::query::{ContentCache, Source};
-use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::ids::{DocumentKey, OrgId};
+use peat_gateway_state::internal::erased_after;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, oneshot};
 
 use super::open_listings::Listings;
@@ -35,6 +37,7 @@ pub(super) struct QueryThread {
 pub(super) struct Session {
     snapshot: Snapshot,
     scope: FormationRef,
+    erased: BTreeSet<DocumentKey>,
     cache: Arc<Mutex<ContentCache>>,
     _slots: ([OwnedSemaphorePermit; 2], Arc<Slots>),
 }
@@ -61,7 +64,13 @@ impl QueryThread {
         });
         all.insert(scope.org.clone(), Arc::downgrade(&own));
         let slots = ([own.take()?, self.slots.take()?], own);
-        Ok(Session { snapshot, scope, cache: self.cache.clone(), _slots: slots })
+        Ok(Session {
+            snapshot,
+            scope,
+            erased: BTreeSet::new(),
+            cache: self.cache.clone(),
+            _slots: slots,
+        })
     }
 
     /// Frees the cached content of the formations that nobody queries any more, unless a query is running.
@@ -74,6 +83,13 @@ impl QueryThread {
 }
 
 impl Session {
+    /// Leaves out what a newer view shows as erased, because an erasure doesn't wait for a listing to end.
+    pub(super) fn omit_erased(&mut self, newer: &Snapshot) -> Result<(), Error> {
+        let formation = (&self.scope.org, &self.scope.app);
+        self.erased = erased_after(newer.reader(), formation, self.snapshot.index())?;
+        Ok(())
+    }
+
     pub(super) fn into_snapshot(self) -> Snapshot {
         self.snapshot
     }
@@ -90,9 +106,10 @@ impl Session {
             peat_gateway_host::priority::lower_this_thread();
             let source =
                 Source::new(self.snapshot.reader(), (&self.scope.org, &self.scope.app), &mut cache);
-            let result = source
-                .map_err(Error::from)
-                .and_then(|mut source| work(&mut source, Instant::now() + TURN));
+            let result = source.map_err(Error::from).and_then(|mut source| {
+                omit_erased(&mut source, self.erased.clone());
+                work(&mut source, Instant::now() + TURN)
+            });
             drop(sender.send(result.map(|value| (self, value))));
         };
         std::thread::Builder::new()

@@ -6,15 +6,22 @@ use peat_gateway_api_types::internal::times::{self, NANOS_PER_SECOND};
 use peat_gateway_scim::syntax::Operator;
 use serde_json::{Number, Value};
 
+const NANOS_PER_DAY: i128 = 86_400 * NANOS_PER_SECOND;
+
 /// Returns whether a comparison holds; `None` if the values can't be compared. The text in `wanted` is in lowercase.
 pub(super) fn compare(value: &Value, operator: Operator, wanted: &Value) -> Option<bool> {
     let is_ordered = matches!(operator, Operator::Ordered(..));
     if is_ordered || operator == Operator::Equal {
         if written_time(value).is_some() || written_time(wanted).is_some() {
             match time(value).zip(time(wanted)) {
+                Some((value, day))
+                    if !is_ordered && has_form(wanted, &["0000-00-00", "0000/00/00"]) =>
+                {
+                    return Some((day..day + NANOS_PER_DAY).contains(&value));
+                }
                 Some((value, wanted)) => return Some(operator.holds_for(value.cmp(&wanted))),
-                // The start of a date, such as 2026-03, is ordered correctly as text.
-                None if starts_with_year(value) && starts_with_year(wanted) => {}
+                // The start of a date is ordered correctly as text.
+                None if is_ordered && has_form(wanted, &["0000", "0000-00"]) => {}
                 None => return None,
             }
         // Two texts are equal only as texts, because the serial number 000408 isn't 408.
@@ -26,7 +33,13 @@ pub(super) fn compare(value: &Value, operator: Operator, wanted: &Value) -> Opti
     }
     match (value, wanted) {
         (Value::String(text), Value::String(wanted)) => {
-            Some(operator.holds_for_text(&text.to_lowercase(), wanted))
+            let text = text.to_lowercase();
+            match quantity(&text).zip(quantity(wanted)) {
+                Some((one, other)) if is_ordered && one.1 == other.1 => {
+                    Some(operator.holds_for(one.0.total_cmp(&other.0)))
+                }
+                _ => Some(operator.holds_for_text(&text, wanted)),
+            }
         }
         (Value::Number(_), Value::String(_)) if operator == Operator::Equal => None,
         (Value::Number(_) | Value::Bool(_), Value::String(wanted)) if !is_ordered => {
@@ -40,9 +53,18 @@ pub(super) fn compare(value: &Value, operator: Operator, wanted: &Value) -> Opti
     }
 }
 
-fn starts_with_year(value: &Value) -> bool {
-    let year = value.as_str().and_then(|text| text.get(..4));
-    year.is_some_and(|year| year.bytes().all(|digit| digit.is_ascii_digit()))
+/// Whether a value is text in one of these forms, in which 0 stands for any digit.
+fn has_form(value: &Value, forms: &[&str]) -> bool {
+    let text = value.as_str().unwrap_or_default().trim();
+    let form = || text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
+    forms.iter().any(|one| one.bytes().eq(form()))
+}
+
+/// Splits text such as `15 %` into its number and its unit.
+fn quantity(text: &str) -> Option<(f64, &str)> {
+    let (number, unit) =
+        text.split_at(text.find(|one: char| !one.is_ascii_digit() && !"-.".contains(one))?);
+    Some((number.parse().ok()?, unit.trim()))
 }
 
 /// Returns a value as a number. Devices also write numbers as text.

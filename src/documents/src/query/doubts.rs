@@ -2,12 +2,17 @@
 //!
 //! A scan starts by doubting every field and comparison, and drops each doubt at the first document that answers it.
 
+use std::fmt;
+
 use peat_gateway_scim::syntax::{Expression, Operator};
 use serde_json::Value;
 
-use super::Query;
 use super::compare::compare;
 use super::filter::{self, Candidate, WHOLE_VALUE};
+use super::{Query, order};
+
+const NO_POSITION: &str =
+    "no document has a position; name its fields with `formation policy update --position-fields`";
 
 /// What no examined document has answered yet.
 #[derive(Debug)]
@@ -26,13 +31,23 @@ struct Doubt {
 enum Subject {
     Collection(String),
     Position,
-    Field(String, Option<(Operator, Value)>),
+    Field(String, Use),
+}
+
+/// What a query needs of a field's values.
+#[derive(Debug, PartialEq)]
+enum Use {
+    Read,
+    Sort,
+    Compare(Operator, Value),
 }
 
 #[derive(Debug)]
 enum Evidence {
     None,
     Spelling(String),
+    /// The field exists, but has had no value.
+    Empty,
     Value(&'static str),
 }
 
@@ -44,8 +59,8 @@ impl Doubts {
         let mut all = Vec::from_iter(collection.map(Subject::Collection));
         all.extend(query.bounds.map(|_| Subject::Position));
         query.filter.iter().for_each(|filter| add_conditions(&mut all, "", filter));
-        let paths = query.sort.iter().map(|(path, _)| path).chain(&query.fields.0);
-        all.extend(paths.map(|path| Subject::Field(path.clone(), None)));
+        all.extend(query.sort.iter().map(|(path, _)| Subject::Field(path.clone(), Use::Sort)));
+        all.extend(query.fields.0.iter().map(|path| Subject::Field(path.clone(), Use::Read)));
         all.retain(|one| !matches!(one, Subject::Field(path, _) if filter::is_metadata(path)));
         let doubts = all.into_iter().enumerate().map(|(number, subject)| Doubt {
             number,
@@ -78,17 +93,27 @@ impl Doubts {
         self.0.retain_mut(|Doubt { subject, evidence, .. }| match subject {
             Subject::Collection(_) => false,
             Subject::Position => !has_position,
-            Subject::Field(path, comparison) => {
+            Subject::Field(path, usage) => {
                 let is_answered = candidate.any(path, &mut |value| {
-                    let Some((operator, wanted)) = comparison else { return true };
-                    *evidence = Evidence::Value(kind(value));
-                    value.is_null() || compare(value, *operator, wanted).is_some()
+                    match evidence {
+                        Evidence::Value(_) if value.is_null() => {}
+                        _ if value.is_null() => *evidence = Evidence::Empty,
+                        _ => *evidence = Evidence::Value(kind(value)),
+                    }
+                    match usage {
+                        Use::Read => true,
+                        Use::Sort => order::scalar(value).is_some(),
+                        Use::Compare(operator, wanted) => {
+                            compare(value, *operator, wanted).is_some()
+                        }
+                    }
                 });
-                if !is_answered && matches!(evidence, Evidence::None) {
+                if !is_answered && matches!(evidence, Evidence::None | Evidence::Spelling(_)) {
                     match spelling(candidate.content, path) {
                         // The field is an empty list.
                         Some(found) if found == *path => return false,
-                        found => *evidence = found.map_or(Evidence::None, Evidence::Spelling),
+                        Some(found) => *evidence = Evidence::Spelling(found),
+                        None => {}
                     }
                 }
                 !is_answered
@@ -105,18 +130,22 @@ impl Doubts {
         let mut warnings = Vec::new();
         for Doubt { subject, evidence, .. } in std::mem::take(&mut self.0) {
             let warning = match (subject, evidence) {
-                (Subject::Collection(name), _) => format!("no document is in the collection {name:?}"),
+                // It is the first doubt, and explains all others.
+                (Subject::Collection(name), _) => {
+                    return vec![format!("no document is in the collection {name:?}")];
+                }
+                (_, Evidence::Empty) if !is_continued => continue,
                 _ if !has_read_content && !is_continued => continue,
-                (Subject::Position, _) => "no document has a position; name its fields with `formation policy update --position-fields`".to_owned(),
-                (Subject::Field(path, Some((_, wanted))), Evidence::Value(kind)) => {
-                    format!("the field {path:?} holds {kind}, which can't be compared with {wanted}")
+                (Subject::Position, _) => NO_POSITION.to_owned(),
+                (Subject::Field(path, usage), Evidence::Value(kind)) => {
+                    format!("the field {path:?} holds {kind}, which can't be {usage}")
                 }
                 (Subject::Field(path, _), Evidence::Spelling(other)) => {
                     format!("no document has the field {path:?}; did you mean {other:?}?")
                 }
                 // A cursor doesn't carry the evidence of earlier pages.
-                (Subject::Field(path, Some((_, wanted))), _) if is_continued => {
-                    format!("no document has a field {path:?} that can be compared with {wanted}")
+                (Subject::Field(path, usage), _) if is_continued => {
+                    format!("no document has a field {path:?} that can be {usage}")
                 }
                 (Subject::Field(path, _), _) => format!("no document has the field {path:?}"),
             };
@@ -125,6 +154,16 @@ impl Doubts {
             }
         }
         warnings
+    }
+}
+
+impl fmt::Display for Use {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Read => f.write_str("read"),
+            Self::Sort => f.write_str("sorted"),
+            Self::Compare(_, wanted) => write!(f, "compared with {wanted}"),
+        }
     }
 }
 
@@ -142,10 +181,13 @@ fn add_conditions(all: &mut Vec<Subject>, within: &str, filter: &Expression) {
         }
         Expression::Not(inner) => add_conditions(all, within, inner),
         Expression::Within(path, inner) => add_conditions(all, &whole(path), inner),
-        Expression::Present(path) => all.push(Subject::Field(whole(path), None)),
+        Expression::Present(path) => all.push(Subject::Field(whole(path), Use::Read)),
         Expression::Compare(path, operator, value) => {
             let is_checked = !value.is_null() && (within.is_empty() || path != WHOLE_VALUE);
-            all.push(Subject::Field(whole(path), is_checked.then(|| (*operator, value.clone()))));
+            all.push(Subject::Field(
+                whole(path),
+                if is_checked { Use::Compare(*operator, value.clone()) } else { Use::Read },
+            ));
         }
         _ => {}
     }

@@ -77,6 +77,7 @@ pub struct Export {
     format: Format,
     columns: Vec<String>,
     has_begun: bool,
+    has_rows: bool,
 }
 
 impl Export {
@@ -101,7 +102,7 @@ impl Export {
         }
         let mut columns = scan.query.fields.0.clone();
         columns.extend(std::mem::take(&mut scan.columns));
-        Ok(Self { scan, format, columns, has_begun: false })
+        Ok(Self { scan, format, columns, has_begun: false, has_rows: false })
     }
 
     /// Returns the scan, for its totals.
@@ -131,6 +132,7 @@ impl Export {
             Format::Geojson => self.write_geojson(&mut part, &rows, is_first),
         }
         .map_err(Error::internal)?;
+        self.has_rows |= !rows.is_empty();
         Ok(part)
     }
 
@@ -185,7 +187,8 @@ impl Export {
                     properties.insert(own_name(name, |name| properties.contains_key(name)), own);
                 }
             }
-            let (separator, geometry) = (if is_first && at == 0 { "" } else { "," }, json!(point));
+            let (separator, geometry) =
+                (if !self.has_rows && at == 0 { "" } else { "," }, json!(point));
             let head =
                 format!(r#"{{"type":"Feature","id":{key},"geometry":{geometry},"properties":"#);
             part.extend(

@@ -43,13 +43,15 @@ fn prepare(filter: &mut Expression) -> Result<(), String> {
         Expression::Not(inner) => prepare(inner),
         Expression::Present(path) => check_path(path),
         Expression::Within(path, inner) => check_path(path).and_then(|()| prepare(inner)),
-        Expression::Compare(path, Operator::Equal | Operator::Ordered(..), value)
+        Expression::Compare(path, operator @ (Operator::Equal | Operator::Ordered(..)), value)
             if path == "@modified" && !value.is_null() =>
         {
             // A small number, such as 0, is a time in ms too.
             match compare::time(value) {
+                // A date stays one, because it equals its whole day.
+                Some(_) if *operator == Operator::Equal && value.is_string() => {}
                 Some(nanos) => *value = i64::try_from(nanos / 1_000_000).unwrap_or(i64::MAX).into(),
-                None if compare::number(value).is_some() => {}
+                None if value.is_number() => {}
                 None => {
                     return Err(
                         "compare @modified with a time such as \"2026-03-01 14:30\"".to_owned()

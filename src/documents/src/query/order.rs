@@ -70,7 +70,7 @@ fn value_bytes(value: &SortValue) -> usize {
     }
 }
 
-fn scalar(value: &Value) -> Option<Scalar> {
+pub(super) fn scalar(value: &Value) -> Option<Scalar> {
     // A time sorts as its Unix time in ms, the form that devices most often mix with it.
     let time = compare::written_time(value).and_then(|nanos| Number::from_f64(nanos as f64 / 1e6));
     if let Some(number) = time.or_else(|| compare::number(value)) {

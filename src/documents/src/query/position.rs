@@ -8,14 +8,20 @@ use super::{InvalidQuery, compare, filter, invalid};
 
 /// Maximum depth of the object that holds the coordinates. The root has depth 0.
 const DEPTH_MAX: usize = 3;
-/// Words that name a document's own position.
-const OWN: &str = "position pos location loc current gps gnss fix geo geometry coordinates coords point center centre";
-/// Words that only group fields.
-const NEUTRAL: &str =
-    "root data value payload properties state status telemetry nav navigation kinematics";
+/// Words that name a document's own position, from the most to the least certain.
+const OWN: [&str; 3] = [
+    "position pos location loc current",
+    "gps gnss fix geo geometry coordinates coords point",
+    "center centre",
+];
+/// Words that only group fields, or name the unit itself.
+const NEUTRAL: &str = "aircraft asset beacon car data device drone entity kinematics nav navigation node own payload \
+                       platform properties robot root self ship state status telemetry track truck uav unit value \
+                       vehicle vessel";
 /// Words that name another place than the one where a unit is.
-const ELSEWHERE: &str = "base depot dest destination dropoff dst end from gcs goal home hq landing launch next objective \
-                         operator origin pickup planned prev previous rally start takeoff target tgt to waypoint wp";
+const ELSEWHERE: &str = "base customer delivery depot dest destination dropoff dst end from gcs goal home hq landing \
+                         launch next objective operator origin pickup planned predicted prev previous rally route \
+                         start takeoff target tgt to waypoint wp";
 
 type Object = Map<String, Value>;
 
@@ -64,59 +70,76 @@ pub(super) fn find(content: &Value, policy: Option<&CollectionPolicy>) -> Option
         return pair(at(content, north)?, at(content, east)?);
     }
     let mut found = Vec::new();
-    collect(content.as_object()?, Naming::default(), &mut found);
+    collect(content.as_object()?, &Naming::default(), &mut found);
+    // A unit without a fix isn't at some other place that its document mentions, so validity counts only among equals.
     found.sort_by_key(|(naming, position)| {
-        let kind = (naming.has_other_word, naming.has_other_word && naming.lacks_own_word);
-        (kind, position.is_none(), *naming)
+        let is_center = naming.certainty == OWN.len() - 1;
+        (
+            naming.others.len(),
+            is_center,
+            position.is_none(),
+            naming.certainty,
+            naming.words,
+            naming.depth,
+        )
     });
-    match found[..] {
-        // Nothing says which of `{"hq": …, "truck": …}` is the unit.
-        [(first, _), (second, Some(_)), ..]
-            if first.has_other_word && first.lacks_own_word == second.lacks_own_word =>
-        {
-            None
-        }
-        // A unit without a fix isn't at some other place that its document mentions.
-        _ => found.first()?.1,
-    }
+    let ((first, position), rest) = found.split_first()?;
+    // Nothing says which of `{"a": …, "b": …}` is the unit.
+    let is_rival = |(naming, other): &Found| {
+        naming.others.len() == first.others.len()
+            && naming.others != first.others
+            && other.is_some()
+            && other != position
+    };
+    position.filter(|_| !rest.iter().any(is_rival))
 }
 
-/// What the names on the way to a position say about it. The least is most likely the document's own.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// A pair of coordinates, with its position if it is valid.
+type Found = (Naming, Option<GeoPosition>);
+
+/// What the names on the way to a position say about it.
+#[derive(Clone, Debug, Default)]
 struct Naming {
-    /// A word is in neither [`OWN`] nor [`NEUTRAL`].
-    has_other_word: bool,
-    /// There are words, and none is in [`OWN`].
-    lacks_own_word: bool,
+    /// The words that are in neither [`OWN`] nor [`NEUTRAL`].
+    others: Vec<String>,
+    /// The index in [`OWN`] of the least certain word.
+    certainty: usize,
     words: usize,
     depth: usize,
 }
 
 impl Naming {
     /// Adds a name's words; `None` if one says that the position is another place.
-    fn with(mut self, words: &[String]) -> Option<Self> {
-        for word in
-            words.iter().map(|word| word.trim_end_matches(|last: char| last.is_ascii_digit()))
-        {
-            if ELSEWHERE.split(' ').any(|one| one == word) {
-                return None;
-            }
-            let is_own = OWN.split(' ').any(|one| one == word);
-            self.has_other_word |= !is_own && !NEUTRAL.split(' ').any(|one| one == word);
-            self.lacks_own_word = !is_own && (self.lacks_own_word || self.words == 0);
-            self.words += 1;
+    fn with(&self, words: &[String]) -> Option<Self> {
+        let mut naming = Self { words: self.words + words.len(), ..self.clone() };
+        if words.windows(2).any(|two| is_in(ELSEWHERE, &two.concat())) {
+            return None;
         }
-        Some(self)
+        for word in words {
+            match OWN.iter().position(|list| is_in(list, word)) {
+                Some(certainty) => naming.certainty = naming.certainty.max(certainty),
+                None if is_in(ELSEWHERE, word) => return None,
+                None if is_in(NEUTRAL, word) => {}
+                None => naming.others.push(word.clone()),
+            }
+        }
+        Some(naming)
     }
 }
 
-/// Adds every pair of coordinates in an object and below it, with its position if it is valid.
-fn collect(object: &Object, naming: Naming, found: &mut Vec<(Naming, Option<GeoPosition>)>) {
+/// Whether a list has a word, which may be a plural or have a number.
+fn is_in(list: &str, word: &str) -> bool {
+    let word = word.trim_end_matches(|last: char| last.is_ascii_digit());
+    list.split(' ').any(|one| one == word || Some(one) == word.strip_suffix('s'))
+}
+
+/// Adds every pair of coordinates in an object and below it.
+fn collect(object: &Object, naming: &Naming, found: &mut Vec<Found>) {
     if object.get("type").is_some_and(|kind| kind == "Point")
         && let Some(Value::Array(coordinates)) = object.get("coordinates")
     {
         found.push((
-            naming,
+            naming.clone(),
             coordinates.first().zip(coordinates.get(1)).and_then(|(east, north)| pair(north, east)),
         ));
         return;
@@ -128,11 +151,11 @@ fn collect(object: &Object, naming: Naming, found: &mut Vec<(Naming, Option<GeoP
             (Some((prefix, is_latitude)), _) => axes.push((prefix, is_latitude, value)),
             (None, Value::Object(inner)) if naming.depth < DEPTH_MAX => {
                 if let Some(named) = naming.with(&words) {
-                    collect(inner, Naming { depth: naming.depth + 1, ..named }, found);
+                    collect(inner, &Naming { depth: naming.depth + 1, ..named }, found);
                 }
             }
             (None, Value::Null)
-                if matches!(words.last().map(String::as_str), Some("position" | "location")) =>
+                if words.last().is_some_and(|last| OWN.iter().any(|list| is_in(list, last))) =>
             {
                 found.extend(naming.with(&words).map(|named| (named, None)));
             }

@@ -183,6 +183,9 @@ impl Scan {
             return Ok(());
         }
         self.doubts.see_collection();
+        if source.erased.contains(key) {
+            return Ok(());
+        }
         let mut content = Value::Null;
         let version = if query.reads_content()
             || self.doubts.need_content()
@@ -248,6 +251,9 @@ impl Scan {
             && let Some(rank) = self.found.pop_first()
         {
             let key = DocumentKey::from_trusted(&rank.1);
+            if source.erased.contains(&key) {
+                continue;
+            }
             let head = source.head(&key)?.unwrap_or_default();
             // A match on its metadata alone is listed even if its content can't be decoded.
             let version = source.version((&key, &head), self.query.at)?;

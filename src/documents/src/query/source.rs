@@ -1,6 +1,6 @@
 //! Reads a formation's documents as JSON, at the present or at a time in the past.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use peat_gateway_api_types::ObservedVersion;
@@ -51,6 +51,8 @@ pub struct Source<'s> {
     pub(super) cache: &'s mut FormationCache,
     pub(super) policies: CollectionPolicies,
     past: Past<'s>,
+    /// The documents that have been erased since the view was taken.
+    pub(crate) erased: BTreeSet<DocumentKey>,
     names: BTreeMap<PublicKey, Vec<String>>,
 }
 
@@ -70,6 +72,7 @@ impl<'s> Source<'s> {
             cache: cache.of(formation),
             policies: query::collection_policies(reader, formation.0, formation.1)?,
             past: Past::new(reader, formation)?,
+            erased: BTreeSet::new(),
             names: BTreeMap::new(),
         })
     }

@@ -94,14 +94,15 @@ fn every_retained_version_is_found_by_its_time_and_listed_once() {
 
 #[test]
 fn a_base_does_not_pass_for_the_times_before_a_deletion_or_another_history() {
-    // The events 50 to 59 aren't in the history, and event 60 has brought eleven changes.
+    // The events 50 to 59 aren't in the history, and event 60 has brought eleven changes. The later ones may have been
+    // alternatives until event 100.
     let rows = observed(Layout { base: Base::Saved(100), checkpoint: None }, |number| {
         if (50..60).contains(&number) { 60 } else { number }
     });
     let loaded = load(&rows);
     let found = [5, 300, 550, 605, 615, 1500].map(|at| step_at(&loaded, at));
-    assert_eq!(found, [Some(0), None, None, None, Some(61), Some(150)]);
-    assert_eq!(steps(&rows, u64::MAX, 1000), Vec::from_iter((61..300).rev()));
+    assert_eq!(found, [Some(0), None, None, None, None, Some(150)]);
+    assert_eq!(steps(&rows, u64::MAX, 1000), Vec::from_iter((100..300).rev()));
 
     // The history of the first 100 events has returned in event 300.
     let rows = observed(Layout { base: Base::Saved(CHANGES), checkpoint: None }, |number| {

@@ -62,6 +62,9 @@ fn comparisons_and_sorting_do_not_depend_on_how_a_number_or_a_time_is_written() 
     ]);
     assert_eq!(mixed.find(r#"filter=t >= "2026-03""#, (9, 9)), [0]);
     assert_eq!(mixed.find(r#"filter=n > "20""#, (9, 9)), [1]);
+    assert_eq!(mixed.find(r#"filter=t = "2026-03-01""#, (9, 9)), [0]);
+    let mut percent = Formation::of(&[r#"{"n":"100%"}"#, r#"{"n":"5 %"}"#]);
+    assert_eq!(percent.find(r#"filter=n < "20%""#, (9, 9)), [1]);
     let mut serials = Formation::of(&[r#"{"id":"000408","a=b":1}"#, r#"{"id":"408"}"#]);
     assert_eq!(serials.find(r#"filter=id = "000408" and a=b eq 1"#, (9, 9)), [0]);
     assert_eq!(serials.find(r#"filter=id = "408" and @modified < "2020-01-01""#, (9, 9)), [1]);
@@ -75,7 +78,7 @@ fn comparisons_and_sorting_do_not_depend_on_how_a_number_or_a_time_is_written() 
 fn a_question_that_no_document_can_answer_is_a_warning_however_it_is_paged() {
     let mut contents =
         vec![r#"{"battery":5,"seen":"2026-03-01","power":{"cells":[{"v":3}]},"tags":[]}"#; 6];
-    contents.push(r#"{"rare":1}"#);
+    contents.push(r#"{"rare":1,"battery":null,"unset":null}"#);
     let mut formation = Formation::of(&contents);
     for page in [(9, 9), (1, 9), (1, 1), (2, 3)] {
         for (query, expected) in [
@@ -88,6 +91,9 @@ fn a_question_that_no_document_can_answer_is_a_warning_however_it_is_paged() {
             ("fields=battery,@name", Some(r#""@name""#)),
             (r#"filter=battery < "low""#, Some("holds a number")),
             (r#"filter=seen > "01.03.2026""#, Some("holds a time")),
+            (r#"filter=seen > "2026-3-5""#, Some("holds a time")),
+            ("sort=power", Some("can't be sorted")),
+            ("filter=unset pr&fields=unset", None),
             ("filter=power = 3", Some("holds an object")),
             ("collection=unit&filter=battery pr", Some(r#"the collection "unit""#)),
             ("bbox=0,0,1,1", Some("--position-fields")),
@@ -96,9 +102,8 @@ fn a_question_that_no_document_can_answer_is_a_warning_however_it_is_paged() {
             let found = warnings(&mut formation, query, page);
             assert_eq!(found.len(), expected.iter().len(), "{query} {page:?}: {found:?}");
             // A scan that was interrupted may only know that nothing matched.
-            let is_exact = |text| {
-                found[0].contains(text) || page.1 < 9 && found[0].contains("that can be compared")
-            };
+            let is_exact =
+                |text| found[0].contains(text) || page.1 < 9 && found[0].contains("that can be ");
             assert!(expected.is_none_or(is_exact), "{query}: {found:?}");
         }
     }
@@ -128,6 +133,19 @@ fn a_unit_is_at_its_own_position_or_nowhere() {
                 }
             }
         }
+    }
+    let (own, other) = (json!({"lat": 48, "lon": 11}), json!({"lat": 10, "lon": 10}));
+    for (content, expected) in [
+        (json!({"center": other, "gps": other, "position": own}), Some(48.0)),
+        (json!({"car": own, "dropOffLocation": other}), Some(48.0)),
+        (json!({"buoy": {"position": own, "gps": other, "predicted_position": other}}), Some(48.0)),
+        (json!({"position": null, "gps": own}), Some(48.0)),
+        (json!({"center": own}), Some(48.0)),
+        (json!({"position": {"lat": 0, "lon": 0}, "center": other}), None),
+        (json!({"gps": null, "garage": other}), None),
+        (json!({"gps": {"fix": false}, "waypoints": {"a": other}}), None),
+    ] {
+        assert_eq!(latitude(&content), expected, "{content}");
     }
     let two = json!({"a": {"lat": 1, "lon": 1}, "b": {"lat": 2, "lon": 2}, "fix": [3, 4]});
     assert_eq!(latitude(&two), None);

@@ -177,6 +177,7 @@ fn invalid_parameters_are_named() {
     for (text, expected) in [
         ("filter=battery less 20", "=, !=, <"),
         (r#"filter=@modified gt "yesterday""#, "a time such as"),
+        (r#"filter=@modified < "2030""#, "a time such as"),
         ("filter=status eq ok", "double quotes"),
         ("filter=status co 5", "double quotes"),
         ("filter=@name pr", "@sender"),
