@@ -1,6 +1,7 @@
 //! Delivery from a real device through a real cluster to real servers.
 
 mod backfills;
+#[cfg(feature = "s3")]
 mod buckets;
 mod catching_up;
 mod consumer;
@@ -17,6 +18,7 @@ mod kafka_topics;
 mod limits;
 mod nats_domains;
 mod nats_losses;
+#[cfg(feature = "s3")]
 mod object_storage;
 mod older_sinks;
 mod outages;

@@ -1,9 +1,8 @@
 //! Every resource has an update that keeps what it omits, and a replacement says what it resets.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{call, ok, sink, site};
-use crate::support::cluster::ADMIN_TOKEN;
+use super::{ok, site};
 use crate::support::site::{TIMEOUT, run};
 use crate::support::wait_for;
 use crate::support::webhook::Receiver;
@@ -102,6 +101,11 @@ fn forwarding_keeps_its_credentials_only_for_the_same_destination() {
 #[test]
 #[cfg(feature = "s3")]
 fn a_bucket_is_named_and_not_dropped_unasked() {
+    use serde_json::Value;
+
+    use super::{call, sink};
+    use crate::support::cluster::ADMIN_TOKEN;
+
     run(async || {
         let site = site().await;
         let keys = site.operator.folder.join("keys.json");

@@ -1,7 +1,7 @@
 //! A lost site, a lost device and a move, with the runbooks' commands and devices that are separate processes.
 
-mod bucket;
 #[cfg(feature = "s3")]
+mod bucket;
 mod device_keys;
 mod lost_device;
 #[cfg(all(feature = "postgres", feature = "s3"))]

@@ -2,6 +2,7 @@
 
 pub mod api;
 pub mod browser;
+#[cfg(feature = "s3")]
 pub mod bucket_front;
 pub mod certificates;
 pub mod cli;
