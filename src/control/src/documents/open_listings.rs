@@ -14,6 +14,8 @@ use crate::{Error, Snapshot};
 const VIEWS_MAX: usize = 128;
 /// A view is dropped if no page is requested for this long, because it keeps old rows on the disk.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
+/// A view is dropped at this age even while it is in use, or a client that polls one cursor would never see a change.
+const AGE_MAX: Duration = Duration::from_secs(1800);
 
 /// Identifies the content of a formation's documents, on every node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,16 +41,17 @@ impl ViewId {
     }
 }
 
-type Views = VecDeque<(ViewId, Snapshot, Instant)>;
+/// Each view with the time of its first page, and the time of its latest.
+type Views = VecDeque<(ViewId, (Snapshot, Instant), Instant)>;
 
 /// The views of the listings whose next page may be requested, oldest first.
 #[derive(Clone, Default)]
 pub(super) struct Listings(Arc<Mutex<Views>>);
 
 impl Listings {
-    pub(super) fn keep(&self, id: ViewId, snapshot: Snapshot) {
+    pub(super) fn keep(&self, id: ViewId, snapshot: Snapshot, opened_at: Instant) {
         let mut views = self.lock();
-        views.push_back((id, snapshot, Instant::now()));
+        views.push_back((id, (snapshot, opened_at), Instant::now()));
         if views.len() > VIEWS_MAX {
             let share = |at: &usize| {
                 views.iter().filter(|one| one.0.formation.0 == views[*at].0.formation.0).count()
@@ -59,10 +62,10 @@ impl Listings {
         }
     }
 
-    pub(super) fn take(&self, id: &ViewId) -> Option<Snapshot> {
+    pub(super) fn take(&self, id: &ViewId) -> Option<(Snapshot, Instant)> {
         let mut views = self.lock();
         let at = views.iter().position(|(kept, ..)| kept == id)?;
-        views.remove(at).map(|(_, snapshot, _)| snapshot)
+        views.remove(at).map(|(_, view, _)| view)
     }
 
     pub(super) fn drop_idle(&self) {
@@ -71,7 +74,24 @@ impl Listings {
 
     fn lock(&self) -> MutexGuard<'_, Views> {
         let mut views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        views.retain(|(_, _, used_at)| used_at.elapsed() < IDLE_TIME_MAX);
         views
+            .retain(|(_, (_, opened_at), used_at)| is_kept(opened_at.elapsed(), used_at.elapsed()));
+        views
+    }
+}
+
+fn is_kept(age: Duration, idle_time: Duration) -> bool {
+    age < AGE_MAX && idle_time < IDLE_TIME_MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_view_ends_when_it_is_idle_or_old() {
+        assert!(is_kept(AGE_MAX / 2, IDLE_TIME_MAX / 2));
+        assert!(!is_kept(IDLE_TIME_MAX, IDLE_TIME_MAX));
+        assert!(!is_kept(AGE_MAX, Duration::ZERO));
     }
 }

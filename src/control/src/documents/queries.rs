@@ -100,9 +100,9 @@ impl Documents {
         let wanted = id.at(named.map_or(id.sequence, |(sequence, _)| sequence));
         let kept = named.and_then(|_| listings.take(&wanted));
         let has_changed = kept.is_none() && wanted != id;
-        let (id, snapshot, newer) = match kept {
+        let (id, (snapshot, opened_at), newer) = match kept {
             Some(kept) => (wanted, kept, Some(current)),
-            None => (id, current, None),
+            None => (id, (current, Instant::now()), None),
         };
         let index = newer.as_ref().unwrap_or(&snapshot).index();
         let mut session = self.query_thread.begin(snapshot, scope)?;
@@ -117,7 +117,7 @@ impl Documents {
             && self.store.cluster_version() >= VIEW_CURSORS_FROM
         {
             *cursor = format!("{} {cursor}", id.sequence);
-            listings.keep(id, session.into_snapshot());
+            listings.keep(id, session.into_snapshot(), opened_at);
         }
         Ok(Reply { value: result, index })
     }
