@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join3;
+use futures_util::future::{join3, join4};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -125,8 +125,9 @@ impl Tasks<'_> {
         let scrub = trigger.clone();
         self.spawn(|parts, shutdown| async move {
             let core = parts.shared_core();
-            let tasks = join3(
+            let tasks = join4(
                 database::watch(&core, stall, scrub),
+                database::compact_in_turn(&core),
                 database::reclaim(&core),
                 parts.snapshots.watch(),
             );

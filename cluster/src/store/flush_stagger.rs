@@ -88,7 +88,11 @@ impl FlushStagger {
 }
 
 /// Returns the largest value of a property across the state's column families.
-fn largest(database: &Database, property: &PropName, generation: u64) -> Result<u64, StoreError> {
+pub(super) fn largest(
+    database: &Database,
+    property: &PropName,
+    generation: u64,
+) -> Result<u64, StoreError> {
     let mut largest = 0;
     for family in Family::ALL {
         let column = database.column(&state_column(family, generation))?;
@@ -102,7 +106,12 @@ fn largest(database: &Database, property: &PropName, generation: u64) -> Result<
 /// Returns the size at which a node flushes its first memtable, or `None` for the last voter and for
 /// non-voters.
 fn threshold(node_id: u64, membership: &StoredMembership) -> Option<usize> {
+    let (rank, voters) = (rank(node_id, membership)?, membership.voter_ids().count());
+    (rank < voters).then(|| MEMTABLE_BYTES / voters * rank)
+}
+
+/// Returns a node's position among the voters, counted from 1; `None` for a non-voter.
+pub(super) fn rank(node_id: u64, membership: &StoredMembership) -> Option<usize> {
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
-    let rank = voters.iter().position(|voter| *voter == node_id)? + 1;
-    (rank < voters.len()).then(|| MEMTABLE_BYTES / voters.len() * rank)
+    Some(voters.iter().position(|voter| *voter == node_id)? + 1)
 }

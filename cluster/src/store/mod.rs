@@ -20,13 +20,15 @@
 //! * `space`, `reclaim`, `stall`: free disk space and sync latency. `checkpoints`, `scrub`, `scrub_disk`, `quarantine`:
 //!   detecting corruption and taking the directory out of service.
 //! * `flusher`: group commit. `log`, `reader`, `cache`, `log_files`, `segments`: the log. `machine`, `rows`:
-//!   apply. `persist`: flushing rows so that the log can be purged. `turns`: staggering flushes across nodes.
+//!   apply. `persist`: flushing rows so that the log can be purged.
+//! * `flush_stagger`, `compaction_stagger`: keeping the nodes' background work apart.
 //! * `snapshot`: send, receive, install. `restore`: building a new cluster's directory from an old state.
 
 mod applier;
 mod cache;
 pub(crate) mod changes;
 mod checkpoints;
+mod compaction_stagger;
 mod core;
 mod directory;
 mod error;

@@ -1,4 +1,4 @@
-//! Watches RocksDB's background work, and returns the space of deleted rows to the file system.
+//! Watches and schedules RocksDB's background work, and returns the space of deleted rows to the file system.
 //!
 //! A compaction that fails for lack of space is only a soft error to RocksDB. It keeps accepting writes until it has too
 //! many level-0 files, and then blocks them without an error.
@@ -22,6 +22,8 @@ const STALLS_MAX: u32 = 5;
 const ERROR_ALARM_TIME: Duration = Duration::from_secs(60);
 /// Minimum pause between compactions on a full disk.
 const RECLAIM_PAUSE_MIN: Duration = Duration::from_secs(3);
+/// Interval between checks of whether a compaction is due.
+const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Keeps `storage_stalled` and `storage_error` up to date. Never returns.
 pub(crate) async fn watch(core: &SharedCore, stall: Duration, scrub: ScrubTrigger) {
@@ -56,6 +58,34 @@ pub(crate) async fn watch(core: &SharedCore, stall: Duration, scrub: ScrubTrigge
             }
             _ => {}
         }
+    }
+}
+
+/// Compacts new SST files in this node's turn. Never returns.
+pub(crate) async fn compact_in_turn(core: &Core) {
+    let delay = async || {
+        let store = core.store.clone();
+        blocking(move || store.compaction_delay()).await.ok()?.ok()?
+    };
+    let set_early = async |is_on| {
+        let store = core.store.clone();
+        if let Ok(Err(error)) = blocking(move || store.set_early_compaction(is_on)).await {
+            // RocksDB then compacts at one trigger or the other, which affects only the timing.
+            tracing::debug!(error = chain(&error), "could not stagger a compaction");
+        }
+    };
+    loop {
+        sleep(COMPACTION_CHECK_INTERVAL).await;
+        let Some(turn) = delay().await else { continue };
+        sleep(turn).await;
+        if delay().await.is_none() || core.health.has(AlarmCode::NoSpace) {
+            continue;
+        }
+        set_early(true).await;
+        while delay().await.is_some() {
+            sleep(COMPACTION_CHECK_INTERVAL).await;
+        }
+        set_early(false).await;
     }
 }
 

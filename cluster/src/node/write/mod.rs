@@ -189,6 +189,9 @@ impl Proposals<'_> {
         let fence = envelope.command.fence().ok_or(ProposeError::NotLeader)?;
         self.versions.admit(&envelope.command).await?;
         let bytes = encode(envelope)?;
+        // The other members of a group commit encode their commands meanwhile. Consensus runs on its own thread, and
+        // would otherwise start a round with the first command alone.
+        tokio::task::yield_now().await;
         #[cfg(any(test, feature = "mutants"))]
         if is_injected(Bug::OldEpochAccepted) {
             return match self.attempt(bytes, Instant::now() + timeout).await {
