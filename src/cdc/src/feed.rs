@@ -61,6 +61,7 @@ impl Meter<'_> {
     /// Like [`Meter::admit`] for a read of the journal. A feed with nothing to read doesn't queue ahead of the others.
     async fn admit_read<J: Journal>(&self, journal: &Arc<J>, sink: &Sink, after: u64) -> Turn {
         let memory = self.memory.filter(|_| self.has_large_events != Some(false))?;
+        has_events(&**journal, sink, after).then_some(())?;
         let org = sink.org_id.clone();
         let mean = read_blocking(journal, move |journal| journal.mean_event_bytes(&org, after));
         // If this read fails, so does that of the events, which is logged.
@@ -235,6 +236,11 @@ pub(crate) fn with_copy(source: &Source, stored: JournaledEvent) -> Delivery {
     Delivery { unjournalled: Some(Arc::new(stored.event)), ..delivery }
 }
 
+/// Whether the journal may have events after sequence `after`. If it can't be read, reading the events reports that.
+fn has_events<J: Journal>(journal: &J, sink: &Sink, after: u64) -> bool {
+    !journal.last_sequence(&sink.org_id).is_ok_and(|last| last <= after)
+}
+
 /// Reads and encodes one batch of the events after `after` and up to `end`, on a blocking thread. `replay` is kept for as long as events lack images.
 async fn read<J: Journal>(
     journal: &Arc<J>,
@@ -242,6 +248,11 @@ async fn read<J: Journal>(
     (after, end): (u64, u64),
     replay: &mut Option<Replay>,
 ) -> Result<Option<Batch>, BlockingReadError> {
+    // Every feed wakes when any organization's journal grows.
+    if !has_events(&**journal, &source.sink, after) {
+        *replay = None;
+        return Ok(None);
+    }
     let (source, kept) = (Arc::clone(source), replay.take());
     let reading = read_blocking(journal, move |journal| {
         let mut events = journal.events(&source.sink.org_id, after)?;

@@ -135,8 +135,12 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// Returns events after sequence `after`, in order and within the read limits. Empty if there are no more.
     fn events(&self, org: &OrgId, after: u64) -> Result<Vec<JournaledEvent>, ReadError>;
 
-    /// Returns the extent of one organization's journal. Reads a single row.
+    /// Returns the extent of one organization's journal.
     fn extent(&self, org: &OrgId) -> Result<JournalExtent, ReadError>;
+
+    /// Returns the newest sequence of an organization's journal. Reads only one row, which every append rewrites, so it
+    /// needs no blocking thread.
+    fn last_sequence(&self, org: &OrgId) -> Result<u64, ReadError>;
 
     /// Returns the extents of all non-empty journals. Organizations with empty journals add no cost.
     fn extents(&self) -> Result<Vec<JournalExtent>, ReadError>;

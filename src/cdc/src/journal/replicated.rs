@@ -154,6 +154,10 @@ impl Journal for ReplicatedJournal {
         extent(&self.work.handle.local_view(), org)
     }
 
+    fn last_sequence(&self, org: &OrgId) -> Result<u64, ReadError> {
+        Ok(query::journal_bounds(&self.work.handle.local_view(), org)?.last)
+    }
+
     fn extents(&self) -> Result<Vec<JournalExtent>, ReadError> {
         let view = self.work.handle.local_view();
         let with_rows = query::journal_organizations(&view)?;

@@ -315,6 +315,10 @@ impl Journal for MemoryJournal {
         Ok(JournalExtent { org_id: org.clone(), last, trimmed, nearly_full })
     }
 
+    fn last_sequence(&self, _: &OrgId) -> Result<u64, ReadError> {
+        Ok(self.state.lock().unwrap().last)
+    }
+
     fn extents(&self) -> Result<Vec<JournalExtent>, ReadError> {
         let extent = self.extent(&org())?;
         Ok(if extent.last > extent.trimmed { vec![extent] } else { Vec::new() })

@@ -418,6 +418,22 @@ async fn trimming_respects_the_slowest_sink_and_the_retention_period() {
     assert_eq!(trimmed().await, 40, "a disabled sink doesn't block trimming");
 }
 
+#[tokio::test(start_paused = true)]
+async fn feed_reads_the_journal_only_when_its_own_organization_has_new_events() {
+    let journal = Arc::new(MemoryJournal::new());
+    let source = Arc::new(super::run::source(&journal.put_sink(any_kind(), true, 1)));
+    let (sender, mut batches) = tokio::sync::mpsc::channel(2);
+    tokio::spawn(crate::feed::run(Arc::clone(&journal), source, None, 0, sender));
+    for round in 1..=3 {
+        journal.append(&["a:1".to_owned()]);
+        assert_eq!(batches.recv().await.unwrap().0.through, round);
+        // An append of another organization wakes the feed in the same way.
+        journal.append(&[]);
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert_eq!(journal.state.lock().unwrap().reads, round);
+    }
+}
+
 #[tokio::test]
 async fn retained_events_are_read_once_and_not_in_every_round() {
     let journal = Arc::new(MemoryJournal::new());

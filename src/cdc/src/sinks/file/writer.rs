@@ -68,15 +68,14 @@ struct Open {
     /// Total size of the complete lines, in bytes.
     bytes: u64,
     opened: Instant,
+    /// The file's device and inode.
+    id: (u64, u64),
 }
 
 impl Open {
     /// Whether the path still refers to this file.
     fn is_at_path(&self) -> bool {
-        match (self.file.metadata(), std::fs::metadata(&self.path)) {
-            (Ok(open), Ok(named)) => (open.dev(), open.ino()) == (named.dev(), named.ino()),
-            _ => false,
-        }
+        std::fs::metadata(&self.path).is_ok_and(|named| (named.dev(), named.ino()) == self.id)
     }
 }
 
@@ -185,7 +184,8 @@ impl Writer {
             sync_directory(&self.directory)?;
         }
         self.number = Some(number);
-        Ok(Open { file, path, bytes, opened: Instant::now() })
+        let metadata = file.metadata().map_err(|error| failed("inspect", &path, error))?;
+        Ok(Open { file, path, bytes, opened: Instant::now(), id: (metadata.dev(), metadata.ino()) })
     }
 
     /// Finds this epoch's newest file, and truncates partial lines left by crashed leaders.
