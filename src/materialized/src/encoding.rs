@@ -21,8 +21,18 @@ pub(crate) fn array<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], DecodeE
     Ok(bytes)
 }
 
+#[inline]
 pub(crate) fn unsigned(rest: &mut &[u8]) -> Result<u64, DecodeError> {
-    leb128::read::unsigned(rest).map_err(|_| BAD_NUMBER)
+    // A long history is mostly actor indexes of one or two bytes.
+    let (number, after) = match **rest {
+        [only @ ..0x80, ref after @ ..] => (u64::from(only), after),
+        [low, high @ ..0x80, ref after @ ..] => {
+            (u64::from(high) << 7 | u64::from(low & 0x7f), after)
+        }
+        _ => return leb128::read::unsigned(rest).map_err(|_| BAD_NUMBER),
+    };
+    *rest = after;
+    Ok(number)
 }
 
 pub(crate) fn signed(rest: &mut &[u8]) -> Result<i64, DecodeError> {

@@ -115,7 +115,8 @@ impl SavedDocument<'_> {
         }
         let is_wanted = |id: &RawId| counters[id.actor].contains(&id.counter);
         let mut operations = BTreeMap::<RawId, Pending<'_>>::new();
-        scan(&self.operations, self.actors.len(), |row, successors| {
+        let has_wanted = |actor: usize| !counters[actor].is_empty();
+        scan(&self.operations, self.actors.len(), has_wanted, |row, successors| {
             // An operation is a deletion unless it has a row.
             let deletion = || Pending {
                 object: row.object,

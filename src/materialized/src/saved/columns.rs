@@ -108,6 +108,26 @@ impl<'a, T: Copy> Runs<'a, T> {
         rows
     }
 
+    /// Skips rows in time proportional to their bytes. `see` gets each value that isn't null, with its number of rows.
+    pub(super) fn skip_with(
+        &mut self,
+        mut rows: u64,
+        mut see: impl FnMut(T, u64),
+    ) -> Result<(), DecodeError> {
+        while rows > 0 && !self.is_exhausted() {
+            let value = self.next()?;
+            let repeats = if self.is_literal { 0 } else { self.left.min(rows - 1) };
+            (self.left, rows) = (self.left - repeats, rows - 1 - repeats);
+            value.into_iter().for_each(|value| see(value, 1 + repeats));
+        }
+        Ok(())
+    }
+
+    pub(super) fn skip(&mut self, rows: u64) -> Result<(), DecodeError> {
+        self.skip_with(rows, |_, _| {})
+    }
+
+    #[inline]
     pub(super) fn next(&mut self) -> Result<Option<T>, DecodeError> {
         while self.left == 0 {
             if self.data.is_empty() {
@@ -130,6 +150,12 @@ pub(super) struct Deltas<'a> {
 }
 
 impl Deltas<'_> {
+    pub(super) fn skip(&mut self, rows: u64) -> Result<(), DecodeError> {
+        self.runs.skip_with(rows, |delta, rows| {
+            self.sum = self.sum.wrapping_add(delta.wrapping_mul(rows.cast_signed()));
+        })
+    }
+
     pub(super) fn next_signed(&mut self) -> Result<Option<i64>, DecodeError> {
         let Some(delta) = self.runs.next()? else { return Ok(None) };
         self.sum = self.sum.wrapping_add(delta);
@@ -150,6 +176,15 @@ pub(super) struct Booleans<'a> {
 }
 
 impl Booleans<'_> {
+    pub(super) fn skip(&mut self, mut rows: u64) -> Result<(), DecodeError> {
+        while rows > 0 && (self.left > 0 || !self.data.is_empty()) {
+            self.next()?;
+            let repeats = self.left.min(rows - 1);
+            (self.left, rows) = (self.left - repeats, rows - 1 - repeats);
+        }
+        Ok(())
+    }
+
     pub(super) fn next(&mut self) -> Result<bool, DecodeError> {
         while self.left == 0 {
             if self.data.is_empty() {

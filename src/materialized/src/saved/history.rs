@@ -53,7 +53,9 @@ impl<'a> History<'a> {
         let (mut counts, mut indexes) = (table.numbers(DEPENDENCY_COUNT), table.deltas(DEPENDENCY));
         let (mut metas, mut extras) = (table.numbers(EXTRA_META), table.bytes(EXTRA));
         let mut messages = table.strings(MESSAGE);
-        let (mut changes, mut dependencies) = (Vec::new(), Vec::new());
+        // Every actor has made a change, and most devices use each actor only once.
+        let (mut changes, mut dependencies) =
+            (Vec::with_capacity(actors), Vec::with_capacity(actors));
         // Each actor's latest sequence number, and the counter after its latest operation.
         let mut latest = vec![(0, 1); actors];
         while !authors.is_exhausted() {

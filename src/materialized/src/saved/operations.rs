@@ -6,7 +6,7 @@
 use automerge::legacy::{MarkData, OpType};
 use automerge::{ObjType, ScalarValue};
 
-use super::columns::{Table, required};
+use super::columns::{Booleans, Deltas, Runs, Table, required};
 use crate::encoding::{scalar, take, utf8};
 use crate::error::DecodeError;
 
@@ -117,50 +117,118 @@ impl<'a> Row<'a> {
     }
 }
 
-/// Visits each operation with its successors. Every actor index is less than `actors`.
+/// Visits the operations, with their successors, of which the operation's or a successor's actor `is_wanted`. The
+/// others are skipped without being decoded. Every actor index is less than `actors`.
 pub(super) fn scan<'a>(
     table: &'a Table<'_>,
     actors: usize,
+    is_wanted: impl Fn(usize) -> bool,
     mut visit: impl FnMut(&Row<'a>, &[RawId]) -> Result<(), DecodeError>,
 ) -> Result<(), DecodeError> {
-    let mut ids = (table.numbers(ID_ACTOR), table.deltas(ID_COUNTER));
-    let mut objects = (table.numbers(OBJECT_ACTOR), table.numbers(OBJECT_COUNTER));
-    let mut elements = (table.numbers(KEY_ACTOR), table.deltas(KEY_COUNTER));
-    let mut successor_ids = (table.numbers(SUCCESSOR_ACTOR), table.deltas(SUCCESSOR_COUNTER));
-    let (mut keys, mut names) = (table.strings(KEY_STRING), table.strings(MARK_NAME));
-    let (mut inserts, mut expands) = (table.booleans(INSERT), table.booleans(EXPAND));
-    let (mut actions, mut counts) = (table.numbers(ACTION), table.numbers(SUCCESSOR_COUNT));
-    let (mut metas, mut values) = (table.numbers(VALUE_META), table.bytes(VALUE));
-    let (mut successors, mut rows) = (Vec::new(), 0);
-    while !ids.0.is_exhausted() {
-        let count = counts.next()?.unwrap_or(0);
+    let (mut authors, mut counts) = (table.numbers(ID_ACTOR), table.numbers(SUCCESSOR_COUNT));
+    let mut successor_actors = table.numbers(SUCCESSOR_ACTOR);
+    let mut successor_counters = table.deltas(SUCCESSOR_COUNTER);
+    let (mut details, mut rows) = (Details::of(table), 0);
+    let (mut followers, mut successors) = (Vec::new(), Vec::new());
+    let (mut skipped_rows, mut skipped_successors) = (0, 0);
+    // Decoding an operation with an invalid actor reports the error.
+    let is_decoded = |actor: &Option<u64>| actor_index(*actor, actors).map_or(true, &is_wanted);
+    while !authors.is_exhausted() {
+        let (author, count) = (authors.next()?, counts.next()?.unwrap_or(0));
         rows += 1 + count.min(ROWS_MAX);
         if rows > ROWS_MAX || count > SUCCESSORS_MAX {
             return Err(DecodeError::TooLarge("too many operations"));
         }
-        successors.clear();
+        followers.clear();
         for _ in 0..count {
-            successors.push(required(id(
-                successor_ids.0.next()?,
-                successor_ids.1.next()?,
-                actors,
-            )?)?);
+            followers.push(Some(required(successor_actors.next()?)?));
         }
-        let element = id(elements.0.next()?, elements.1.next()?, actors)?;
-        let meta = metas.next()?.unwrap_or(0);
-        let row = Row {
-            id: required(id(ids.0.next()?, ids.1.next()?, actors)?)?,
-            object: id(objects.0.next()?, objects.1.next()?, actors)?,
-            key: keys.next()?.map_or(RawKey::Element(element), RawKey::Map),
-            insert: inserts.next()?,
-            action: required(actions.next()?)?,
-            value: (meta, take(&mut values, meta >> 4)?),
-            expand: expands.next()?,
-            mark_name: names.next()?,
-        };
-        visit(&row, &successors)?;
+        if !is_decoded(&author) && !followers.iter().any(is_decoded) {
+            (skipped_rows, skipped_successors) = (skipped_rows + 1, skipped_successors + count);
+            continue;
+        }
+        if skipped_rows > 0 {
+            details.skip(std::mem::take(&mut skipped_rows))?;
+            successor_counters.skip(std::mem::take(&mut skipped_successors))?;
+        }
+        successors.clear();
+        for actor in &followers {
+            successors.push(required(id(*actor, successor_counters.next()?, actors)?)?);
+        }
+        visit(&details.next(author, actors)?, &successors)?;
     }
     Ok(())
+}
+
+/// The columns that don't decide whether an operation is skipped.
+struct Details<'a> {
+    counters: Deltas<'a>,
+    objects: (Runs<'a, u64>, Runs<'a, u64>),
+    elements: (Runs<'a, u64>, Deltas<'a>),
+    keys: Runs<'a, &'a [u8]>,
+    inserts: Booleans<'a>,
+    actions: Runs<'a, u64>,
+    metas: Runs<'a, u64>,
+    values: &'a [u8],
+    expands: Booleans<'a>,
+    mark_names: Runs<'a, &'a [u8]>,
+}
+
+impl<'a> Details<'a> {
+    fn of(table: &'a Table<'_>) -> Self {
+        Self {
+            counters: table.deltas(ID_COUNTER),
+            objects: (table.numbers(OBJECT_ACTOR), table.numbers(OBJECT_COUNTER)),
+            elements: (table.numbers(KEY_ACTOR), table.deltas(KEY_COUNTER)),
+            keys: table.strings(KEY_STRING),
+            inserts: table.booleans(INSERT),
+            actions: table.numbers(ACTION),
+            metas: table.numbers(VALUE_META),
+            values: table.bytes(VALUE),
+            expands: table.booleans(EXPAND),
+            mark_names: table.strings(MARK_NAME),
+        }
+    }
+
+    fn next(&mut self, author: Option<u64>, actors: usize) -> Result<Row<'a>, DecodeError> {
+        let element = id(self.elements.0.next()?, self.elements.1.next()?, actors)?;
+        let meta = self.metas.next()?.unwrap_or(0);
+        Ok(Row {
+            id: required(id(author, self.counters.next()?, actors)?)?,
+            object: id(self.objects.0.next()?, self.objects.1.next()?, actors)?,
+            key: self.keys.next()?.map_or(RawKey::Element(element), RawKey::Map),
+            insert: self.inserts.next()?,
+            action: required(self.actions.next()?)?,
+            value: (meta, take(&mut self.values, meta >> 4)?),
+            expand: self.expands.next()?,
+            mark_name: self.mark_names.next()?,
+        })
+    }
+
+    fn skip(&mut self, rows: u64) -> Result<(), DecodeError> {
+        let Self {
+            counters,
+            objects,
+            elements,
+            keys,
+            inserts,
+            actions,
+            metas,
+            values,
+            expands,
+            mark_names,
+        } = self;
+        let mut bytes = 0_u64;
+        metas.skip_with(rows, |meta, rows| {
+            bytes = bytes.saturating_add((meta >> 4).saturating_mul(rows));
+        })?;
+        take(values, bytes)?;
+        let numbers = [&mut objects.0, &mut objects.1, &mut elements.0, actions];
+        numbers.into_iter().try_for_each(|column| column.skip(rows))?;
+        [counters, &mut elements.1].into_iter().try_for_each(|column| column.skip(rows))?;
+        [keys, mark_names].into_iter().try_for_each(|column| column.skip(rows))?;
+        [inserts, expands].into_iter().try_for_each(|column| column.skip(rows))
+    }
 }
 
 /// Returns `None` for the root and for the start of a sequence.

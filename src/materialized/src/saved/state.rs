@@ -37,7 +37,8 @@ impl SavedDocument<'_> {
             successors: HashMap::new(),
             pending_bytes: 0,
         };
-        scan(&self.operations, self.actors.len(), |row, successors| builder.add(row, successors))?;
+        let add = |row: &_, successors: &_| builder.add(row, successors);
+        scan(&self.operations, self.actors.len(), |_| true, add)?;
         builder.finish_slot()?;
         Ok(builder.document)
     }

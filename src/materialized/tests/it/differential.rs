@@ -240,6 +240,22 @@ fn saved_document_yields_the_same_changes_and_state() {
     }
 }
 
+#[test]
+fn newest_change_is_rebuilt_exactly_whichever_operations_are_skipped() {
+    for seed in seeds(3) {
+        let (changes, mut reference) = (history(seed, Workload::Rich, 60), Automerge::new());
+        reference.apply_changes(changes.clone()).unwrap();
+        for change in changes {
+            let before = Document::of(&reference.fork_at(change.deps()).unwrap()).unwrap();
+            let bytes = reference.fork_at(&[change.hash()]).unwrap().save();
+            let added = SavedDocument::read(&bytes).unwrap().changes_after(before.heads()).unwrap();
+            // A change also depends on its actor's previous one, which needn't be a head.
+            let expected = (hashes(&before).len() == change.deps().len()).then(|| raw(&[change]));
+            assert_eq!(added.as_deref().map(raw), expected, "seed {seed}");
+        }
+    }
+}
+
 fn raw(changes: &[Change]) -> Vec<Vec<u8>> {
     let mut raw: Vec<Vec<u8>> = changes.iter().map(|change| change.raw_bytes().to_vec()).collect();
     raw.sort();
