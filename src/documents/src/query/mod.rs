@@ -16,6 +16,7 @@ mod fields;
 mod filter;
 mod order;
 mod position;
+mod read_ahead;
 mod scan;
 mod source;
 #[cfg(test)]

@@ -7,12 +7,13 @@ use peat_gateway_api_types::ObservedVersion;
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::record::{CollectionPolicies, Document, PastVersion};
-use peat_gateway_state::{ReadError, Reader, query};
+use peat_gateway_state::{ReadError, Reader, keys, query};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::cache::{ContentCache, FormationCache};
 use super::filter::Candidate;
+use super::read_ahead::ReadAhead;
 use super::{Fields, position};
 use crate::Error;
 use crate::past::Past;
@@ -47,6 +48,8 @@ impl From<PastVersion> for Version {
 /// One formation in one view of the state.
 pub struct Source<'s> {
     pub(super) reader: &'s dyn Reader,
+    /// Reads the content of documents without a checkpoint, which have few rows.
+    ahead: ReadAhead<'s>,
     pub(super) formation: (&'s OrgId, &'s AppId),
     pub(super) cache: &'s mut FormationCache,
     pub(super) policies: CollectionPolicies,
@@ -68,6 +71,7 @@ impl<'s> Source<'s> {
     ) -> Result<Self, ReadError> {
         Ok(Self {
             reader,
+            ahead: ReadAhead::new(reader, keys::formation_range(formation.0, formation.1).1),
             formation,
             cache: cache.of(formation),
             policies: query::collection_policies(reader, formation.0, formation.1)?,
@@ -96,7 +100,8 @@ impl<'s> Source<'s> {
             self.cache.forget(key);
             return Ok(Some(version));
         }
-        version.json = self.cache.json(self.reader, self.formation, (key, head))?;
+        let reader = if head.checkpoint.is_none() { &self.ahead } else { self.reader };
+        version.json = self.cache.json(reader, self.formation, (key, head))?;
         Ok(version.json.is_some().then_some(version))
     }
 

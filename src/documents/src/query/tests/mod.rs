@@ -1,6 +1,7 @@
 //! Queries agree with a plain evaluation of the same documents, however they are paged, stepped and cached.
 
 mod meaning;
+mod read_ahead;
 
 use std::time::{Duration, Instant};
 
