@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::link::{Link, LinkEvent};
 
@@ -19,6 +20,11 @@ pub const RESERVED_BYTES_MIN: usize = 16 << 10;
 /// Makes a link reserve memory for each further payload before it reads it. Only the first call has an effect.
 pub fn reserve_payloads(link: &Link, reserve: Reserve) {
     link.reserve.get_or_init(|| reserve);
+}
+
+/// Makes a link close the peer's finished streams together with its next frame, or else after `delay_max`.
+pub fn hold_streams(link: &Link, delay_max: Duration) {
+    link.sender().held.set_delay_max(delay_max);
 }
 
 /// Like [`Link::recv`], with the payload's reservation.

@@ -6,7 +6,9 @@ use std::sync::{Arc, OnceLock};
 use iroh::endpoint::{Connection, RecvStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 
+use super::held::HeldStreams;
 use super::{LinkEvent, Memory, Queued, SMALL_PAYLOAD_BYTES_MAX, Stream};
 use crate::batch;
 use crate::frame::{
@@ -23,6 +25,7 @@ pub(super) struct Inbound {
     pub(super) reserve: Arc<OnceLock<Reserve>>,
     pub(super) events: mpsc::Sender<Queued>,
     pub(super) traffic: Arc<Traffic>,
+    pub(super) held: Arc<HeldStreams>,
 }
 
 /// Reads every stream of a connection until it closes. The number of readers is bounded, by QUIC for the
@@ -32,8 +35,11 @@ pub(super) async fn read_all(
     inbound: Inbound,
     mut own_streams: mpsc::Receiver<Stream>,
 ) {
-    let mut readers = JoinSet::new();
+    let (mut readers, held) = (JoinSet::new(), Arc::clone(&inbound.held));
+    // On its own task, because this loop runs several times per frame.
+    tokio::spawn(ignore_heartbeats(connection.clone()));
     loop {
+        let due_at = held.due_at();
         tokio::select! {
             accepted = connection.accept_bi() => {
                 let Ok((send, receive)) = accepted else { break };
@@ -43,17 +49,30 @@ pub(super) async fn read_all(
             Some(stream) = own_streams.recv() => {
                 readers.spawn(inbound.clone().read_stream(stream));
             }
-            heartbeats = connection.accept_uni() => {
-                let Ok(mut heartbeats) = heartbeats else { break };
-                // The stream was just opened and nothing else holds it, so it can be stopped.
-                drop(heartbeats.stop(0_u32.into()));
-            }
+            () = until(due_at) => held.close(),
             Some(_) = readers.join_next() => {}
         }
     }
     // Complete frames are still delivered. The readers then exit, because their streams have failed.
     drop(inbound);
     while readers.join_next().await.is_some() {}
+    held.close();
+}
+
+/// Stops the peer's unidirectional streams until the connection closes.
+async fn ignore_heartbeats(connection: Connection) {
+    while let Ok(mut heartbeats) = connection.accept_uni().await {
+        // The stream was just opened and nothing else holds it, so it can be stopped.
+        drop(heartbeats.stop(0_u32.into()));
+    }
+}
+
+/// Sleeps until `deadline`, or indefinitely if it is `None`.
+async fn until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
 }
 
 /// Why reading a stream stopped.
@@ -81,16 +100,26 @@ impl Inbound {
     /// Reads one stream until it ends or fails, or the receiver is dropped.
     async fn read_stream(self, mut stream: Stream) {
         let ended = self.read_frames(&mut stream.receive).await;
-        if let Err(Ended::Malformed(error)) = ended {
+        match ended {
             // Delivery fails only if the link's receiver was dropped.
-            drop(self.forward(LinkEvent::Malformed(error), Memory::default()).await);
+            Err(Ended::Malformed(error)) => {
+                drop(self.forward(LinkEvent::Malformed(error), Memory::default()).await);
+            }
+            // A peer that has sent a reconciliation request waits for the end of the response.
+            Ok(Some(FrameKind::DeltaSync | FrameKind::StateSnapshot | FrameKind::SyncBatch))
+                if stream.permit.is_none() =>
+            {
+                self.held.hold(stream.send);
+            }
+            Ok(_) | Err(Ended::Quietly) => {}
         }
-        let Stream { send, receive, permit } = stream;
-        drop((send, receive, permit));
     }
 
-    async fn read_frames(&self, receive: &mut RecvStream) -> Result<(), Ended> {
+    /// Returns the kind of the stream's last frame.
+    async fn read_frames(&self, receive: &mut RecvStream) -> Result<Option<FrameKind>, Ended> {
+        let mut last = None;
         while let Some(header) = read_header(receive, &self.limits).await? {
+            last = Some(header.kind);
             let mut expected = self.traffic.expect(1);
             let read = self.read_body(receive, header, &mut expected).await;
             if matches!(read, Err(Ended::Quietly)) {
@@ -98,7 +127,7 @@ impl Inbound {
             }
             read?;
         }
-        Ok(())
+        Ok(last)
     }
 
     async fn read_body(

@@ -15,6 +15,7 @@
 //! each frame on a stream of their own, and keep the original stream open until that succeeds. A side that
 //! stops reading soon can't send either, and the two deadlock.
 
+mod held;
 mod inbound;
 
 use std::net::SocketAddr;
@@ -32,6 +33,7 @@ use crate::frame::{Frame, FrameError, FrameLimits};
 use crate::internal::{Reservation, Reserve};
 pub use crate::link_stats::LinkStats;
 use crate::link_stats::{Expected, Traffic};
+use held::HeldStreams;
 use inbound::{Inbound, read_all};
 
 /// Maximum number of events queued for the receiver. At the limit, readers block and QUIC applies backpressure.
@@ -125,6 +127,7 @@ pub struct LinkSender {
     readers: Readers,
     outbound: Arc<Semaphore>,
     traffic: Arc<Traffic>,
+    pub(crate) held: Arc<HeldStreams>,
 }
 
 impl Link {
@@ -133,7 +136,7 @@ impl Link {
         let (events_in, events) = mpsc::channel(INBOUND_EVENTS_MAX);
         let (streams, own_streams) = mpsc::channel(OUTBOUND_STREAMS_MAX);
         let traffic = Arc::new(Traffic::default());
-        let reserve = Arc::default();
+        let (reserve, held) = Default::default();
         let inbound = Inbound {
             reserve: Arc::clone(&reserve),
             // On a slow link, a stream may wait minutes for its turn. Only the link as a whole can stall.
@@ -141,6 +144,7 @@ impl Link {
             large: Arc::new(Semaphore::new(1)),
             events: events_in,
             traffic: Arc::clone(&traffic),
+            held: Arc::clone(&held),
         };
         tokio::spawn(read_all(connection.clone(), inbound, own_streams));
         let sender = LinkSender {
@@ -148,6 +152,7 @@ impl Link {
             readers: Readers { streams },
             outbound: Arc::new(Semaphore::new(OUTBOUND_STREAMS_MAX)),
             traffic,
+            held,
         };
         Self { sender, events, events_received: 0, dialect, reserve }
     }
@@ -283,6 +288,7 @@ impl LinkSender {
             _ = self.connection.closed() => return Err(SendError::Closed),
         };
         let load = self.traffic.send(kind);
+        self.held.close();
         let (mut send, receive) = self.connection.open_bi().await.map_err(|_| SendError::Closed)?;
         for part in [header, payload] {
             send.write_chunk(part).await.map_err(|error| match error {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::support::vectors::{bytes, vector_file};
+use crate::support::wait::until;
 use bytes::Bytes;
 use iroh::endpoint::{Connection, presets};
 use iroh::{Endpoint, EndpointAddr, RelayMode, SecretKey, TransportAddr};
@@ -16,6 +17,7 @@ use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::frame::{Frame, FrameError, FrameKind};
 use peat_gateway_mesh::handshake::{self, HandshakeError};
 use peat_gateway_mesh::identity::endpoint_secret;
+use peat_gateway_mesh::internal::hold_streams;
 use peat_gateway_mesh::link::{
     INBOUND_EVENTS_MAX, Link, LinkClosed, LinkEvent, SMALL_PAYLOAD_BYTES_MAX,
 };
@@ -378,4 +380,35 @@ async fn wrong_endpoint_id_is_distinguished_from_other_connection_errors() {
         assert!(matches!(error, LinkError::Connection(_)), "{error:?}");
         assert_eq!(error.is_identity_mismatch(), is_mismatch, "{error:?}");
     }
+}
+
+#[tokio::test]
+async fn finished_streams_close_with_the_next_frame_or_once_there_are_several_or_after_a_delay() {
+    let (mut gateway, mut device, _endpoints) = linked().await;
+    hold_streams(&gateway, Duration::from_secs(3600));
+    let sender = device.sender();
+    let open_streams = async |count| {
+        until("open streams", async || sender.stats().open_requests, |open| *open == count).await;
+    };
+    let push = async |gateway: &mut Link, kind| {
+        sender.send(Frame { kind, ..frame("docs:1", "x") }).await.unwrap();
+        next_frame(gateway).await;
+    };
+    for _ in 0..3 {
+        push(&mut gateway, FrameKind::DeltaSync).await;
+    }
+    // A peer waits for the end of this stream, so it closes before the earlier ones.
+    push(&mut gateway, FrameKind::NegentropyInit).await;
+    open_streams(3).await;
+    push(&mut gateway, FrameKind::StateSnapshot).await;
+    open_streams(0).await;
+
+    push(&mut gateway, FrameKind::DeltaSync).await;
+    gateway.send(frame("docs:1", "reply")).await.unwrap();
+    next_frame(&mut device).await;
+    open_streams(0).await;
+
+    hold_streams(&gateway, Duration::from_millis(50));
+    push(&mut gateway, FrameKind::DeltaSync).await;
+    open_streams(0).await;
 }

@@ -147,9 +147,9 @@ impl ReleasedPeer {
         };
         if has_changed && self.relays {
             let (node, key, source) = (self.clone(), frame.key.clone(), *peer);
+            // Unlike after a local write, peat-node keeps its sync states.
             self.spawn(async move {
                 for other in node.node.connected_peers().iter().filter(|other| **other != source) {
-                    node.node.lock().peers.peer(other).states.remove(&key);
                     node.offer(other, &key).await;
                 }
             });
