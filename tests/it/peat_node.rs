@@ -180,6 +180,25 @@ fn existing_mesh_is_attached_by_its_app_id_and_shared_key() {
 }
 
 #[test]
+fn connected_device_is_disconnected_when_its_certificate_expires() {
+    with_gateway(async |fixture| {
+        fixture.run("formation create field --mesh-access certified").json();
+        let certified = fixture.run("certificate certify unit --formation field --valid-for 10s");
+        let expires_at = certified.json()[0]["expires_at"].as_u64().expect("a time");
+        let device = fixture.device("unit").await;
+        fixture.assert_delivers(&device).await;
+        wait_for("the link to close", TIMEOUT, || {
+            let links = device.status().links;
+            std::future::ready(if links == 0 { Ok(()) } else { Err(links) })
+        })
+        .await;
+        // The periodic check would take 20 s more.
+        let now = support::now_ms();
+        assert!((expires_at..expires_at + 10_000).contains(&now), "{now} for {expires_at}");
+    });
+}
+
+#[test]
 fn first_enrollment_keeps_uncertified_devices_also_after_a_restart() {
     with_gateway(async |mut fixture| {
         fixture.run("formation create field --policy open").json();

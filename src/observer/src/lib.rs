@@ -45,7 +45,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use formation::Admission;
-use journal::leader::LeaderJournal;
+use journal::leader::{LeaderJournal, settings_counter};
 use journal::proposer::Proposer;
 use journal::retention;
 use node_state::NodeState;
@@ -92,7 +92,9 @@ async fn observe(work: &LeaderWork, observer: &NodeState) {
     let mut admission = Admission::new(observer);
     let mut seen = None;
     loop {
-        let newest = changes.borrow_and_update().formations;
+        let current = *changes.borrow_and_update();
+        let (newest, settings) = (current.formations, settings_counter(&current));
+        observer.settings.send_if_modified(|known| std::mem::replace(known, settings) != settings);
         let mut reread = false;
         if seen != Some(newest) {
             match query::active_formations(&work.handle.local_view()) {
@@ -109,8 +111,8 @@ async fn observe(work: &LeaderWork, observer: &NodeState) {
         }
         tokio::select! {
             () = work.shutdown.cancelled() => break,
-            // Every write advances some counter, but only a change to formations requires a new read.
-            changed = changes.wait_for(|now| now.formations != newest) => if changed.is_err() { break },
+            // Every write advances some counter, but few of them matter here.
+            changed = changes.wait_for(|now| settings_counter(now) != settings) => if changed.is_err() { break },
             () = tokio::time::sleep(REREAD_DELAY), if reread => {}
             Some(_) = tasks.join_next() => {}
         }

@@ -6,6 +6,7 @@ use peat_gateway_control::enrollment::{Enrollment, GatewayCertificates};
 use peat_gateway_control::formations::Formations;
 use peat_gateway_control::port_range::PortRange;
 use peat_gateway_control::rejections::RejectionLog;
+use tokio::sync::watch;
 
 use super::link::peer_errors::PeerErrors;
 use super::link::peers::Peers;
@@ -25,4 +26,7 @@ pub(crate) struct NodeState {
     pub gateway_certificates: Arc<GatewayCertificates>,
     pub port_range: PortRange,
     pub rejections: RejectionLog,
+    /// Follows [`Journal::settings_counter`](crate::journal::Journal::settings_counter). The cluster's own channel would
+    /// wake every formation for each change of a document.
+    pub settings: watch::Sender<u64>,
 }

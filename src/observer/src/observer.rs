@@ -41,6 +41,7 @@ impl From<Observer> for NodeState {
             gateway_certificates: Arc::new(service.gateway_certificates.clone()),
             port_range: service.port_range.clone(),
             rejections: service.rejections.clone(),
+            settings: Default::default(),
         }
     }
 }

@@ -11,6 +11,7 @@ mod full_sync;
 mod harness;
 mod histories;
 mod lifecycle;
+mod light_frames;
 mod limits;
 mod live;
 mod membership;

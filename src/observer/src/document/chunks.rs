@@ -115,6 +115,19 @@ pub(crate) fn small_history(saved: &[u8], operations_max: usize) -> Option<Vec<C
     SavedDocument::read(saved).and_then(|saved| saved.changes()).ok()
 }
 
+/// Whether a valid sync message carries nothing but uncompressed changes, with at most `operations_max` operations.
+pub(crate) fn has_few_operations(message: &[u8], operations_max: usize) -> bool {
+    let Ok(message) = catch_panic(|| Message::decode(message)) else { return false };
+    let mut budget = DecodeBudget::of_rows(operations_max as u64);
+    message.changes.iter().all(|blob| {
+        split(blob).is_ok_and(|(chunk, rest)| {
+            chunk.kind == ChunkType::Change
+                && rest.is_empty()
+                && budget.charge_chunk(chunk.kind, chunk.body).is_ok()
+        })
+    })
+}
+
 /// Returns changes as consecutive chunks.
 pub(crate) fn concatenated(changes: &[Change]) -> Vec<u8> {
     changes.iter().map(Change::raw_bytes).collect::<Vec<_>>().concat()

@@ -14,6 +14,9 @@ use crate::observation::Observation;
 
 /// Drops snapshots that are superseded by a later snapshot of the same document on the same link.
 pub(super) fn drop_superseded_snapshots(frames: &mut VecDeque<Arrival>) {
+    if frames.len() < 2 {
+        return;
+    }
     let mut seen = HashSet::new();
     let mut kept = VecDeque::with_capacity(frames.len());
     while let Some(arrival) = frames.pop_back() {

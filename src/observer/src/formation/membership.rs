@@ -5,11 +5,12 @@ use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::time::Duration;
 
+use peat_gateway_host::clock::unix_ms;
 use serde_json::Value;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 use super::links::Roster;
-use super::rounds::Rounds;
+use super::triggers::Triggers;
 use crate::journal::admission_status::AdmissionStatus;
 use crate::journal::proposer::RestartRequired;
 use crate::link::access::Access;
@@ -17,10 +18,9 @@ use crate::link::connection::{CloseReason, LinkHandle};
 use crate::link::duplicate_keys::{DuplicateKeyDetector, KeyUsage};
 use crate::link::peer_errors::FormationPeerErrors;
 
-/// How often connected devices' access is checked. A revocation must take effect within a second.
-pub(super) const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
-/// While nothing is revoked or changed, only one in this many checks reads the state. It finds expired certificates.
-const UNCHANGED_CHECKS_PER_READ: u32 = 10;
+/// How often access is checked although nothing is revoked, changed or known to expire. This finds the expiry of a
+/// certificate that was issued since the last check, and a jump of the clock.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How often a restored cluster looks for certificates and revocations in the journaled documents, at first and at most.
 const RELEARN_INTERVAL: (Duration, Duration) =
@@ -33,74 +33,54 @@ const RELEARN_DIVISOR: u32 = 100;
 pub(super) struct Membership {
     access: Access,
     peer_errors: FormationPeerErrors,
-    roster: watch::Receiver<Roster>,
-    detector: DuplicateKeyDetector,
+    triggers: Triggers,
 }
 
 impl Membership {
     pub(super) fn new(
         access: Access,
         peer_errors: FormationPeerErrors,
-        roster: watch::Receiver<Roster>,
+        triggers: Triggers,
     ) -> Self {
-        Self { access, peer_errors, roster, detector: DuplicateKeyDetector::default() }
+        Self { access, peer_errors, triggers }
     }
 
-    /// Checks the links periodically while there are any, and runs `announcing`. Returns only if the committed state
-    /// can't be read.
+    /// Checks the links whenever their access may have ended, and runs `announcing`. Returns only if the committed
+    /// state can't be read.
     pub(super) async fn enforce(
         self,
         announcing: impl Future<Output = RestartRequired>,
         revocations: mpsc::Receiver<Value>,
     ) -> RestartRequired {
         // The other tasks wait for the key provider and for a quorum, which must not delay closing a link.
-        let adopting = adopt_connected(self.access.clone(), self.roster.clone());
+        let adopting = adopt_connected(self.access.clone(), self.triggers.clone());
         let relearning = relearn(self.access.clone(), revocations);
         tokio::select! {
-            error = self.check_periodically() => error,
+            error = self.check_on_change() => error,
             error = announcing => error,
+            never = self.detect_duplicate_keys() => match never {},
             never = adopting => match never {},
             never = relearning => match never {},
         }
     }
 
-    async fn check_periodically(mut self) -> RestartRequired {
-        let (mut checks, mut read_at, mut skipped) = (Rounds::new(ACCESS_INTERVAL), None, 0);
+    async fn check_on_change(&self) -> RestartRequired {
+        let (mut triggers, mut delay) = (self.triggers.clone(), None);
         loop {
-            if self.roster.borrow().is_empty() {
-                // The roster closes only when the formation stops, which also drops this future.
-                self.roster.wait_for(|links| !links.is_empty()).await.ok();
-                checks.resume();
-                read_at = None;
+            let links = triggers.next(delay).await;
+            match self.check_access(&links).await {
+                Ok(valid_for) => delay = Some(valid_for.min(RECHECK_INTERVAL)),
+                Err(error) => return RestartRequired(error),
             }
-            checks.tick().await;
-            // The revision is read before the state, and a new link may have been admitted just before it advanced.
-            let has_changed = read_at.replace(self.access.revision()) != read_at
-                || self.roster.has_changed().unwrap_or(true);
-            skipped += 1;
-            if has_changed || skipped == UNCHANGED_CHECKS_PER_READ {
-                skipped = 0;
-                let links = self.roster.borrow_and_update().clone();
-                if let Err(error) = self.check_access(&links).await {
-                    return error;
-                }
-            }
-            self.detect_duplicate_keys();
         }
     }
 
-    /// Checks that every connected device is still admitted.
-    async fn check_access(&self, links: &Roster) -> Result<(), RestartRequired> {
-        if links.is_empty() {
-            return Ok(());
-        }
-        let keys: BTreeSet<_> = links.values().map(|open| open.id).collect();
-        let statuses = self
-            .access
-            .admission_statuses(keys.into_iter().collect(), true)
-            .await
-            .map_err(RestartRequired)?;
-        for (key, admission_status) in statuses {
+    /// Checks that every connected device is still admitted. Returns the time until the next certificate expires.
+    async fn check_access(&self, links: &Roster) -> Result<Duration, String> {
+        let keys = Vec::from_iter(links.values().map(|open| open.id).collect::<BTreeSet<_>>());
+        let (checked_at, mut certified) = (unix_ms(), Vec::new());
+        for (key, admission_status) in self.access.admission_statuses(keys, true).await? {
+            certified.extend((admission_status == AdmissionStatus::Admitted).then_some(key));
             if admission_status.is_admitted() {
                 continue;
             }
@@ -109,16 +89,21 @@ impl Membership {
                 open.close.close(CloseReason::Rejected);
             }
         }
-        Ok(())
+        let expires_at = self.access.next_expiry(certified, checked_at).await?;
+        Ok(expires_at
+            .map_or(Duration::MAX, |at| Duration::from_millis(at.saturating_sub(unix_ms()))))
     }
 
-    fn detect_duplicate_keys(&mut self) {
-        let usages: Vec<KeyUsage> =
-            self.roster.borrow().values().map(LinkHandle::key_usage).collect();
-        if !usages.is_empty()
-            && let Some(keys) = self.detector.check(&usages, tokio::time::Instant::now())
-        {
-            self.peer_errors.record_duplicate_keys(&keys);
+    async fn detect_duplicate_keys(&self) -> Infallible {
+        let (mut triggers, mut delay) = (self.triggers.clone(), None);
+        let mut detector = DuplicateKeyDetector::default();
+        loop {
+            let links = triggers.next(delay).await;
+            let usages: Vec<KeyUsage> = links.values().map(LinkHandle::key_usage).collect();
+            if let Some(keys) = detector.check(&usages, tokio::time::Instant::now()) {
+                self.peer_errors.record_duplicate_keys(&keys);
+            }
+            delay = detector.is_watching(&usages).then_some(Duration::ZERO);
         }
     }
 }
@@ -143,21 +128,24 @@ async fn relearn(access: Access, mut revocations: mpsc::Receiver<Value>) -> Infa
 }
 
 /// Adopts the certificates of devices that were admitted without one, once their documents are journaled.
-async fn adopt_connected(access: Access, mut roster: watch::Receiver<Roster>) -> Infallible {
-    let mut decided = HashMap::new();
+async fn adopt_connected(access: Access, mut triggers: Triggers) -> Infallible {
+    let (mut decided, mut delay) = (HashMap::new(), None);
     loop {
-        roster.wait_for(|links| !links.is_empty()).await.ok();
-        tokio::time::sleep(ACCESS_INTERVAL).await;
+        let links = triggers.next(delay.take()).await;
         if !access.adopts().await {
             continue;
         }
-        let links: HashMap<_, _> =
-            roster.borrow().values().map(|open| (open.id, open.address)).collect();
+        let links: HashMap<_, _> = links.values().map(|open| (open.id, open.address)).collect();
         decided.retain(|key, _| links.contains_key(key));
         let statuses = access.admission_statuses(links.keys().copied().collect(), true).await;
+        delay = Some(RECHECK_INTERVAL);
         for (key, status) in statuses.unwrap_or_default() {
-            if status == AdmissionStatus::AdmittedUncertified
-                && let Some(certificate) = access.stored_publication(key).await
+            if status != AdmissionStatus::AdmittedUncertified {
+                continue;
+            }
+            // Nothing announces that a device's certificate has been journaled.
+            delay = Some(Duration::ZERO);
+            if let Some(certificate) = access.stored_publication(key).await
                 && decided.get(&key) != Some(&certificate)
                 && access.adopt(&certificate, links[&key]).await
             {

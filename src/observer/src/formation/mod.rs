@@ -10,6 +10,7 @@
 mod admission;
 mod context;
 mod frames;
+mod inline_budget;
 mod links;
 mod membership;
 mod observation_task;
@@ -18,6 +19,7 @@ mod progress;
 mod revocations;
 mod rounds;
 mod stored_peers;
+mod triggers;
 mod work_queue;
 
 use std::sync::Arc;
@@ -50,6 +52,7 @@ use observation_task::ObservationTask;
 use opening::{Opened, open_with_retries};
 use progress::{Progress, Summaries};
 use stored_peers::PeerWriter;
+use triggers::Triggers;
 
 /// Timeout for closing the endpoint.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -154,13 +157,14 @@ pub(crate) async fn run<J: Journal>(
     let links = Links::new(context.observer.clone(), formation_id.clone(), announcement);
     let progress = Progress::new(context.observer.clone(), formation_id.clone(), summaries);
     let journal = context.proposer.journal.clone();
+    let triggers = Triggers::new(links.roster(), context.observer.settings.subscribe());
     let announcing = revocations::announce(
         journal,
         context.observer.enrollment.clone(),
         formation_id,
-        links.roster(),
+        triggers.clone(),
     );
-    let membership = Membership::new(access, peer_errors.clone(), links.roster());
+    let membership = Membership::new(access, peer_errors.clone(), triggers);
     let task_context = FormationContext { shutdown: links_shutdown.clone(), ..context.clone() };
     let mut observing =
         ObservationTask::new(task_context, app.clone(), (links, progress), stored_summaries, inbox);

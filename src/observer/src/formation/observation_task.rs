@@ -1,7 +1,7 @@
 //! The task that owns a formation's observation. It consumes frames and produces jobs and replies.
 //!
-//! The task waits on the async runtime and moves to a blocking thread for each unit of [`Work`]. An idle
-//! formation therefore uses no thread, and Automerge never blocks other tasks.
+//! The task waits on the async runtime and moves to a blocking thread for each unit of [`Work`], except for a few
+//! light frames. An idle formation therefore uses no thread, and an expensive document never blocks other tasks.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -16,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::context::FormationContext;
 use super::frames::{drop_superseded_snapshots, observe};
+use super::inline_budget::INLINE_BUDGET;
 use super::links::{Links, Reminders};
 use super::progress::Progress;
 use super::rounds::Rounds;
@@ -30,6 +31,8 @@ use crate::observation::Observation;
 
 /// Maximum number of frames per batch on a blocking thread.
 const BATCH_FRAMES_MAX: usize = 64;
+/// Maximum number of light frames that are processed on the async runtime at once.
+const INLINE_FRAMES_MAX: usize = 4;
 /// A batch that produces this many bytes of events is expensive, even if its frames were small.
 const LARGE_OUTPUT_BYTES_MIN: usize = 1 << 20;
 /// How often the links are measured.
@@ -132,9 +135,30 @@ impl<J: Journal> ObservationTask<J> {
         })
         .await?;
         while let Some(work) = self.wait_for_work().await {
-            self = work_queue::run(move || self.work(work).map(|()| self)).await?;
+            match work {
+                Work::Frames(frames) if self.may_process_inline(&frames) => {
+                    let started = Instant::now();
+                    let processed = self.process(frames);
+                    INLINE_BUDGET.charge(started, started.elapsed());
+                    processed.map_err(|error| RestartRequired(error.to_string()))?;
+                }
+                work => self = work_queue::run(move || self.work(work).map(|()| self)).await?,
+            }
         }
         Ok(())
+    }
+
+    /// Whether frames are so cheap that waking a worker would cost more than processing them.
+    fn may_process_inline(&self, frames: &VecDeque<Arrival>) -> bool {
+        let is_light = |arrival: &Arrival| {
+            matches!(arrival, Arrival::Frame { link, frame, receipt, .. }
+                if !receipt.is_large() && self.observation.is_light(*link, frame))
+        };
+        (1..=INLINE_FRAMES_MAX).contains(&frames.len())
+            && self.observation.deferred_until().is_none()
+            && INLINE_BUDGET.has_room(Instant::now())
+            && !self.has_new_settings()
+            && frames.iter().all(is_light)
     }
 
     /// Handles non-blocking work until work for a blocking thread is due. Returns `None` at shutdown.
@@ -204,25 +228,28 @@ impl<J: Journal> ObservationTask<J> {
         self.has_reviewed = matches!(work, Work::Review);
         match work {
             Work::Review => self.observation.review(Instant::now()),
-            Work::Frames(mut frames) => {
-                drop_superseded_snapshots(&mut frames);
-                let (before, has_frames) =
-                    (self.observation.output.uncommitted_bytes(), !frames.is_empty());
-                observe(&mut self.observation, &mut frames, &self.context.observer.metrics)?;
-                if has_frames {
-                    self.has_large_output = self.observation.output.uncommitted_bytes()
-                        >= before + LARGE_OUTPUT_BYTES_MIN;
-                    self.decoder = None;
-                }
-                frames.into_iter().rev().for_each(|left| self.backlog.push_front(left));
-                Ok(())
-            }
+            Work::Frames(frames) => self.process(frames),
             Work::Round => {
                 let reminders = self.run_round();
                 self.remind(reminders)
             }
             Work::Remind(reminders) => self.remind(reminders),
         }
+    }
+
+    fn process(&mut self, mut frames: VecDeque<Arrival>) -> Result<(), ReadError> {
+        self.has_reviewed = false;
+        drop_superseded_snapshots(&mut frames);
+        let (before, has_frames) =
+            (self.observation.output.uncommitted_bytes(), !frames.is_empty());
+        observe(&mut self.observation, &mut frames, &self.context.observer.metrics)?;
+        if has_frames {
+            self.has_large_output =
+                self.observation.output.uncommitted_bytes() >= before + LARGE_OUTPUT_BYTES_MIN;
+            self.decoder = None;
+        }
+        frames.into_iter().rev().for_each(|left| self.backlog.push_front(left));
+        Ok(())
     }
 
     fn run_round(&mut self) -> Reminders {

@@ -9,12 +9,9 @@ use peat_gateway_mesh::announcement;
 use peat_gateway_mesh::frame::Frame;
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::Revocation;
-use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::links::Roster;
-use super::membership::ACCESS_INTERVAL;
-use super::rounds::Rounds;
+use super::triggers::Triggers;
 use crate::journal::Journal;
 use crate::journal::proposer::{RestartRequired, blocking};
 
@@ -31,19 +28,14 @@ pub(super) async fn announce<J: Journal>(
     journal: J,
     enrollment: Arc<Enrollment>,
     (org, app): (OrgId, AppId),
-    mut roster: watch::Receiver<Roster>,
+    mut triggers: Triggers,
 ) -> RestartRequired {
     let (mut known, mut subjects) = (None, BTreeSet::new());
     let (mut frames, mut sent) = (Vec::<Frame>::new(), HashMap::new());
     let (mut unsigned, mut retry_at) = (Vec::<Revocation>::new(), Instant::now());
-    let mut rounds = Rounds::new(ACCESS_INTERVAL);
     loop {
-        if roster.borrow().is_empty() {
-            // The roster closes only when the formation stops, which also drops this future.
-            roster.wait_for(|links| !links.is_empty()).await.ok();
-            rounds.resume();
-        }
-        rounds.tick().await;
+        let retry_delay = retry_at.saturating_duration_since(Instant::now());
+        let links = triggers.next((!unsigned.is_empty()).then_some(retry_delay)).await;
         let (journal, ids) = (journal.clone(), (org.clone(), app.clone()));
         let mut new = match blocking(move || journal.revocations(&ids.0, &ids.1, known)).await {
             Ok(Some((newest, all))) => {
@@ -65,7 +57,6 @@ pub(super) async fn announce<J: Journal>(
             |one: &Revocation| announcement::revoke(&one.subject.0, &one.reason, one.revoked_at);
         frames.extend(new.iter().map(plain));
         unsigned.append(&mut new);
-        let links = roster.borrow().clone();
         sent.retain(|link, _| links.contains_key(link));
         for (link, open) in links {
             let before = sent.insert(link, frames.len()).unwrap_or(0);

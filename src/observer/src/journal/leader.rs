@@ -1,7 +1,7 @@
 //! Connects the leader's observer to the cluster.
 
 use peat_gateway_api_types::SinkOptions;
-use peat_gateway_cluster::ProposeError;
+use peat_gateway_cluster::{Changes, ProposeError};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_leader::LeaderWork;
@@ -25,6 +25,11 @@ const ANNOUNCED_REVOCATIONS_MAX: usize = 10_000;
 #[derive(Clone)]
 pub(crate) struct LeaderJournal {
     pub(crate) work: LeaderWork,
+}
+
+/// See [`Journal::settings_counter`].
+pub(crate) fn settings_counter(changes: &Changes) -> u64 {
+    changes.formations + changes.revocations
 }
 
 impl Journal for LeaderJournal {
@@ -98,9 +103,7 @@ impl Journal for LeaderJournal {
     }
 
     fn settings_counter(&self) -> u64 {
-        let changes = self.work.handle.changes();
-        let changes = changes.borrow();
-        changes.formations + changes.revocations
+        settings_counter(&self.work.handle.changes().borrow())
     }
 
     fn needs_images(

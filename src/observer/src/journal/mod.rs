@@ -27,7 +27,7 @@ use admission_status::AdmissionStatus;
 /// Reads the committed state and proposes commands. The leader uses [`leader::LeaderJournal`];
 /// tests have their own implementation.
 ///
-/// Reads may block on the disk, so they are called from blocking threads only. Once [`Journal::propose`]
+/// Reads may block on the disk, so all but the point reads of light frames run on blocking threads. Once [`Journal::propose`]
 /// returns `Ok`, its outcome is visible to every later read.
 pub(crate) trait Journal: Clone + Send + Sync + 'static {
     /// Returns the fence that every command of this leader carries.

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   a device connects or is about to be dialed ──┐
-//!   periodically, all connected devices ─────────┴─► Access ──► committed certificates and revocations
+//!   after a change, all connected devices ───────┴─► Access ──► committed certificates and revocations
 //! ```
 
 use std::collections::HashMap;
@@ -35,7 +35,7 @@ type CheckFn = dyn Fn(PublicKey, bool) -> Result<AdmissionStatus, ReadError> + S
 pub(crate) struct Access {
     check: Arc<CheckFn>,
     is_expected: Arc<dyn Fn(PublicKey) -> Result<bool, ReadError> + Send + Sync>,
-    revision: Arc<dyn Fn() -> u64 + Send + Sync>,
+    expiry: Arc<dyn Fn(PublicKey) -> Result<Option<u64>, ReadError> + Send + Sync>,
     peer_errors: FormationPeerErrors,
     enrollment: Arc<Enrollment>,
     rejections: RejectionLog,
@@ -55,8 +55,8 @@ impl Access {
     ) -> Self {
         let (org, app) = formation_id.clone();
         let own = PublicKey(*own.as_bytes());
-        let counted = journal.clone();
-        let revision = Arc::new(move || counted.settings_counter());
+        let (reading, (of_org, of_app)) = (journal.clone(), formation_id.clone());
+        let expiry = Arc::new(move |key| expiry(&*reading.view(), (&of_org, &of_app), key));
         let (reading, (of_org, of_app)) = (journal.clone(), formation_id.clone());
         let is_expected =
             Arc::new(move |key| is_expected(&*reading.view(), (&of_org, &of_app), key));
@@ -66,7 +66,7 @@ impl Access {
         Self {
             check,
             is_expected,
-            revision,
+            expiry,
             peer_errors,
             enrollment,
             rejections,
@@ -75,9 +75,21 @@ impl Access {
         }
     }
 
-    /// Returns a counter that advances when a key is revoked or a formation changes.
-    pub(crate) fn revision(&self) -> u64 {
-        (self.revision)()
+    /// Returns the first Unix time in ms after `after` at which a certificate of these devices expires.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    pub(crate) async fn next_expiry(
+        &self,
+        peers: Vec<EndpointId>,
+        after: u64,
+    ) -> Result<Option<u64>, String> {
+        let expiry = self.expiry.clone();
+        let read = move || peers.iter().map(|peer| expiry(PublicKey(*peer.as_bytes()))).collect();
+        let times: Result<Vec<_>, ReadError> =
+            spawn_blocking(read).await.map_err(|error| error.to_string())?;
+        let times = times.map_err(|error| error.to_string())?;
+        Ok(times.into_iter().flatten().filter(|at| *at > after).min())
     }
 
     /// Records that no device has connected since the cluster was restored.
@@ -275,6 +287,16 @@ impl Access {
         let target = format!("mesh link {org}/{app}");
         self.rejections.counts().count(&source, &Caller::Anonymous, target, code.to_owned());
     }
+}
+
+/// Returns the expiry time in the certificate that a key stands for, which is 0 if it doesn't expire.
+fn expiry(
+    reader: &dyn Reader,
+    (org, app): (&OrgId, &AppId),
+    key: PublicKey,
+) -> Result<Option<u64>, ReadError> {
+    let Some(node) = query::node_of_key(reader, org, app, &key)? else { return Ok(None) };
+    Ok(query::certificate(reader, org, app, &node)?.map(|certificate| certificate.expires_at))
 }
 
 /// Whether a device may be found with this key: it isn't retired or replaced, and hasn't moved on to a later key.

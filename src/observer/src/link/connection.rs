@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::dialect::Dialect;
-use peat_gateway_mesh::endpoint::CLOSE_CERTIFICATE_REQUIRED;
+use peat_gateway_mesh::endpoint::{CLOSE_CERTIFICATE_REQUIRED, KEEP_ALIVE_INTERVAL};
 use peat_gateway_mesh::frame::Frame;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_mesh::internal::{
-    RESERVED_BYTES_MIN, Reservation, Reserve, receive_reserved, reserve_payloads,
+    RESERVED_BYTES_MIN, Reservation, Reserve, hold_streams, receive_reserved, reserve_payloads,
 };
 use peat_gateway_mesh::link::{Link, LinkEvent, LinkSender, SendError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -36,6 +36,10 @@ pub(crate) const IN_FLIGHT_BYTES_MAX: usize = 128 << 20;
 const PERMIT_BYTES: usize = 1 << 10;
 /// Maximum number of link events queued for the formation. At the limit, its links block.
 pub(crate) const ARRIVALS_MAX: usize = 128;
+/// How long the closing of a device's stream waits for a frame to share a packet with. Without one, it takes the place
+/// of the next keep-alive.
+const STREAM_CLOSE_DELAY_MAX: Duration =
+    KEEP_ALIVE_INTERVAL.saturating_sub(Duration::from_millis(250));
 /// Close code for a link that the observer closes.
 const CLOSE_CODE: u32 = 0;
 
@@ -221,6 +225,7 @@ impl LinkServer {
         shutdown: &CancellationToken,
     ) -> Option<CloseReason> {
         reserve_payloads(&link, Arc::clone(&self.reserve));
+        hold_streams(&link, STREAM_CLOSE_DELAY_MAX);
         let number = self.next_link.fetch_add(1, Ordering::Relaxed);
         let peer = ConnectedPeer {
             peer_id: link.peer_id().to_string(),

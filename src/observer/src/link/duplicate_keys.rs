@@ -43,6 +43,12 @@ impl DuplicateKeyDetector {
         let known: BTreeSet<EndpointId> = self.0.keys().copied().collect();
         (known != before).then_some(known)
     }
+
+    /// Whether a later check of the same links can have another result: a key has two links, or a report can expire.
+    pub(crate) fn is_watching(&self, usages: &[KeyUsage]) -> bool {
+        let keys: BTreeSet<EndpointId> = usages.iter().map(|link| link.key).collect();
+        keys.len() < usages.len() || !self.0.is_empty()
+    }
 }
 
 fn find_duplicates(usages: &[KeyUsage]) -> BTreeSet<EndpointId> {

@@ -9,6 +9,7 @@
 //! that time is committed, including changes from other links. No reply, including its filter, therefore
 //! acknowledges anything that a quorum doesn't have. (Guarantee 3)
 
+mod light;
 mod links;
 mod nesting;
 mod output;

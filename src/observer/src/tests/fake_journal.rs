@@ -87,6 +87,8 @@ pub(super) struct Stored {
     pub peers: Vec<Peer>,
     pub revoked: BTreeSet<PublicKey>,
     pub proposals: usize,
+    /// The number of reads of a formation's revocations.
+    pub revocation_reads: usize,
     /// The number of compactions and checkpoints.
     pub compactions: usize,
 }
@@ -314,7 +316,8 @@ impl Journal for FakeJournal {
         _: &AppId,
         known: Option<u64>,
     ) -> Result<Option<(u64, Vec<Revocation>)>, ReadError> {
-        let stored = self.stored.lock().unwrap();
+        let mut stored = self.stored.lock().unwrap();
+        stored.revocation_reads += 1;
         let newest = stored.revoked.len() as u64;
         let revocation = |subject: &PublicKey| Revocation {
             subject: *subject,

@@ -31,6 +31,7 @@ async fn revoked_device_is_disconnected_within_a_second_and_the_others_are_notif
 
     let key = PublicKey(*identity::endpoint_id(&SECRET, "lost").as_bytes());
     journal.stored.lock().unwrap().revoked.insert(key);
+    observer.settings.send_modify(|counter| *counter += 1);
     let took = wait("the link to close", || lost.status().links == 0).await;
     assert!(took < DISCONNECT_DEADLINE, "{took:?}");
     put(&lost, "docs:late".into(), 2);
@@ -50,4 +51,21 @@ async fn revoked_device_is_disconnected_within_a_second_and_the_others_are_notif
     observer.stop().await;
     lost.stop().await;
     other.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn membership_is_read_after_a_change_and_not_periodically() {
+    let device = node("device", |_| {}).await;
+    put(&device, "docs:1".into(), 1);
+    let journal = FakeJournal::new();
+    let observer = Observer::start(journal.clone(), vec![static_peer("device", &device)]);
+    let reads = || journal.stored.lock().unwrap().revocation_reads;
+    wait("the read for the new link", || reads() == 1).await;
+    // Nothing signals that a read hasn't happened, so this covers several intervals of the checks.
+    sleep(2 * DISCONNECT_DEADLINE).await;
+    assert_eq!(reads(), 1);
+    observer.settings.send_modify(|counter| *counter += 1);
+    wait("the read for the change", || reads() == 2).await;
+    observer.stop().await;
+    device.stop().await;
 }

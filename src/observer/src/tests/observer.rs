@@ -46,6 +46,7 @@ pub(super) struct Observer {
     pub(super) journal: FakeJournal,
     pub(super) metrics: Metrics,
     pub(super) peers: Peers,
+    pub(super) settings: watch::Sender<u64>,
     shutdown: CancellationToken,
     task: JoinHandle<()>,
     pub(super) formations: watch::Sender<Vec<Formation>>,
@@ -108,13 +109,13 @@ impl Observer {
         let (formations, receiver) = watch::channel(vec![formation]);
         let observer = node_state(bind);
         let (metrics, peers) = (observer.metrics.clone(), observer.peers.clone());
-        let shutdown = CancellationToken::new();
+        let (shutdown, settings) = (CancellationToken::new(), observer.settings.clone());
         let organization = Organization {
             proposer: Proposer { org: org(), journal: journal.clone(), metrics: metrics.clone() },
             observer,
         };
         let task = tokio::spawn(organization.run(receiver, shutdown.clone()));
-        Self { journal, metrics, peers, shutdown, task, formations }
+        Self { journal, metrics, peers, settings, shutdown, task, formations }
     }
 
     pub(super) async fn stop(self) {

@@ -38,6 +38,8 @@ const AUTOMERGE_BYTES_PER_STORED_BYTE: usize = 4;
 const AUTOMERGE_BYTES_PER_CHANGE: usize = 200;
 /// Maximum number of hashes, and of stored bytes, of a [small](Replica::is_small) replica.
 const SMALL_MAX: (usize, usize) = (10, 2 << 10);
+/// Maximum memory of a [light](Replica::is_light) replica, and the size of a history that it may have to load.
+const LIGHT_BYTES_MAX: usize = 128 << 10;
 /// Approximate memory for a hash in a set.
 const MEMORY_PER_HASH_BYTES: usize = 56;
 /// Maximum size of a change or saved form that can be journaled.
@@ -267,6 +269,14 @@ impl Replica {
         let (hashes_max, bytes_max) = SMALL_MAX;
         self.held.hashes().len() + self.replaced.len() + self.events.len() <= hashes_max
             && self.bytes <= bytes_max
+    }
+
+    /// Whether a small change takes little time, even if the document has to be rendered or its history loaded.
+    pub(crate) fn is_light(&self) -> bool {
+        self.is_materialized()
+            && !self.is_diverged()
+            && self.memory_bytes() <= LIGHT_BYTES_MAX
+            && (self.bytes <= LIGHT_BYTES_MAX || !self.may_restore_history())
     }
 
     /// Sets whether the document's next events get images.

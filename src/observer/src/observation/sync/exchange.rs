@@ -28,6 +28,7 @@
 //! Probes and confirmations of unchanged documents therefore *park* the device's sync state: they
 //! claim a last sync at a change that doesn't exist. Automerge then returns a reset message with the
 //! device's heads on every attempt, never nothing. The next request for changes replaces the claim.
+//! A parked device that relays a change that the gateway already has needs no reply.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
@@ -190,6 +191,11 @@ impl Exchange {
         self.orphans.contains_key(hash)
     }
 
+    /// Whether changes wait for their ancestors, or the point where the histories meet is being searched for.
+    pub(crate) fn is_assembling(&self) -> bool {
+        !self.orphans.is_empty() || self.search.is_some()
+    }
+
     /// Whether requested changes are still outstanding.
     pub(crate) fn is_incomplete(&self) -> bool {
         !self.requested.is_empty()
@@ -312,7 +318,12 @@ impl Exchange {
         announcement: &Announcement,
         now: Instant,
     ) -> Option<Message> {
+        let is_relayed = self.shared != announcement.heads && self.last_reply.is_some();
         self.shared.clone_from(&announcement.heads);
+        if is_relayed && announcement.is_reset() && self.is_settled() {
+            // The device is still parked. If it waits for an acknowledgment, it repeats the offer.
+            return None;
+        }
         self.confirm(None, announcement, now)
     }
 

@@ -19,13 +19,8 @@ fn large_changes(count: usize) -> Vec<Change> {
     document.get_changes(&[])
 }
 
-#[test]
-fn device_can_always_push_after_a_probe_or_a_confirmation_of_an_unchanged_document() {
-    let mut device = AutoCommit::new();
-    device.put(ROOT, "n", 1).unwrap();
-    let mut replica = Replica::load(None, None).unwrap();
-    replica.apply_all(device.get_changes(&[]));
-    let report = |message: Message| Announcement {
+fn report(message: Message) -> Announcement {
+    Announcement {
         heads: message.heads,
         have: message.have,
         carried_changes: !message.changes.is_empty(),
@@ -34,7 +29,42 @@ fn device_can_always_push_after_a_probe_or_a_confirmation_of_an_unchanged_docume
         is_wanted: false,
         is_receiving: false,
         round_trip: Duration::ZERO,
-    };
+    }
+}
+
+#[test]
+fn relayed_copy_gets_a_reply_only_if_the_device_could_run_out_of_messages_or_asks_again() {
+    for keeps_state in [true, false] {
+        let (mut device, mut state) = (AutoCommit::new(), State::new());
+        let (mut exchange, mut now) = (Exchange::new(orphan_budget()), Instant::now());
+        let mut offer = |device: &mut AutoCommit, state: &mut State| {
+            let push = device.sync().generate_sync_message(state);
+            let push = report(push.expect("having nothing to send counts as a failure"));
+            now += POLL_INTERVAL;
+            let reply = exchange.confirm_unchanged(&push, now)?;
+            assert_eq!(reply.heads, device.get_heads());
+            device.sync().receive_sync_message(state, reply).unwrap();
+            Some(())
+        };
+        for version in 0..5 {
+            device.put(ROOT, "n", version).unwrap();
+            if !keeps_state {
+                state = State::new();
+            }
+            let is_parked = keeps_state && version > 0;
+            assert_eq!(offer(&mut device, &mut state).is_none(), is_parked, "version {version}");
+        }
+        let repeats = [(); 3].map(|()| offer(&mut device, &mut state).is_some());
+        assert_eq!(repeats, [keeps_state, false, false], "each version is confirmed at most once");
+    }
+}
+
+#[test]
+fn device_can_always_push_after_a_probe_or_a_confirmation_of_an_unchanged_document() {
+    let mut device = AutoCommit::new();
+    device.put(ROOT, "n", 1).unwrap();
+    let mut replica = Replica::load(None, None).unwrap();
+    replica.apply_all(device.get_changes(&[]));
     let start = Instant::now();
     for is_probed in [true, false] {
         let mut exchange = Exchange::new(orphan_budget());
