@@ -67,7 +67,7 @@ fn a_quick_benchmark_measures_every_row_and_meets_no_target_without_its_baseline
 
     let table = std::fs::read_to_string(&readme).expect("the document");
     assert!(table.starts_with("before\n") && table.ends_with("after\n"), "{table}");
-    assert!(table.contains("`failover`") && table.contains("abc123"), "{table}");
+    assert!(table.contains("| The leader is killed |") && table.contains("abc123"), "{table}");
     for plot in ["bars.svg", "latency.svg", "gaps.svg"] {
         let text = std::fs::read_to_string(docs.join(plot)).expect("the plot");
         assert!(text.starts_with("<svg") && text.trim_end().ends_with("</svg>"), "{plot}");
@@ -143,10 +143,14 @@ fn a_quick_fleet_loses_no_change_in_a_failover_and_meets_no_target_without_its_b
     let _exclusive = exclusive();
     let only = ["--alone", "--only", "steady", "--only", "failover", "--only", "automerge-repo"];
     let rows = rows_of(command(), "fleet", &only);
-    let [steady, leader_cpu, leader_memory, failover, compared] = &rows[..] else {
-        panic!("expected five rows: {rows:?}");
+    let [steady, leader_cpu, leader_memory, datagrams, failover, compared] = &rows[..] else {
+        panic!("expected six rows: {rows:?}");
     };
-    for (row, name) in [(steady, "fleet/steady"), (failover, "fleet/failover")] {
+    for (row, name) in [
+        (steady, "fleet/steady"),
+        (datagrams, "fleet/steady/datagrams"),
+        (failover, "fleet/failover"),
+    ] {
         assert_eq!(row["name"], name);
         assert!(row["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{row}");
         assert_eq!(row["sides"][0]["failed"], 0, "{row}");
@@ -162,10 +166,18 @@ fn a_quick_fleet_loses_no_change_in_a_failover_and_meets_no_target_without_its_b
 #[test]
 fn a_quick_benchmark_of_a_field_fleet_measures_every_row_and_loses_nothing() {
     let _exclusive = exclusive();
-    let only = ["sustained", "highest-rate", "large-formation", "relays", "hot-documents"]
-        .map(|row| ["--only", row]);
-    let rows = rows_of(command(), "fleet", only.as_flattened());
-    assert_eq!(rows.len(), 9, "{rows:?}");
+    let only = [
+        "sustained",
+        "highest-rate",
+        "large-formation",
+        "relays",
+        "hot-documents",
+        "infrequent",
+        "/100-devices",
+    ]
+    .map(|row| ["--only", row]);
+    let rows = rows_of(command(), "fleet", &[only.as_flattened(), &["--alone"]].concat());
+    assert_eq!(rows.len(), 11, "{rows:?}");
     for row in rows {
         assert!(row["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{row}");
         assert_eq!(row["sides"][0]["failed"], 0, "{row}");

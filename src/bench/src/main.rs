@@ -14,7 +14,7 @@
 //! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
 //! * [`delivery`], [`enrollment`], [`fleet`], [`links`], [`mesh`], [`payload`], [`query`]: separate suites.
-//! * [`sample`], [`report`], [`table`], [`plots`]: results.
+//! * [`sample`], [`report`], [`table`], [`plots`]: results. * [`pages`]: the documentation.
 //!
 //! Everything runs on one machine. The servers and the load generator share its CPUs, so only ratios within
 //! one run are meaningful. Both sides use the same client, number of connections and value size, use no TLS,
@@ -44,6 +44,7 @@ mod links;
 mod load;
 mod machine;
 mod mesh;
+mod pages;
 mod payload;
 mod pipeline;
 mod plots;
@@ -118,8 +119,8 @@ struct BenchArguments {
     /// Write plots into this directory
     #[arg(long, value_name = "DIR")]
     plots: Option<PathBuf>,
-    /// Write core.json and the plots into this directory, and the table into its README.md; the fleet suite writes
-    /// fleet.json and fleet.md
+    /// Add the measured rows to the suite's JSON file in this directory, and update the tables and plots of its
+    /// README.md and fleet.md
     #[arg(long, value_name = "DIR")]
     docs: Option<PathBuf>,
     /// The commit being measured, recorded with the results
@@ -155,19 +156,19 @@ enum Suite {
     /// Writes, reads, failover, journal, large state
     #[default]
     Core,
-    /// Enrollment by audit log size and with a provider token; only the options `rounds`, `seconds`, `json` and `data` apply
+    /// Enrollment by audit log size and with a provider token; only the options `rounds`, `seconds`, `json`, `docs` and `data` apply
     Enrollment,
     /// A mesh node that reconnects with many documents, and the cost of a change after an hour; same options as `enrollment`
     Mesh,
     /// Delivery of a backlog and of live changes to each sink type; same options as `enrollment`, plus `only` and the servers
     Delivery,
-    /// The `state` payload beside `patches`, from a device to a file sink, by length of history; only the options `rounds`, `json` and `data` apply
+    /// The `state` payload beside `patches`, from a device to a file sink, by length of history; only the options `rounds`, `json`, `docs` and `data` apply
     Payload,
     /// Many devices that write at a fixed rate, compared with sync servers; also relays, failover, memory, idle cost and old documents
     Fleet,
-    /// The traffic and latency of a device behind a slow link, compared with two devices; only the options `only`, `json` and `data` apply
+    /// The traffic and latency of a device behind a slow link, compared with two devices; only the options `only`, `json`, `docs` and `data` apply
     Links,
-    /// The first page of queries over 100,000 documents, and the latency of writes beside them; only the options `rounds`, `json` and `data` apply
+    /// The first page of queries over 100,000 documents, and the latency of writes beside them; only the options `rounds`, `json`, `docs` and `data` apply
     Query,
 }
 
@@ -216,7 +217,7 @@ impl BenchArguments {
         }
     }
 
-    /// Runs a separate suite in its own data directory, and writes its rows to the `json` file, if given.
+    /// Runs a separate suite in its own data directory, and writes its rows.
     async fn run_suite(
         &self,
         name: &str,
@@ -226,9 +227,13 @@ impl BenchArguments {
         self.remove_temporary_data();
         let run =
             json!({ "commit": self.commit, "machine": machine::Machine::this(), "rows": rows? });
-        let Some(file) = &self.json else { return Ok(()) };
-        std::fs::write(file, format!("{run:#}\n"))
-            .with_context(|| format!("could not write {}", file.display()))
+        self.write_results(name, &run)
+    }
+
+    /// Writes a suite's run to the `json` file and to the `docs` directory, if they are given.
+    fn write_results(&self, suite: &str, run: &Value) -> anyhow::Result<()> {
+        self.json.iter().try_for_each(|file| write_file(file, &format!("{run:#}\n")))?;
+        self.docs.iter().try_for_each(|directory| pages::publish(directory, suite, run))
     }
 
     /// Whether a row is selected.
@@ -236,4 +241,10 @@ impl BenchArguments {
         let http1 = self.http1 || !name.starts_with(suite::HTTP1);
         http1 && (self.only.is_empty() || self.only.iter().any(|text| name.contains(text.as_str())))
     }
+}
+
+fn write_file(file: &Path, text: &str) -> anyhow::Result<()> {
+    std::fs::write(file, text).with_context(|| format!("could not write {}", file.display()))?;
+    eprintln!("wrote {}", file.display());
+    Ok(())
 }

@@ -1,27 +1,24 @@
-//! Plots of a run: throughput bars, latency curves and gaps.
+//! Plots of the `core` suite: throughput bars, latency curves and gaps.
 //!
 //! Without fonts, plotters can only estimate the width of text, so labels have fixed positions.
 
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use plotters::coord::Shift;
-use plotters::element::DashedPathElement;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
 use super::report::{OURS, Outcome, Run, Side};
-use super::suite;
 use super::table::number;
 
 const WIDTH: u32 = 980;
 const MARGIN: i32 = 24;
 /// Height of the title and the subtitle.
 const HEADER: u32 = 70;
-const TEXT: RGBColor = RGBColor(0x33, 0x33, 0x33);
+pub(super) const TEXT: RGBColor = RGBColor(0x33, 0x33, 0x33);
 const MUTED: RGBColor = RGBColor(0x77, 0x77, 0x77);
-const GRID: RGBColor = RGBColor(0xdd, 0xdd, 0xdd);
-const TARGET: RGBColor = RGBColor(0xc0, 0x39, 0x2b);
+pub(super) const GRID: RGBColor = RGBColor(0xdd, 0xdd, 0xdd);
 
 type Area<'s> = DrawingArea<SVGBackend<'s>, Shift>;
 type Plot = fn(&mut String, &Run) -> Result<()>;
@@ -37,14 +34,12 @@ pub(super) fn write(directory: &Path, run: &Run) -> Result<()> {
     for (name, plot) in PLOTS {
         let (file, mut svg) = (directory.join(name), String::new());
         plot(&mut svg, run)?;
-        std::fs::write(&file, svg)
-            .with_context(|| format!("could not write {}", file.display()))?;
-        eprintln!("wrote {}", file.display());
+        super::write_file(&file, &svg)?;
     }
     Ok(())
 }
 
-fn color(side: &str) -> RGBColor {
+pub(super) fn color(side: &str) -> RGBColor {
     match side {
         OURS => RGBColor(0x1f, 0x6f, 0xb2),
         name if name.starts_with("etcd 3.4") => RGBColor(0xe0, 0xa4, 0x58),
@@ -55,7 +50,7 @@ fn color(side: &str) -> RGBColor {
 }
 
 /// Returns a style for text that is vertically centered on its position.
-fn font(pixels: f64, color: RGBColor, align: HPos) -> TextStyle<'static> {
+pub(super) fn font(pixels: f64, color: RGBColor, align: HPos) -> TextStyle<'static> {
     // The SVG backend divides font sizes by 1.24.
     let font = ("Helvetica, Arial, sans-serif", pixels * 1.24).into_font();
     font.color(&color).pos(Pos::new(align, VPos::Center))
@@ -80,19 +75,12 @@ fn bars(svg: &mut String, run: &Run) -> Result<()> {
     let height = |row: &Outcome| 18 + 17 * row.sides.len() as u32;
     let title = "Operations per second: median, whiskers from min to max";
     let page = page(svg, run, title, rows.clone().map(height).sum::<u32>() + 20)?;
-    page.draw(&DashedPathElement::new([(760, 28), (784, 28)], 4, 3, TARGET.stroke_width(2)))?;
-    page.draw_text("target", &font(12.0, TEXT, HPos::Left), (790, 28))?;
     let mut rest = page.margin(HEADER, 0, 0, 0);
     for row in rows {
         let panel;
         (panel, rest) = rest.split_vertically(height(row));
         panel.draw_text(row.name, &font(13.0, TEXT, HPos::Left), (MARGIN, 8))?;
-        if let Some(ratio) = row.ratio {
-            let text = format!("{ratio:.2}× {}", verdict(row));
-            panel.draw_text(&text, &font(12.0, MUTED, HPos::Left), (MARGIN, 26))?;
-        }
-        let target = row.theirs.zip(target_ratio(row)).map(|(theirs, ratio)| theirs * ratio);
-        let end = maximum(row).into_iter().chain(target).fold(0.0, f64::max);
+        let end = maximum(row).unwrap_or_default();
         let lanes = row.sides.len() as f64;
         let chart = ChartBuilder::on(&panel)
             .margin_left(270)
@@ -113,9 +101,6 @@ fn bars(svg: &mut String, run: &Run) -> Result<()> {
             let text = format!("{} {}", number(median), side.name);
             page.draw_text(&text, &font(11.0, TEXT, HPos::Left), (x + 6, y))?;
         }
-        if let Some(x) = target {
-            area.draw(&dashed_line(x, lanes))?;
-        }
     }
     Ok(page.present()?)
 }
@@ -123,27 +108,6 @@ fn bars(svg: &mut String, run: &Run) -> Result<()> {
 /// Returns the highest value that any side measured.
 fn maximum(row: &Outcome) -> Option<f64> {
     row.sides.iter().filter_map(|side| side.max).reduce(f64::max)
-}
-
-/// Returns the line that marks a target across all lanes of a panel.
-fn dashed_line(x: f64, lanes: f64) -> DashedPathElement<std::array::IntoIter<(f64, f64), 2>, i32> {
-    DashedPathElement::new([(x, 0.0), (x, lanes)], 4, 3, TARGET.stroke_width(2))
-}
-
-fn target_ratio(row: &Outcome) -> Option<f64> {
-    let spec = suite::ROWS.iter().find(|spec| spec.name == row.name)?;
-    spec.checks.iter().find_map(|check| match check {
-        suite::Check::RatioAtLeast(ratio) => Some(*ratio),
-        _ => None,
-    })
-}
-
-fn verdict(row: &Outcome) -> &'static str {
-    match row.met {
-        Some(true) => "(met)",
-        Some(false) => "(not met)",
-        None => "",
-    }
 }
 
 /// Draws a panel for each row with latencies: percentile on the x axis, milliseconds on a logarithmic y axis.
@@ -212,7 +176,7 @@ fn gaps(svg: &mut String, run: &Run) -> Result<()> {
     let is_duration = |row: &&Outcome| matches!(row.unit, "ms" | "s") && maximum(row).is_some();
     let rows = run.rows.iter().filter(is_duration);
     let height = |row: &Outcome| 74 + 40 * row.sides.len() as u32;
-    let title = "Write gaps and startup times: one dot per event, bar at the median, limits dashed";
+    let title = "Write gaps and startup times: one dot per event, bar at the median";
     let page = page(svg, run, title, rows.clone().map(height).sum())?;
     let mut rest = page.margin(HEADER, 0, 0, 0);
     for row in rows {
@@ -220,8 +184,7 @@ fn gaps(svg: &mut String, run: &Run) -> Result<()> {
         (panel, rest) = rest.split_vertically(height(row));
         let caption = format!("{} [{}]", row.name, row.unit);
         panel.draw_text(&caption, &font(13.0, TEXT, HPos::Left), (MARGIN, 10))?;
-        let limits = limits(row);
-        let end = limits.iter().map(|limit| limit.0).chain(maximum(row)).fold(0.0, f64::max);
+        let end = maximum(row).unwrap_or_default();
         let lanes = row.sides.len() as f64;
         let mut chart = ChartBuilder::on(&panel)
             .margin_top(32)
@@ -239,11 +202,6 @@ fn gaps(svg: &mut String, run: &Run) -> Result<()> {
             .x_label_formatter(&|value| tick(*value))
             .draw()?;
         let area = chart.plotting_area();
-        for (limit, text) in &limits {
-            area.draw(&dashed_line(*limit, lanes))?;
-            let (x, y) = chart.backend_coord(&(*limit, 0.0));
-            page.draw_text(text, &font(10.0, TARGET, HPos::Center), (x, y - 8))?;
-        }
         for (lane, side) in row.sides.iter().enumerate() {
             let (middle, color) = (lane as f64 + 0.5, color(&side.name));
             let (x, y) = chart.backend_coord(&(0.0, middle));
@@ -260,23 +218,6 @@ fn gaps(svg: &mut String, run: &Run) -> Result<()> {
         }
     }
     Ok(page.present()?)
-}
-
-fn limits(row: &Outcome) -> Vec<(f64, String)> {
-    let spec = suite::ROWS.iter().find(|spec| spec.name == row.name);
-    let checks = spec.map_or(&[][..], |spec| spec.checks);
-    checks
-        .iter()
-        .filter(|check| {
-            matches!(
-                check,
-                suite::Check::MedianAtMost(..)
-                    | suite::Check::P99AtMost(..)
-                    | suite::Check::MaxAtMost(..)
-            )
-        })
-        .map(|check| (check.limit(), check.describe()))
-        .collect()
 }
 
 #[cfg(test)]

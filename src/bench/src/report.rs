@@ -1,9 +1,7 @@
 //! The rows of a run: measurements, targets and verdicts.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
-use anyhow::Context;
 use serde::Serialize;
 
 use super::machine::Machine;
@@ -290,17 +288,6 @@ impl Check {
             met: value.is_some_and(|value| met(value, self.limit())),
         }
     }
-}
-
-/// Writes all rows to a file.
-///
-/// # Errors
-/// The file can't be written.
-pub(super) fn write_json(file: &Path, run: &Run) -> anyhow::Result<()> {
-    let text = serde_json::to_string_pretty(run)? + "\n";
-    std::fs::write(file, text).with_context(|| format!("could not write {}", file.display()))?;
-    eprintln!("wrote {}", file.display());
-    Ok(())
 }
 
 #[cfg(test)]

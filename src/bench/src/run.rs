@@ -6,7 +6,7 @@ use super::baselines::Baselines;
 use super::jetstream::JetStream;
 use super::journal::Journal;
 use super::machine::Machine;
-use super::report::{OURS, Report, Run, write_json};
+use super::report::{OURS, Report, Run};
 use super::sample::Sample;
 use super::sides::{self, Side};
 use super::suite::{self, Throughput};
@@ -303,17 +303,10 @@ impl Bench {
             failures: failures.clone(),
         };
         table::print(&run);
-        if let Some(file) = &arguments.json {
-            write_json(file, &run)?;
-        }
-        if let Some(directory) = &arguments.plots {
+        for directory in arguments.plots.iter().chain(&arguments.docs) {
             plots::write(directory, &run)?;
         }
-        if let Some(directory) = &arguments.docs {
-            plots::write(directory, &run)?;
-            write_json(&directory.join("core.json"), &run)?;
-            table::write_readme(&directory.join("README.md"), &run)?;
-        }
+        arguments.write_results("core", &serde_json::to_value(&run)?)?;
         if !failures.is_empty() {
             anyhow::bail!("{} measurements failed:\n{}", failures.len(), failures.join("\n"));
         }

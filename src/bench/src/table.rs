@@ -1,40 +1,11 @@
-//! Renders the results as a Markdown table, for the terminal and the documentation.
-
-use std::path::Path;
-
-use anyhow::Context;
+//! Prints every figure of a run, with its targets, as a Markdown table.
 
 use super::report::{OURS, Outcome, Run, Side};
-
-/// The markers around the generated table in the documentation.
-const BEGIN: &str = "<!-- bench: begin -->";
-const END: &str = "<!-- bench: end -->";
 
 /// Prints the table.
 #[expect(clippy::print_stdout, reason = "the table is the command's output")]
 pub(super) fn print(run: &Run) {
     println!("{}", markdown(run));
-}
-
-/// Replaces the text between a document's two markers with the table.
-///
-/// # Errors
-/// The document can't be read or written, or has no markers.
-pub(super) fn write_readme(file: &Path, run: &Run) -> anyhow::Result<()> {
-    let text = std::fs::read_to_string(file)
-        .with_context(|| format!("could not read {}", file.display()))?;
-    let replaced = replace(&text, &markdown(run))
-        .with_context(|| format!("{} is missing the markers {BEGIN} and {END}", file.display()))?;
-    std::fs::write(file, replaced)
-        .with_context(|| format!("could not write {}", file.display()))?;
-    eprintln!("wrote {}", file.display());
-    Ok(())
-}
-
-fn replace(text: &str, table: &str) -> Option<String> {
-    let (before, rest) = text.split_once(BEGIN)?;
-    let (_, after) = rest.split_once(END)?;
-    Some(format!("{before}{BEGIN}\n{table}\n{END}{after}"))
 }
 
 fn markdown(run: &Run) -> String {
@@ -171,13 +142,5 @@ mod tests {
         assert_eq!(number(1234567.4), "1,234,567");
         assert_eq!(number(999.6), "1,000");
         assert_eq!(number(1.234), "1.23");
-    }
-
-    #[test]
-    fn only_the_text_between_the_markers_is_replaced() {
-        let before = format!("a\n{BEGIN}\nold\n{END}\nb\n");
-        let after = replace(&before, "new").expect("both markers are present");
-        assert_eq!(after, format!("a\n{BEGIN}\nnew\n{END}\nb\n"));
-        assert_eq!(replace("no marks", "new"), None);
     }
 }

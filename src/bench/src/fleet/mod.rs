@@ -8,7 +8,7 @@
 //!
 //! * [`document`], [`saved`], [`device`], [`quic`], [`websocket`]: devices. * [`load`], [`ledger`]: writes and arrivals.
 //! * [`deployment`]: the gateway's side. * [`sync_server`], [`floor`]: the baselines.
-//! * [`steady`], [`sustained`], [`large_formation`], [`relays`], [`footprint`], [`disk`], [`age`], [`resend`]: measurements.
+//! * [`steady`], [`sizes`], [`sustained`], [`large_formation`], [`relays`], [`footprint`], [`disk`], [`age`], [`resend`]: measurements.
 //! * [`rows`] has the targets.
 //! * [`soak`] is a simulated month, which runs instead of the rows.
 
@@ -28,6 +28,7 @@ mod relays;
 mod resend;
 mod rows;
 mod saved;
+mod sizes;
 mod soak;
 mod steady;
 mod sustained;
@@ -46,10 +47,11 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use self::age::AgeSizes;
 use self::load::Schedule;
 use self::relays::Rings;
+pub(super) use self::rows::SIZES;
 use self::sustained::{Latencies, Minutes};
 use self::sync_server::{SyncServer, Trial};
 use crate::machine::Machine;
-use crate::report::{OURS, Report, Run, write_json};
+use crate::report::{OURS, Report, Run};
 use crate::sample::Sample;
 use crate::{BenchArguments, REST, table};
 
@@ -59,6 +61,8 @@ const FALLBACK_CHANGES_PER_SECOND: f64 = 500.0;
 const FORMATION_DEVICES_MAX: usize = 64;
 /// How long the load runs before it is measured, so that caches are filled and Node.js has compiled its code.
 const WARM_UP: Duration = Duration::from_secs(5);
+/// How many times less often devices write in the row `fleet/infrequent`.
+const INFREQUENT_DIVISOR: f64 = 5.0;
 
 const SYNC_SERVERS: [SyncServer; 2] = [sync_server::SAMOD, sync_server::AUTOMERGE_REPO];
 
@@ -112,8 +116,8 @@ impl Shape {
         self.devices / self.formations + usize::from(formation < self.devices % self.formations)
     }
 
-    /// Returns a smaller fleet with formations of about the same size.
-    fn reduced_to(self, devices: usize) -> Self {
+    /// Returns a fleet with formations of about the same size.
+    fn resized(self, devices: usize) -> Self {
         let formations = (self.formations * devices).div_ceil(self.devices);
         Self { devices, formations, organizations: self.organizations.min(formations) }
     }
@@ -206,6 +210,7 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
     for round in 0..parameters.rounds {
         Box::pin(fleet.round(round)).await;
     }
+    fleet.sizes().await;
     for row in rows::MEASURED_ONCE {
         if arguments.wants(row) {
             eprintln!("{row}");
@@ -232,9 +237,12 @@ struct Fleet<'a> {
 impl Fleet<'_> {
     /// Puts the gateway and the baselines under the steady load, one after another.
     async fn round(&mut self, round: usize) {
-        use rows::{AUTOMERGE_REPO, FAILOVER, FLOOR, LEADER_CPU, LEADER_MEMORY, SAMOD, STEADY};
+        use rows::{
+            AUTOMERGE_REPO, DATAGRAMS, FAILOVER, FLOOR, LEADER_CPU, LEADER_MEMORY, SAMOD, STEADY,
+        };
         let arguments = self.arguments;
-        let loaded = [STEADY, LEADER_CPU, LEADER_MEMORY, FAILOVER, AUTOMERGE_REPO, SAMOD, FLOOR];
+        let loaded =
+            [STEADY, LEADER_CPU, LEADER_MEMORY, DATAGRAMS, FAILOVER, AUTOMERGE_REPO, SAMOD, FLOOR];
         if !loaded.iter().any(|row| arguments.wants(row)) {
             return;
         }
@@ -283,6 +291,7 @@ impl Fleet<'_> {
         self.report.add(rows::STEADY, OURS, round, steady.delivery);
         self.report.add(rows::LEADER_CPU, OURS, round, Sample::of(steady.leader_us));
         self.report.add(rows::LEADER_MEMORY, OURS, round, Sample::of(steady.leader_mib));
+        self.report.add(rows::DATAGRAMS, OURS, round, Sample::of(steady.datagrams));
         if let Some(failover) = steady.failover {
             self.report.add(rows::FAILOVER, OURS, round, failover);
         }
@@ -299,7 +308,7 @@ impl Fleet<'_> {
         let FleetParameters { mut shape, mut schedule, .. } = self.parameters;
         if shape.devices > server.devices_max {
             schedule.changes_per_second *= server.devices_max as f64 / shape.devices as f64;
-            shape = shape.reduced_to(server.devices_max);
+            shape = shape.resized(server.devices_max);
             self.print_progress(round, &format!("{OURS} again with {} devices", shape.devices));
             ours = steady::measure(&self.directory, shape, schedule, false).await?.cpu();
         }
@@ -327,6 +336,15 @@ impl Fleet<'_> {
         } = self.parameters;
         let directory = &self.directory;
         let (sample, note) = match row {
+            rows::INFREQUENT => {
+                let changes_per_second = schedule.changes_per_second / INFREQUENT_DIVISOR;
+                let schedule = Schedule { changes_per_second, ..schedule };
+                let steady = steady::measure(directory, shape, schedule, false).await?;
+                (
+                    Some(Sample { failed: steady.delivery.failed, ..Sample::of(steady.leader_us) }),
+                    None,
+                )
+            }
             rows::IDLE_CLUSTER => {
                 let sample = footprint::idle_cluster(directory, rest, schedule.window).await?;
                 (Some(sample), None)
@@ -427,13 +445,7 @@ impl Fleet<'_> {
             failures,
         };
         table::print(&run);
-        if let Some(file) = &arguments.json {
-            write_json(file, &run)?;
-        }
-        if let Some(directory) = &arguments.docs {
-            write_json(&directory.join("fleet.json"), &run)?;
-            table::write_readme(&directory.join("fleet.md"), &run)?;
-        }
+        arguments.write_results("fleet", &serde_json::to_value(&run)?)?;
         let Run { failures, .. } = run;
         ensure!(
             failures.is_empty(),

@@ -1,7 +1,8 @@
 //! Connects simulated devices to a mesh. Each has its own key and UDP socket, and one peer.
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -12,6 +13,7 @@ use peat_gateway_mesh::endpoint::{Acceptor, MeshEndpoint, PeerAddress};
 use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::identity::SecretKey;
+use peat_gateway_mesh::internal::hold_streams;
 use peat_gateway_mesh::link::{Link, LinkEvent, LinkSender};
 use peat_gateway_mesh::negentropy::{self, NEGENTROPY_KEY};
 use tokio::sync::Notify;
@@ -22,6 +24,8 @@ use super::device::Device;
 
 /// Interval at which a device offers its unacknowledged documents again, as in peat-mesh.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a stream stays open for the device's reply. peat-mesh closes it after it has replied, in the same packet.
+const REPLY_TIME: Duration = Duration::from_millis(1);
 
 /// Binds an endpoint with a random key to a free loopback port.
 ///
@@ -52,13 +56,17 @@ pub(super) fn address(endpoint: &MeshEndpoint) -> String {
 #[derive(Default)]
 pub(super) struct MeshDevices {
     pub(super) all: Vec<Arc<Device>>,
+    links: Links,
     tasks: JoinSet<()>,
 }
+
+/// The newest link of each device, by the prefix of its documents.
+type Links = Arc<Mutex<HashMap<String, LinkSender>>>;
 
 impl MeshDevices {
     /// Has a device accept the members of a formation.
     pub(super) fn add(&mut self, device: Arc<Device>, endpoint: &MeshEndpoint, key: FormationKey) {
-        self.tasks.spawn(accept(Arc::clone(&device), self.prefix(&device), endpoint.acceptor(key)));
+        self.tasks.spawn(accept(self.session(&device), endpoint.acceptor(key)));
         self.all.push(device);
     }
 
@@ -69,75 +77,79 @@ impl MeshDevices {
         endpoint: MeshEndpoint,
         peer: (PeerAddress, FormationKey),
     ) {
-        self.tasks.spawn(dial(Arc::clone(&device), self.prefix(&device), endpoint, peer));
+        self.tasks.spawn(dial(self.session(&device), endpoint, peer));
         self.all.push(device);
     }
 
-    fn prefix(&self, next: &Device) -> String {
-        format!(
-            "{}:unit{}-",
-            if next.sends_history() { "tracks" } else { "readings" },
-            self.all.len()
-        )
+    /// Returns the number of UDP datagrams that the devices have sent and received on their current links.
+    pub(super) fn datagrams(&self) -> u64 {
+        let links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        links
+            .values()
+            .map(LinkSender::stats)
+            .map(|one| one.sent_packets + one.received_datagrams)
+            .sum()
+    }
+
+    fn session(&self, next: &Arc<Device>) -> Session {
+        let collection = if next.sends_history() { "tracks" } else { "readings" };
+        let prefix = format!("{collection}:unit{}-", self.all.len());
+        Session { device: Arc::clone(next), prefix, links: Arc::clone(&self.links) }
     }
 }
 
-async fn dial(
-    device: Arc<Device>,
-    prefix: String,
-    endpoint: MeshEndpoint,
-    (peer, key): (PeerAddress, FormationKey),
-) {
+async fn dial(session: Session, endpoint: MeshEndpoint, (peer, key): (PeerAddress, FormationKey)) {
     loop {
         // A failure that persists shows up as a device without a peer, or as lost changes.
         if let Ok(link) = Box::pin(endpoint.connect(&peer, &key, Dialect::Versioned)).await {
-            Session { device: Arc::clone(&device), prefix: prefix.clone(), list: Notify::new() }
-                .run(link)
-                .await;
+            session.clone().run(link).await;
         }
         sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Serves the newest connection. As in peat-mesh, it replaces the previous one, which may be to a dead leader.
-async fn accept(device: Arc<Device>, prefix: String, mut acceptor: Acceptor) {
+async fn accept(session: Session, mut acceptor: Acceptor) {
     let mut current = JoinSet::new();
     while let Some(accepted) = acceptor.accept().await {
         // The peer dials again after a failed handshake.
         let Ok(link) = accepted else { continue };
         current.shutdown().await;
-        let session =
-            Session { device: Arc::clone(&device), prefix: prefix.clone(), list: Notify::new() };
-        current.spawn(session.run(link));
+        current.spawn(session.clone().run(link));
     }
 }
 
 /// A device's side of one link.
+#[derive(Clone)]
 struct Session {
     device: Arc<Device>,
     /// The start of the documents' keys, which end with the document's index.
     prefix: String,
-    /// Signals that the peer has requested all documents.
-    list: Notify,
+    links: Links,
 }
 
 impl Session {
     async fn run(self, link: Link) {
         self.device.record_connection();
-        let sender = link.sender();
+        hold_streams(&link, REPLY_TIME);
+        let (sender, list_requested) = (link.sender(), Notify::new());
+        self.links
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(self.prefix.clone(), link.sender());
         tokio::select! {
-            () = self.receive(link) => {}
+            () = self.receive(link, &list_requested) => {}
             _ = self.send(&sender) => {}
-            _ = self.send_lists(&sender) => {}
+            _ = self.send_lists(&sender, &list_requested) => {}
             () = self.poll() => {}
         }
     }
 
-    async fn receive(&self, mut link: Link) {
+    async fn receive(&self, mut link: Link, list_requested: &Notify) {
         while let Some(event) = link.recv().await {
             let (LinkEvent::Frame(frame) | LinkEvent::Listed(frame)) = event else { continue };
             if frame.kind == FrameKind::NegentropyInit {
-                self.list.notify_one();
+                list_requested.notify_one();
             } else if frame.kind == FrameKind::DeltaSync
                 && let Some(Ok(index)) = frame.key.strip_prefix(&self.prefix).map(str::parse)
                 && let Ok(message) = Message::decode(&frame.payload)
@@ -153,9 +165,9 @@ impl Session {
         }
     }
 
-    async fn send_lists(&self, sender: &LinkSender) -> anyhow::Result<()> {
+    async fn send_lists(&self, sender: &LinkSender, requested: &Notify) -> anyhow::Result<()> {
         loop {
-            self.list.notified().await;
+            requested.notified().await;
             let offers = self.device.offer_all().into_iter().enumerate();
             let entries: Vec<Frame> = offers.map(|offer| self.frame(offer)).collect();
             let ids: Vec<_> = entries.iter().map(|entry| negentropy::item_id(&entry.key)).collect();

@@ -8,6 +8,20 @@ pub(super) const STEADY: &str = "fleet/steady";
 pub(super) const LEADER_CPU: &str = "fleet/steady/leader-cpu";
 /// The row for the leader's memory under the steady load.
 pub(super) const LEADER_MEMORY: &str = "fleet/steady/leader-memory";
+/// The row for the packets of the steady load.
+pub(super) const DATAGRAMS: &str = "fleet/steady/datagrams";
+/// The row for the leader's CPU time if devices write less often.
+pub(super) const INFREQUENT: &str = "fleet/infrequent";
+/// The rows for latency by the size of the fleet, each with its number of devices.
+pub(crate) const SIZES: [(&str, usize); 7] = [
+    ("fleet/size/100-devices", 100),
+    ("fleet/size/250-devices", 250),
+    ("fleet/size/500-devices", 500),
+    ("fleet/size/1000-devices", 1_000),
+    ("fleet/size/1500-devices", 1_500),
+    ("fleet/size/2000-devices", 2_000),
+    ("fleet/size/2500-devices", 2_500),
+];
 /// The row for a failover under the steady load.
 pub(super) const FAILOVER: &str = "fleet/failover";
 /// The row that compares CPU time with automerge-repo.
@@ -48,7 +62,8 @@ pub(super) const AGE: &str = "fleet/age";
 pub(super) const RESEND: &str = "fleet/age/resend";
 
 /// The rows that have no rounds.
-pub(super) const MEASURED_ONCE: [&str; 12] = [
+pub(super) const MEASURED_ONCE: [&str; 13] = [
+    INFREQUENT,
     IDLE_CLUSTER,
     IDLE_FORMATION,
     DOCUMENTS,
@@ -81,8 +96,13 @@ const fn cost(
     Spec { name, about, unit, higher_is_better: false, baseline: Baseline::None, checks }
 }
 
+const fn size(index: usize) -> Spec {
+    let about = "the rate and latency of a fleet of this size";
+    Spec { higher_is_better: true, ..cost(SIZES[index].0, about, "changes/s", &[]) }
+}
+
 /// All rows, in the order of the table.
-pub(super) const ROWS: [Spec; 22] = [
+pub(super) const ROWS: [Spec; 31] = [
     Spec {
         name: STEADY,
         about: "devices that write at a fixed rate → line in a file sink",
@@ -93,6 +113,15 @@ pub(super) const ROWS: [Spec; 22] = [
     },
     cost(LEADER_CPU, "the leader's CPU time per change at that load", "µs", &[]),
     cost(LEADER_MEMORY, "the leader's resident memory at that load", "MiB", &[]),
+    cost(DATAGRAMS, "UDP datagrams per change at that load, in both directions", "datagrams", &[]),
+    cost(INFREQUENT, "the leader's CPU time per change at a fifth of that load", "µs", &[]),
+    size(0),
+    size(1),
+    size(2),
+    size(3),
+    size(4),
+    size(5),
+    size(6),
     cost(
         FAILOVER,
         "kill -9 of the leader at that load → every device delivers again",

@@ -17,6 +17,8 @@ pub(super) struct Steady {
     pub(super) nodes_us: f64,
     pub(super) leader_us: f64,
     pub(super) leader_mib: f64,
+    /// UDP datagrams per change, in both directions.
+    pub(super) datagrams: f64,
     /// Seconds from the kill until every device delivered again; infinite if one never did.
     pub(super) failover: Option<Sample>,
 }
@@ -45,7 +47,10 @@ pub(super) async fn measure(
     if let Some(pid) = cluster.servers.pid(leader) {
         eprintln!("measuring for {:?}; the leader's PID is {pid}", schedule.window);
     }
+    let datagrams_before = devices.datagrams();
     let window = Window::measure(&mut cluster.servers, &mut arrivals, schedule.window).await?;
+    let datagrams =
+        devices.datagrams().saturating_sub(datagrams_before) as f64 / window.writes.len() as f64;
     let leader_mib = resident_mib(&mut cluster, leader)?;
     // The load continues, so that the window's last changes see the same conditions as the others.
     arrivals.wait(STALL_TIMEOUT, |ledger| ledger.has_first(window.writes.end)).await?;
@@ -84,5 +89,12 @@ pub(super) async fn measure(
     if failover.is_none() {
         delivery.failed = lost;
     }
-    Ok(Steady { delivery, nodes_us: window.servers_us(), leader_us, leader_mib, failover })
+    Ok(Steady {
+        delivery,
+        nodes_us: window.servers_us(),
+        leader_us,
+        leader_mib,
+        datagrams,
+        failover,
+    })
 }

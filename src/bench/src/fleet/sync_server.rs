@@ -145,11 +145,17 @@ impl Trial {
     ///
     /// # Errors
     /// The server has exited.
-    pub(super) async fn finish(mut self) -> anyhow::Result<Sample> {
+    pub(super) async fn finish(self) -> anyhow::Result<Sample> {
+        let cpu_us = self.window.servers_us();
+        Ok(Sample { failed: self.delivery().await?.failed, ..Sample::of(cpu_us) })
+    }
+
+    /// Like [`Trial::finish`], but returns the rate and the latency of the acknowledgments.
+    pub(super) async fn delivery(mut self) -> anyhow::Result<Sample> {
         self.arrivals.drain_to(0).await?;
         self.servers.check()?;
         let failed = self.arrivals.ledger.in_flight() as u64;
-        Ok(Sample { failed, ..Sample::of(self.window.servers_us()) })
+        Ok(Sample { failed, ..self.window.sample(&self.arrivals.ledger) })
     }
 }
 
