@@ -15,6 +15,7 @@ pub use crate::query::maintenance::{
     clock_jump, deleting_organizations, is_being_deleted, limits_versions, proxied_sinks_from,
     uptime,
 };
+pub use crate::query::presence::presence_after_removal;
 pub use crate::query::recovery::{
     erased_after, erased_document, lacks_record, recovery_destinations, recovery_records,
 };

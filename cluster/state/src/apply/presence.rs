@@ -5,7 +5,7 @@ use super::{device_keys, journal};
 use crate::command::{ChangePresence, PEERS_PER_COMMAND_MAX, PresenceChange, ReportPresence};
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, PublicKey};
-use crate::internal::{KeyChange, current_key};
+use crate::internal::{KeyChange, current_key, presence_after_removal};
 use crate::outcome::Outcome;
 use crate::record::presence::PRESENCE_ACTOR;
 use crate::record::{
@@ -82,7 +82,10 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportPresence) -> De
         let key = keys::device_presence(&org, &app, device);
         let before = query::device_presence(&work.rows, (&org, &app), device)?;
         if state.is_none() {
-            work.rows.delete(Space::Peer, key)?;
+            match presence_after_removal(&work.rows, (&org, &app), device, before)? {
+                Some(kept) => work.rows.put_record(Space::Peer, key, &kept)?,
+                None => work.rows.delete(Space::Peer, key)?,
+            }
         } else if state != before.state {
             // A device that was retired while it was connected stays retired when it disconnects.
             let has_returned = state == Some(PresenceState::Connected)

@@ -28,7 +28,7 @@ mod membership;
 mod notification;
 mod organization;
 mod past_version;
-mod presence;
+pub(crate) mod presence;
 pub(crate) mod recovery;
 mod relocation;
 pub(crate) mod restore;

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{record, records, scan_records};
 use crate::ids::{AppId, OrgId, PublicKey};
+use crate::internal::{DEVICE_KEYS_FROM, current_key};
 use crate::keys;
-use crate::record::{CONTACT_HOURS, ContactHour, DevicePresence, PresenceSettings};
+use crate::record::{CONTACT_HOURS, ContactHour, DevicePresence, Expectation, PresenceSettings};
 use crate::space::{ReadError, Reader, Space};
 
 /// Returns a formation's presence settings.
@@ -38,6 +39,22 @@ pub fn device_presences(
         true
     })?;
     Ok(found)
+}
+
+/// Returns what stays stored once a device is reported as removed, for example after its revocation. Its own
+/// expectation waits for a successor, because an operator usually revokes a lost device long before replacing it.
+pub fn presence_after_removal(
+    reader: &dyn Reader,
+    formation @ (org, app): (&OrgId, &AppId),
+    device: &PublicKey,
+    stored: DevicePresence,
+) -> Result<Option<DevicePresence>, ReadError> {
+    let is_kept = stored.expectation != Expectation::default()
+        && super::settings(reader)?.is_some_and(|cluster| cluster.version >= DEVICE_KEYS_FROM)
+        && current_key(reader, formation, device)? == *device
+        && (super::revocation(reader, org, app, device)?.is_some()
+            || super::node_of_key(reader, org, app, device)?.is_some());
+    Ok(is_kept.then_some(DevicePresence { state: None, ..stored }))
 }
 
 /// Returns the hours of the week before `now` (Unix ms) in which a device was connected, oldest first.

@@ -3,16 +3,18 @@
 use std::collections::BTreeSet;
 
 use peat_gateway_state::command::{
-    ChangeLinks, ChangePresence, Extension, LinkChange, PresenceChange,
+    ChangeLinks, ChangePresence, Entitlement, Extension, LinkChange, PresenceChange,
+    ReportPresence, Transition,
 };
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::internal::{FORMER_KEYS_MAX, all_former_keys, current_key, device_keys};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::{Command, query};
+use peat_gateway_state::record::PresenceState;
+use peat_gateway_state::{Command, Outcome, query};
 use proptest::prelude::*;
 
-use crate::support::Cluster;
 use crate::support::make::{self, app, org};
+use crate::support::{Cluster, enroll};
 
 const KEYS: u32 = 20;
 
@@ -72,6 +74,43 @@ fn successor_inherits_the_settings_that_it_lacks_and_is_found_by_any_key() {
 
     cluster.done(change(2, PresenceChange::Unlink(key(1))));
     assert_eq!((keys_of(&cluster, 0), keys_of(&cluster, 2)), (vec![key(0), key(1)], vec![key(2)]));
+}
+
+/// The leader reports a revoked device as removed within seconds, which is usually before its successor is known.
+#[test]
+fn successor_inherits_the_same_whenever_the_leader_reports_the_removal() {
+    let (id, old) = ((org("acme"), app("alpha")), enroll::key(1));
+    let formation = (&id.0, &id.1);
+    let report = |cluster: &Cluster, state| {
+        let transitions = vec![Transition::new(old, state, Some(5))];
+        Extension::ReportPresence(ReportPresence::new(cluster.fence(), id.clone(), transitions))
+    };
+    for removed_before in 0..4 {
+        let mut cluster = cluster_with_devices(10);
+        let certificate = enroll::signed("unit-1", 1);
+        let issued =
+            cluster.send(enroll::issue("acme", "alpha", certificate, Entitlement::Operator));
+        assert!(!matches!(issued.outcome, Outcome::Refused(_)), "{issued:?}");
+        cluster.done(report(&cluster, Some(PresenceState::Connected)).into());
+        let interval = vec![PresenceChange::Interval(Some(60_000))];
+        let steps = [
+            Extension::ChangePresence(ChangePresence::new(id.clone(), Some(old), interval)).into(),
+            enroll::revoke("acme", "alpha", "unit-1", false),
+            change(0, PresenceChange::Replace(old)),
+        ];
+        for (step, command) in steps.into_iter().enumerate() {
+            if step == removed_before {
+                cluster.done(report(&cluster, None).into());
+            }
+            let applied = cluster.send(command);
+            assert!(!matches!(applied.outcome, Outcome::Refused(_)), "{applied:?}");
+        }
+        cluster.done(report(&cluster, None).into());
+        let stored = query::device_presences(&cluster.rows, formation.0, formation.1).unwrap();
+        let intervals: Vec<_> =
+            stored.iter().map(|(key, one)| (*key, one.expectation.interval_ms)).collect();
+        assert_eq!(intervals, [(key(0), Some(60_000))], "removed before step {removed_before}");
+    }
 }
 
 proptest! {

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use peat_gateway_api_types::FormationPresence;
 use peat_gateway_state::ids::{DocumentKey, MeshNodeId, PublicKey};
-use peat_gateway_state::internal::{FormerKeys, KeyChange, all_former_keys};
+use peat_gateway_state::internal::{
+    FormerKeys, KeyChange, all_former_keys, presence_after_removal,
+};
 use peat_gateway_state::record::{
     DevicePresence, Expectation, Formation, FormationStatus, Peer, PresenceSettings, PresenceState,
 };
@@ -26,7 +28,7 @@ pub struct Roster {
     pub settings: PresenceSettings,
     /// Ordered by key.
     pub devices: Vec<Device>,
-    /// The devices that have a stored state, and no longer belong to the formation.
+    /// The devices that no longer belong to the formation, until the leader has reported that.
     pub(super) departed: BTreeMap<PublicKey, DevicePresence>,
     /// Unix time in ms at which the roster was read.
     pub(super) now: u64,
@@ -176,7 +178,13 @@ impl Roster {
             }
             listed.push(device);
         }
-        Ok(Self { formation, settings, devices: listed, departed, now })
+        let mut unreported = BTreeMap::new();
+        for (key, stored) in departed {
+            if presence_after_removal(reader, (org, app), &key, stored)? != Some(stored) {
+                unreported.insert(key, stored);
+            }
+        }
+        Ok(Self { formation, settings, devices: listed, departed: unreported, now })
     }
 
     /// Returns a device's state as the leader has reported it.
