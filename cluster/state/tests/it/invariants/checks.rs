@@ -287,9 +287,21 @@ fn quotas_hold_where_something_grew(before: &Rows, rows: &Rows, id: &OrgId) {
     let (old, new) = (counters(before, id), counters(rows, id));
     assert!(new.formations <= old.formations || new.formations <= quotas.max_formations);
     assert!(new.sinks <= old.sinks || new.sinks <= quotas.max_cdc_sinks);
-    assert!(
-        new.journal_bytes <= old.journal_bytes || new.journal_bytes <= quotas.max_journal_bytes
-    );
+    if new.journal_bytes > old.journal_bytes.max(quotas.max_journal_bytes) {
+        // Only what can't wait in the mesh may exceed the quota. An erasure also rewrites earlier events.
+        let earlier = journal(before, id);
+        let written: Vec<_> =
+            journal(rows, id).into_iter().filter(|one| !earlier.contains(one)).collect();
+        let may_exceed = |event: &JournalEvent| {
+            use DeletionReason::{Erased, FormationDeleted};
+            event.is_presence()
+                || matches!(event.deletion_reason(), Some(Erased | FormationDeleted))
+        };
+        assert!(
+            !written.is_empty() && written.iter().all(|one| may_exceed(&one.event)),
+            "the journal exceeds its quota with {written:?}"
+        );
+    }
     for now in formations(rows, id) {
         let live =
             |rows, formation| query::live_documents(rows, &formation).expect("rows are read");
