@@ -61,8 +61,10 @@ struct Flight {
     is_background: bool,
     /// The link's count of batch entries at that time.
     entries_before: u64,
-    /// Since when the device has neither been processing the request nor sending anything.
-    quiet_since: Instant,
+    /// How long the response could have arrived and hasn't, up to `judged_at`. Other traffic only pauses this clock,
+    /// because a device's polls are more frequent than the timeout.
+    quiet_time: Duration,
+    judged_at: Instant,
     progress_at: Instant,
     /// The listed documents, and how many of them were new or updated.
     listed: u64,
@@ -272,7 +274,7 @@ impl Checker {
     pub(super) fn record_listed(&mut self, is_news: bool, now: Instant) {
         if let Some(flight) = &mut self.flight {
             (flight.listed, flight.news) = (flight.listed + 1, flight.news + u64::from(is_news));
-            (flight.quiet_since, flight.progress_at) = (now, now);
+            (flight.quiet_time, flight.judged_at, flight.progress_at) = (Duration::ZERO, now, now);
         }
     }
 
@@ -301,15 +303,18 @@ impl Checker {
     ) -> Option<Action> {
         let (flight, pass) = (self.flight.as_mut()?, self.pass.as_mut()?);
         let is_drained = sample.stats.reconciliations >= self.requests && sample.in_transit() == 0;
-        if !is_drained || meter.is_busy {
-            flight.quiet_since = now;
+        let elapsed = now - std::mem::replace(&mut flight.judged_at, now);
+        // A local network has no queue in which the response could wait.
+        let is_clear = is_drained && (!meter.is_busy || meter.is_local());
+        if is_clear {
+            flight.quiet_time += elapsed;
         }
         if sample.in_transit() > 0 {
             flight.progress_at = now;
         }
         let documents = self.schedule.documents.max(pass.check.documents() as u64);
         let timeout = RESPONSE_TIMEOUT + RESPONSE_TIMEOUT_PER_DOCUMENT.mul_f64(documents as f64);
-        let is_quiet = now - flight.quiet_since > meter.timeout(timeout);
+        let is_quiet = is_clear && flight.quiet_time > meter.timeout(timeout);
         let has_timed_out = is_quiet || now - flight.progress_at > REQUEST_TIMEOUT;
         let entries = sample.stats.entries_announced - flight.entries_before;
         let outcome = pass.check.end_request(entries, is_drained, has_timed_out)?;
@@ -398,7 +403,8 @@ impl Checker {
             sent_at: now,
             is_background: is_background && !matches!(pass.cause, Some(Cause::Request(_))),
             entries_before: sample.stats.entries_announced,
-            quiet_since: now,
+            quiet_time: Duration::ZERO,
+            judged_at: now,
             progress_at: now,
             listed: 0,
             news: 0,
@@ -419,7 +425,8 @@ mod tests {
             sent_at,
             is_background: true,
             entries_before: 0,
-            quiet_since: sent_at,
+            quiet_time: Duration::ZERO,
+            judged_at: sent_at,
             progress_at: sent_at,
             listed: 1,
             news: 0,

@@ -171,6 +171,41 @@ fn device_that_was_never_asked_for_a_list_gets_a_spot_check() {
     assert_eq!(requests.count(), 1);
 }
 
+/// A page ends only by its timeout if the device has deleted one of its documents since the comparison.
+#[test]
+fn request_times_out_unless_its_response_may_be_queued_behind_other_traffic() {
+    let seconds_until_next_request = |round_trip_ms, busy_rounds_of_five| {
+        let mut fixture = Fixture::new();
+        fixture.sample.stats.round_trip = Duration::from_millis(round_trip_ms);
+        fixture.devices.attach(LINK, LinkTraits::default(), fixture.sample, fixture.now);
+        let mut requests = (0..400).filter(|round| {
+            let before = fixture.sample.stats;
+            let stats = &mut fixture.sample.stats;
+            stats.received_bytes += if round % 5 < busy_rounds_of_five { 1200 } else { 60 };
+            stats.received_datagrams += 1;
+            fixture.now += Duration::from_secs(1);
+            let (_, actions) =
+                fixture.devices.run_round(LINK, (&before, &fixture.sample), fixture.now);
+            let is_request = actions.iter().any(|action| matches!(action, Action::Request(_)));
+            fixture.sample.stats.reconciliations =
+                u64::from(is_request).max(before.reconciliations);
+            is_request
+        });
+        let first = requests.next().expect("a check starts");
+        requests.next().expect("the request times out") - first
+    };
+    // A device with many documents fills the link at each poll, and so is never quiet for the whole timeout.
+    for (round_trip_ms, busy, expected) in
+        [(300, 0, 8..12), (300, 1, 10..15), (300, 2, 13..20), (300, 5, 300..305), (1, 5, 6..10)]
+    {
+        let seconds = seconds_until_next_request(round_trip_ms, busy);
+        assert!(
+            expected.contains(&seconds),
+            "{seconds} s at {round_trip_ms} ms, {busy} busy rounds"
+        );
+    }
+}
+
 #[test]
 fn new_leader_is_not_complete_until_the_devices_of_its_predecessor_could_have_returned() {
     let (mut devices, mut summary) =
