@@ -73,6 +73,9 @@ pub(super) struct Schedule {
     round: Traffic,
     /// The pushes and the news of the current burst, or else of the last round.
     run: (u64, u64),
+    /// The pushes after a connect that its check has covered, in the last round and in this one. They hide no write, but
+    /// have used up the device's limit.
+    covered: (u64, u64),
     is_bursting: bool,
     is_idle: bool,
     responses_expected: u64,
@@ -95,6 +98,7 @@ impl Schedule {
             changes: 0,
             round: Traffic::default(),
             run: (0, 0),
+            covered: (0, 0),
             is_bursting: false,
             is_idle: true,
             responses_expected: 0,
@@ -133,7 +137,10 @@ impl Schedule {
         self.run = if self.is_bursting { run } else { (pushes, round.news) };
         // A device that keeps writing below its limit drops nothing, so a long run counts only once it has ended.
         let has_overflowed = pushes >= BURST_PUSHES || run.0 >= BURST_PUSHES && !self.is_bursting;
-        if has_overflowed && run.1 >= BULK_CHANGES_MIN {
+        let covered = self.covered.0 + self.covered.1;
+        self.covered = (self.covered.1, 0);
+        let is_cut_short = covered + pushes >= BURST_PUSHES && round.pushes >= BULK_CHANGES_MIN;
+        if has_overflowed && run.1 >= BULK_CHANGES_MIN || is_cut_short {
             self.raise(Need::Owed);
         } else if run.0 >= BURST_PUSHES && now >= self.reoffers_until
             || round.pushes >= BULK_CHANGES_MIN
@@ -197,6 +204,10 @@ impl Schedule {
     /// Records that a check covers everything that the device has sent so far. Returns whether one was owed.
     pub(super) fn forget_traffic(&mut self) -> bool {
         let was_owed = self.need == Need::Owed;
+        if self.was_first {
+            let unasked = self.round.others.saturating_sub(self.responses_expected);
+            self.covered.1 += self.run.0 + self.round.pushes + unasked;
+        }
         (self.need, self.changes, self.run) = (Need::None, 0, (0, 0));
         (self.round.pushes, self.round.news) = (0, 0);
         self.responses_expected = self.responses_expected.saturating_sub(self.round.others);
@@ -262,6 +273,31 @@ mod tests {
         for (pushes, is_busy) in [(&[100][..], false), (&[20, 80], false), (&[4; 25], true)] {
             let due = first_due(1000, is_busy, then_idle(pushes, 5));
             assert_eq!(due, Some((pushes.len() as u32 + 1, Need::Owed)), "{pushes:?}");
+        }
+    }
+
+    /// Wherever the rounds end. The device offers its documents when it connects, and the check covers only those.
+    #[test]
+    fn burst_right_after_a_connect_is_owed_a_check_although_less_of_it_arrives() {
+        for (earlier, delay, writes) in [0, 50, 100]
+            .into_iter()
+            .flat_map(|earlier| [(0, 0), (0, 40), (1, 40), (2, 40)].map(|(a, b)| (earlier, a, b)))
+        {
+            let now = Instant::now();
+            let mut schedule = Schedule::new(0, now);
+            let send = |schedule: &mut Schedule, count, is_news| {
+                (0..count).for_each(|_| schedule.record_message(false, is_news));
+            };
+            schedule.start_check(true, now);
+            send(&mut schedule, earlier, false);
+            schedule.record_round(0, false, now);
+            send(&mut schedule, 100 - earlier, true);
+            schedule.forget_traffic();
+            (0..delay).for_each(|_| schedule.record_round(0, false, now));
+            send(&mut schedule, writes, true);
+            schedule.record_round(0, false, now);
+            let is_owed = schedule.need == Need::Owed;
+            assert_eq!(is_owed, writes > 0 && delay < 2, "{earlier}, {delay}, {writes}");
         }
     }
 
