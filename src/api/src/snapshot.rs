@@ -9,6 +9,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::Response;
 use peat_gateway_cluster::backup::SnapshotError;
 use peat_gateway_control::SnapshotSource;
+use peat_gateway_host::internal::block_on;
 use peat_gateway_state::command::IDENTITY_FROM;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -114,7 +115,7 @@ struct Chunks {
 
 impl Chunks {
     fn send(&self, chunk: io::Result<Bytes>) -> io::Result<()> {
-        self.runtime.block_on(async {
+        block_on(&self.runtime, async {
             tokio::select! {
                 sent = tokio::time::timeout(STALL_TIMEOUT, self.chunks.send(chunk)) => match sent {
                     Ok(Ok(())) => Ok(()),
@@ -123,7 +124,7 @@ impl Chunks {
                 },
                 () = self.shutdown.cancelled() => Err(io::Error::other("the node is stopping")),
             }
-        })
+        })?
     }
 }
 

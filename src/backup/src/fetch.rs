@@ -6,6 +6,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use peat_gateway_config::BucketUrl;
+use peat_gateway_host::internal::block_on;
 use peat_gateway_keys::Keyring;
 use peat_gateway_keys::stream::{Decryptor, Header, MAGIC};
 use tokio::runtime::Handle;
@@ -92,6 +93,6 @@ impl Drop for Decrypted {
 pub(super) fn decrypt<R: Read>(mut from: R, keyring: &Keyring) -> io::Result<Decryptor<R>> {
     let header = Header::read(&mut from)?;
     let key =
-        Handle::current().block_on(Box::pin(header.open(keyring))).map_err(io::Error::other)?;
+        block_on(&Handle::current(), Box::pin(header.open(keyring)))?.map_err(io::Error::other)?;
     Ok(Decryptor::new(from, key))
 }

@@ -15,6 +15,7 @@ use peat_gateway_control::internal::problems_of_node;
 use peat_gateway_control::notifiers::{NodeProblem, PROBLEMS_QUERY};
 use peat_gateway_control::providers::Providers;
 use peat_gateway_control::vitals::{MemberQuery, Vitals};
+use peat_gateway_host::internal::block_on;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_observer::{Gaps, Observer, Peers};
 
@@ -75,9 +76,9 @@ impl PeerQueryHandler for LocalQueryHandler {
             return serde_json::to_string(&self.problems()).ok();
         }
         let Ok(parsed) = serde_json::from_str(query) else {
-            let reached = self.runtime.block_on(Box::pin(self.prober.respond(query)));
+            let reached = block_on(&self.runtime, Box::pin(self.prober.respond(query))).ok()?;
             return reached.or_else(|| {
-                self.runtime.block_on(Box::pin(self.providers.respond_about_crls(query)))
+                block_on(&self.runtime, Box::pin(self.providers.respond_about_crls(query))).ok()?
             });
         };
         match parsed {

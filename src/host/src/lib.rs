@@ -1,5 +1,6 @@
 //! The process's interface to its host: clock, environment, files, signals, exit codes and health problems.
 
+mod blocking;
 pub mod causes;
 pub mod clock;
 mod compat;

@@ -9,6 +9,7 @@ use futures_util::stream::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore as _, ObjectStoreExt as _};
 use peat_gateway_config::{BucketUrl, Environment as _, Process};
+use peat_gateway_host::internal::block_on;
 use peat_gateway_keys::AwsIdentity;
 use peat_gateway_net::internal::aws_authorities;
 use peat_gateway_s3::internal::{self as s3, Bucket, Cause};
@@ -109,7 +110,7 @@ impl Client {
     ) -> io::Result<T> {
         let request =
             self.stop.run_until_cancelled(async { tokio::time::timeout(timeout, request).await });
-        match Handle::current().block_on(Box::pin(request)) {
+        match block_on(&Handle::current(), Box::pin(request))? {
             Some(Ok(result)) => result.map_err(describe),
             Some(Err(_)) => Err(io::Error::other(format!(
                 "the server didn't respond within {} s",

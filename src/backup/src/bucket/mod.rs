@@ -15,6 +15,7 @@ use object_store::ObjectMeta;
 use peat_gateway_cluster::backup;
 use peat_gateway_config::BucketUrl;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::block_on;
 use peat_gateway_keys::Keyring;
 use peat_gateway_keys::ring::sealed_with;
 use peat_gateway_keys::stream::{Encryptor, Header};
@@ -72,7 +73,7 @@ pub(super) fn save(
     // If the state hasn't changed, a failed upload must not replace the good one.
     if !(snapshots.iter().any(|one| one.name == name) && verify().is_ok()) {
         let generating = Box::pin(Header::generate(keyring, settings.seal_domain));
-        let (header, key) = Handle::current().block_on(generating).map_err(io::Error::other)?;
+        let (header, key) = block_on(&Handle::current(), generating)?.map_err(io::Error::other)?;
         client.upload(&name, |to| {
             let mut encryptor = Encryptor::new(to, &header, key)?;
             (job.write)(&mut encryptor).map_err(io::Error::other)?;

@@ -2,6 +2,7 @@
 //! that formation are queued.
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::block_on;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_mesh::certificate::{MeshCertificate, Permissions};
 use peat_gateway_mesh::genesis::Genesis;
@@ -132,7 +133,7 @@ impl Authority {
             if cache.0.as_ref().is_none_or(|(of, ..)| *of != sealed) {
                 let (binding, mesh_id) = (sealed.binding(), &sealed.mesh_id);
                 let opening = keyring.open_genesis(&binding, &sealed.genesis.envelope, mesh_id);
-                let genesis = runtime.block_on(opening)?;
+                let genesis = block_on(&runtime, opening).map_err(Error::internal)??;
                 let mesh = Mesh {
                     mesh_id: mesh_id.clone(),
                     authority: PublicKey(genesis.authority_public_key()),
