@@ -25,7 +25,8 @@ pub(super) fn clock(world: &World, random: &mut Random) -> Attempt {
         let set = world.cluster.node(host).set_clock(text);
         set.map_err(|error| NotInstalled::Skipped(format!("{error:#}")))
     };
-    let back = move |world: &World| world.cluster.node(host).set_clock("+0");
+    // libfaketime keeps a rate until it is given another.
+    let back = move |world: &World| world.cluster.node(host).set_clock("+0 x1");
     if text != "flickers" {
         set(&text)?;
         return installed(format!("{name}: {text}"), back);

@@ -336,7 +336,7 @@ impl World {
             let mut node = self.cluster.node(host);
             node.signal(rustix::process::Signal::CONT);
             node.disk.free();
-            node.set_clock("+0").ok();
+            node.set_clock("+0 x1").ok();
             if node.wanted {
                 // If this fails, the supervisor retries.
                 node.start().ok();
