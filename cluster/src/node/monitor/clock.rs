@@ -3,8 +3,8 @@
 //! ```text
 //!  every node ──reads the clocks of──► the voters, every 2 s, and immediately if its own clock jumps
 //!       └─► the lower median of the readings, extrapolated with the monotonic clock
-//!  own clock more than 5 s from that ─► alarm `clock_wrong`: timestamps nothing, doesn't campaign,
-//!                                       transfers leadership
+//!  own clock more than 5 s from that ─► alarm `clock_wrong`: timestamps nothing, transfers leadership,
+//!                                       campaigns only if no other node gets elected
 //! ```
 //!
 //! Timestamps never decrease, so a single wrong clock would otherwise expire everything immediately, and then
@@ -36,12 +36,17 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The wall clock counts as stepped if its progress differs this much from the monotonic clock's.
 const STEP_MS: u64 = 1_000;
+/// The election timeouts without a leader after which a node campaigns although its clock is wrong.
+const LEADERLESS_TIMEOUTS_MAX: u32 = 5;
 
 /// Compares clocks until `shutdown`.
 pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
     loop {
         let delay = if compare_clocks(core).await {
             update_clock_alarm(core);
+            if core.health.has(AlarmCode::ClockWrong) {
+                pass_leadership_on(core).await;
+            }
             update_jump_alarms(core).await;
             INTERVAL
         } else {
@@ -86,20 +91,34 @@ async fn compare_clocks(core: &Core) -> bool {
     core.clocks.update(voters.len(), &readings)
 }
 
-/// Raises or clears the alarm. A leader with a wrong clock transfers leadership.
+/// Raises or clears the alarm.
 fn update_clock_alarm(core: &SharedCore) {
     let offset_ms = core.clocks.offset_ms();
     let distance_ms = offset_ms.map_or(0, i64::unsigned_abs);
     if let Some(offset_ms) = offset_ms.filter(|_| distance_ms > OFFSET_MS_MAX) {
         core.health.raise(AlarmCode::ClockWrong, describe(offset_ms));
         core.update_election_eligibility();
-        if core.leader() == Some(core.node_id()) {
-            // Not awaited, because the next round may show that the clock is correct again.
-            tokio::spawn(stop_leading(core.clone()));
-        }
     } else if core.health.has(AlarmCode::ClockWrong) && distance_ms <= OFFSET_MS_CLEAR {
         core.health.clear(AlarmCode::ClockWrong);
         core.update_election_eligibility();
+    }
+}
+
+/// Transfers leadership away from this node, whose clock is wrong.
+///
+/// If no other node gets elected, this one may have the longest log of the remaining majority. It then has to win an
+/// election first, so that its successor receives that log.
+async fn pass_leadership_on(core: &SharedCore) {
+    let patience = core.timing.election_timeout_max * LEADERLESS_TIMEOUTS_MAX;
+    if core.leader() == Some(core.node_id()) {
+        // Not awaited, because the next round may show that the clock is correct again.
+        tokio::spawn(stop_leading(core.clone()));
+    } else if core.leader_age().is_none_or(|age| age > patience)
+        && core.health.unhealthy_reason().is_none()
+        && core.disk.is_confirmed()
+    {
+        // With a pre-vote, so that a leader that the others hear from isn't disturbed. It fails only if Raft has stopped.
+        core.raft.trigger().elect(true).await.ok();
     }
 }
 

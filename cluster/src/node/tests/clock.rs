@@ -69,3 +69,22 @@ async fn follower_with_a_wrong_clock_does_not_become_leader() {
     assert_eq!(other_leads(&cluster, wrong).await, right);
     write_with_retries(&handle, "after").await;
 }
+
+/// It would deny its vote to the only node that may lead.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn follower_with_a_wrong_clock_and_the_longest_log_passes_leadership_on() {
+    let mut cluster = Cluster::of_three().await;
+    let leader = cluster.leader().await;
+    let (wrong, right) = ((leader + 1) % 3, (leader + 2) % 3);
+    let handle = cluster.handle(wrong);
+    inject(&handle, HOUR);
+    alarms_are(&handle, &["clock_wrong"]).await;
+    cluster.stop(right).await;
+    write_with_retries(&cluster.handle(leader), "before").await;
+    cluster.kill(leader);
+    cluster.start(right).await;
+    assert_eq!(other_leads(&cluster, wrong).await, right);
+    write_with_retries(&handle, "after").await;
+    let right = cluster.handle(right);
+    assert!(newest_stamp(&right) < right.parts.core.clocks.now_ms() + 1_800_000);
+}
