@@ -23,6 +23,17 @@ async fn write_with_retries(handle: &Handle, name: &str) {
     }
 }
 
+/// Returns a cluster, its leader, a follower whose clock is an hour ahead, and the other follower.
+async fn with_a_wrong_follower() -> (Cluster, [usize; 3]) {
+    let cluster = Cluster::of_three().await;
+    let leader = cluster.leader().await;
+    let (wrong, right) = ((leader + 1) % 3, (leader + 2) % 3);
+    let handle = cluster.handle(wrong);
+    inject(&handle, HOUR);
+    alarms_are(&handle, &["clock_wrong"]).await;
+    (cluster, [leader, wrong, right])
+}
+
 /// Returns the latest timestamp applied on a node.
 fn newest_stamp(handle: &Handle) -> u64 {
     query::clock(&handle.local_view()).unwrap().now
@@ -59,12 +70,8 @@ async fn leader_whose_clock_jumps_timestamps_nothing_and_transfers_leadership() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn follower_with_a_wrong_clock_does_not_become_leader() {
-    let mut cluster = Cluster::of_three().await;
-    let leader = cluster.leader().await;
-    let (wrong, right) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (mut cluster, [leader, wrong, right]) = with_a_wrong_follower().await;
     let handle = cluster.handle(wrong);
-    inject(&handle, HOUR);
-    alarms_are(&handle, &["clock_wrong"]).await;
     cluster.kill(leader);
     assert_eq!(other_leads(&cluster, wrong).await, right);
     write_with_retries(&handle, "after").await;
@@ -73,12 +80,8 @@ async fn follower_with_a_wrong_clock_does_not_become_leader() {
 /// It would deny its vote to the only node that may lead.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn follower_with_a_wrong_clock_and_the_longest_log_passes_leadership_on() {
-    let mut cluster = Cluster::of_three().await;
-    let leader = cluster.leader().await;
-    let (wrong, right) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (mut cluster, [leader, wrong, right]) = with_a_wrong_follower().await;
     let handle = cluster.handle(wrong);
-    inject(&handle, HOUR);
-    alarms_are(&handle, &["clock_wrong"]).await;
     cluster.stop(right).await;
     write_with_retries(&cluster.handle(leader), "before").await;
     cluster.kill(leader);

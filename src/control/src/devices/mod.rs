@@ -7,7 +7,7 @@
 //!
 //! Only the leader decides a state, so all nodes agree, and a new leader starts from what the old one reported.
 
-mod monitor;
+pub(crate) mod monitor;
 pub(crate) mod relays;
 pub mod roster;
 pub(crate) mod view;

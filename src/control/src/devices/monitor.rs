@@ -30,7 +30,7 @@ const SEARCH_INTERVAL_MS: (u64, u64) = (5000, 2);
 
 /// What this leader has observed of an active formation. Times are Unix ms.
 #[derive(Clone)]
-struct Watch {
+pub(crate) struct Watch {
     since: u64,
     relayed: Evidence,
     searched_at: u64,
@@ -65,7 +65,8 @@ impl Devices {
     }
 }
 
-fn look(
+/// Returns what has been observed by now, and the changes of state to report.
+pub(crate) fn look(
     view: &dyn Reader,
     gateway: &str,
     before: &Observed,

@@ -2,6 +2,7 @@
 
 mod deciding;
 mod renewing;
+mod revoking;
 
 use std::sync::atomic::Ordering;
 
