@@ -26,6 +26,10 @@ pub const ADMIN_TOKEN: &str = "canary-admin-token-6f1d2c";
 pub const CLUSTER_TOKEN: &str = "canary-cluster-token-93ab";
 /// The key encryption key of all nodes.
 pub const KEK: &str = "8d1f0c7be2a94356a7c1d0e4f98b2736451e0fd3c2b1a09f8e7d6c5b4a392817";
+/// The log entries between two snapshots. Few, so that a node that falls behind soon needs one.
+pub(crate) const SNAPSHOT_ENTRIES: u64 = 400;
+/// The log entries before a snapshot that aren't purged.
+pub(crate) const LOG_ENTRIES_KEPT: u64 = 100;
 const HTTP_PORT: u16 = 8080;
 pub(crate) const PEER_PORT: u16 = 7400;
 const MESH_PORT: u16 = 11204;
@@ -118,9 +122,8 @@ impl Cluster {
             .with("PEAT_CLUSTER_TOKEN", CLUSTER_TOKEN)
             .with(key.0, key.1)
             .with("PEAT_PROMOTE_AFTER_MS", "1000")
-            // Small, so that a node that falls behind soon needs a snapshot.
-            .with("PEAT_SNAPSHOT_ENTRIES", "400")
-            .with("PEAT_LOG_ENTRIES_KEPT", "100")
+            .with("PEAT_SNAPSHOT_ENTRIES", SNAPSHOT_ENTRIES.to_string())
+            .with("PEAT_LOG_ENTRIES_KEPT", LOG_ENTRIES_KEPT.to_string())
             .with("PEAT_COMPARISON_INTERVAL_S", "2")
             .with("PEAT_SCRUB_INTERVAL_S", "5");
         let mut nodes = Vec::new();
@@ -300,6 +303,12 @@ impl Cluster {
                 state: row["state_hash"].as_str().map(str::to_owned),
             })
             .collect())
+    }
+
+    /// Returns the index of the last entry that a node has applied.
+    pub(crate) fn applied(&self, host: HostIndex) -> Result<u64> {
+        let own = self.members_at(host)?.into_iter().find(|member| member.place == Some(host));
+        own.map(|member| member.applied).context("the node isn't a member")
     }
 
     /// Returns the members as seen by the first node that responds and reports a leader.

@@ -2,17 +2,21 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use super::schedule::RADIO;
 use super::{Attempt, NotInstalled, TARGET_TIMEOUT, World, installed, repeated};
-use crate::harness::cluster::Member;
+use crate::harness::cluster::{LOG_ENTRIES_KEPT, Member, SNAPSHOT_ENTRIES};
 use crate::harness::network::{HostIndex, between};
 use crate::harness::retry::until;
 use crate::random::Random;
 
 /// How long a flapping link stays up, and how long it stays down.
 const FLAP: Duration = Duration::from_millis(200);
+/// Timeout for the log to be purged, and then for an isolated node to catch up.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval between two looks at whether that has happened.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Cuts these links until the end of the fault.
 fn cut(world: &World, detail: String, pairs: Vec<(HostIndex, HostIndex)>) -> Attempt {
@@ -167,7 +171,31 @@ pub(super) fn snapshot_install(world: &World, random: &mut Random) -> Attempt {
         return Err(NotInstalled::Skipped("there is no follower".to_owned()));
     };
     let pairs = between(&[away], &others(world, away));
-    cut(world, format!("{} is isolated until the log is purged", world.names(&[away])), pairs)
+    let received = snapshots_received(world, away)?;
+    let purged_at = world.cluster.applied(leader)? + SNAPSHOT_ENTRIES + 2 * LOG_ENTRIES_KEPT;
+    let passes = move |world: &World, host| {
+        until(SNAPSHOT_TIMEOUT, POLL_INTERVAL, || {
+            let applied = world.cluster.applied(host)?;
+            ensure!(applied >= purged_at, "{} has applied too few entries", world.names(&[host]));
+            Ok(())
+        })
+    };
+    world.cluster.network.change(&pairs, |link| link.cut = true);
+    let detail = format!("{} is isolated until the log is purged", world.names(&[away]));
+    installed(detail, move |world| {
+        // How fast the log grows depends on the machine and on the other faults.
+        let purged = passes(world, leader);
+        world.cluster.network.change(&pairs, |link| link.cut = false);
+        purged.and_then(|()| passes(world, away))?;
+        // A leader postpones the purge of entries that it is still trying to send.
+        ensure!(snapshots_received(world, away)? > received, "the node needed no snapshot");
+        Ok(())
+    })
+}
+
+fn snapshots_received(world: &World, host: HostIndex) -> Result<usize> {
+    let log = std::fs::read(&world.cluster.node(host).log).context("read the node's log")?;
+    Ok(String::from_utf8_lossy(&log).matches("received a snapshot").count())
 }
 
 pub(super) fn sink_from_follower(world: &World) -> Attempt {

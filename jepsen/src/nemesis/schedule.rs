@@ -71,7 +71,7 @@ impl Schedule {
 /// The pause in which a node recovers from a fault. With a shorter pause, faults of a minority
 /// would add up to a majority.
 const RECOVERY_MS: u64 = 2_500;
-/// A snapshot is needed only after the log has been purged.
+/// The time that is set aside for the log to be purged, after which a node needs a snapshot.
 const ISOLATION_MS: u64 = 9_000;
 /// The time that is set aside for a rollback itself, which may restart a server.
 const ROLLBACK_MS: u64 = 5_000;
