@@ -32,7 +32,7 @@ pub const MUTANTS: [Mutant; 18] = [
         // Usually the leader detects that a follower has lost acknowledged entries, and exits.
         // Its peers remember the lost entries, so the node takes its disk for rolled back and goes out of service.
         caught_by: &["processes", "versions", "linear", "audit", "state", "liveness"],
-        faults: &[Class::PowerCut, Class::PowerCutAtSync],
+        faults: &[Class::PowerCutAtSync],
     },
     Mutant {
         name: "StaleReadAsLinearizable",

@@ -21,6 +21,8 @@ const REPLACE_TIMEOUT: Duration = Duration::from_secs(60);
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a fault waits for its node to sync.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long a node runs with hanging syncs before it loses power.
+const HANG_TIME: Duration = Duration::from_millis(600);
 /// Number of entries after which a node has certainly synced its log again.
 const PROGRESS_ENTRIES: u64 = 30;
 /// The size of a log segment's header.
@@ -86,26 +88,30 @@ pub(super) fn power_cut_at_sync(world: &World, duration: Duration, random: &mut 
     let host = world.one(random)?;
     world.cluster.expect_exits(host, duration);
     let number = random.between(1, 60);
-    let before = random.percent(50);
+    // The process is killed before it sees the result. If the call itself is skipped, nothing is synced.
+    let kill = format!("signal=SIGKILL:when={number}");
+    let (inject, timeout, moment) = match random.below(4) {
+        0 => (format!("retval=0:{kill}"), SYNC_TIMEOUT, format!("right before sync {number}")),
+        1 => (kill, SYNC_TIMEOUT, format!("right after sync {number}")),
+        // A sync usually ends before a premature acknowledgment has left the node, which would hide that bug.
+        _ => {
+            let delay = format!("delay_enter={}", (2 * HANG_TIME).as_micros());
+            (delay, HANG_TIME, "during a sync that hangs".to_owned())
+        }
+    };
     let mut node = world.cluster.node(host);
     let pid = node.pid().context("the node is not running")?;
-    // The process is killed before it sees the result. If the call itself is skipped, nothing is synced.
-    let skip = if before { "retval=0:" } else { "" };
-    let tracer = Tracer::attach(pid, &format!("{skip}signal=SIGKILL:when={number}"))?;
-    let until = Instant::now() + SYNC_TIMEOUT;
-    while node.take_exit_status().is_none() {
-        if Instant::now() > until {
-            // The node didn't reach the chosen sync in time, so the power is cut now.
-            break;
-        }
+    let tracer = Tracer::attach(pid, &inject)?;
+    // The power is cut at this time even if the node hasn't reached the chosen sync.
+    let until = Instant::now() + timeout;
+    while node.take_exit_status().is_none() && Instant::now() < until {
         std::thread::sleep(Duration::from_millis(1));
     }
     node.disk.cut()?;
     node.wanted = false;
     node.kill();
     drop(tracer);
-    let moment = if before { "before" } else { "after" };
-    let detail = format!("{}, right {moment} sync {number}", node.name);
+    let detail = format!("{}, {moment}", node.name);
     installed(detail, move |world| {
         let mut node = world.cluster.node(host);
         node.disk.unmount()?;
@@ -203,11 +209,7 @@ pub(super) fn bit_flip(world: &World, duration: Duration, random: &mut Random) -
 /// Finds a byte of a log record that the node has synced. Most of a segment is preallocated or stale, so the byte
 /// is one that changed while the node applied entries. Further entries follow it in the same file.
 fn synced_log_byte(world: &World, host: HostIndex) -> Result<(PathBuf, u64)> {
-    let applied = || {
-        let members = world.cluster.members_at(host)?;
-        let own = members.into_iter().find(|member| member.place == Some(host));
-        own.map(|member| member.applied).context("the node isn't a member")
-    };
+    let applied = || world.cluster.applied(host);
     let read_after_progress = || {
         let wanted = applied()? + PROGRESS_ENTRIES;
         until(SYNC_TIMEOUT, Duration::from_millis(20), || {

@@ -49,7 +49,7 @@ pub enum Class {
     Kill,
     /// One node, a minority or all nodes lose power, and with it all unsynced data.
     PowerCut,
-    /// A power cut right before or right after a sync.
+    /// A power cut right before, during or right after a sync.
     PowerCutAtSync,
     /// A node is paused for longer than the leader lease, then resumes unaware of the pause.
     Pause,
