@@ -205,6 +205,7 @@ impl Shared {
     }
 
     fn fail(&self, error: StoreError) -> Status {
+        tracing::warn!(error = chain(&error), "could not receive the leader's snapshot");
         let mut progress = self.progress();
         let is_too_large = matches!(error, StoreError::SnapshotTooLarge);
         *progress =

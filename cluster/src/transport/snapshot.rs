@@ -78,7 +78,14 @@ pub(crate) async fn send(
         }
         response => response?,
     };
-    let vote = transfer.run(response).await?;
+    // openraft retries without logging the cause.
+    let vote = transfer.run(response).await.inspect_err(|status| {
+        tracing::warn!(
+            node = peer.node_id(),
+            error = status.message(),
+            "could not send a snapshot; retrying"
+        );
+    })?;
     tracing::info!(node = peer.node_id(), seconds = began.elapsed().as_secs(), "sent a snapshot");
     Ok(SnapshotResponse::new(vote))
 }

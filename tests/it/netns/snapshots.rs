@@ -143,6 +143,7 @@ fn a_node_without_space_for_its_snapshot_says_so_and_catches_up_once_there_is() 
             }
         })
         .await;
+        cluster.nodes[BEHIND - 1].wait_logged("could not receive the leader's snapshot").await;
         disk.free();
         cluster.wait_ready().await;
         cluster.wait_equal().await;
