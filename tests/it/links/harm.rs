@@ -64,6 +64,27 @@ fn writes_that_fall_into_a_check_arrive() {
 }
 
 #[test]
+fn write_that_closely_follows_another_right_after_a_connect_arrives() {
+    let mut shape = Shape::radio(1_000_000, 0.0);
+    shape.delay = Duration::from_millis(30);
+    run(shape, async |site| {
+        // The gateway probes one document anyway, to test the link.
+        let keys = ["tracks:1", "tracks:2", "tracks:3"];
+        keys.iter().for_each(|key| site.update(key, 0));
+        site.connect().await;
+        site.until_checked().await;
+        // The device pushes the first write to each document, and suppresses those of the next 100 ms.
+        for value in 1..=3 {
+            keys.iter().for_each(|key| site.update(key, value));
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        for key in keys {
+            site.until_stored(key).await;
+        }
+    });
+}
+
+#[test]
 fn reply_that_crosses_a_deletion_creates_no_document() {
     let mut shape = Shape::UNLIMITED;
     shape.delay = Duration::from_millis(300);

@@ -153,6 +153,11 @@ impl Checker {
         self.flight.is_some()
     }
 
+    /// Whether a check has started to which the device hasn't responded yet.
+    pub(super) fn is_starting(&self) -> bool {
+        self.pass.as_ref().is_some_and(|pass| pass.is_new)
+    }
+
     /// Whether the device probably has updates that the gateway hasn't been told about.
     pub(super) fn is_owed(&self) -> bool {
         self.schedule.need == Need::Owed

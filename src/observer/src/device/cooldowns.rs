@@ -1,4 +1,4 @@
-//! Finds the documents whose writes a list may have suppressed.
+//! Finds the documents whose writes a list, or a push without a probe, may have suppressed.
 //!
 //! peat-mesh doesn't push a document that it has just listed, so a write at that moment goes unannounced. The next write
 //! or its probe makes up for that in a document that changes regularly. If the device is updating other documents,
@@ -16,7 +16,7 @@ const ENTRY_BYTES: usize = 24;
 pub(super) struct Cooldowns {
     /// Those that were listed recently while the device seemed idle, oldest first.
     recent: VecDeque<(Instant, u64)>,
-    /// Those that were listed while it was writing, and since when there have been any.
+    /// Those that were listed while it was writing or pushed without a probe, and since when there have been any.
     exposed: BTreeSet<u64>,
     exposed_at: Option<Instant>,
     /// When the device last updated a document that doesn't change regularly. `None` once it has paused.
@@ -51,6 +51,11 @@ impl Cooldowns {
         if self.is_exposed() {
             self.exposed.remove(&position());
         }
+    }
+
+    /// Records a push that may have suppressed a write, and that neither a probe nor a check follows.
+    pub(super) fn expose(&mut self, position: u64) {
+        self.exposed.insert(position);
     }
 
     /// Ends a round. A device has paused if it hasn't written for `pause`.

@@ -70,6 +70,8 @@ pub(super) struct Schedule {
     was_first: bool,
     /// The changes that the device has pushed since then.
     changes: u64,
+    /// Whether it has pushed any since the check began. The check may have missed a write that followed one of those.
+    has_changed: bool,
     round: Traffic,
     /// The pushes and the news of the current burst, or else of the last round.
     run: (u64, u64),
@@ -96,6 +98,7 @@ impl Schedule {
             reoffers_until: now,
             was_first: false,
             changes: 0,
+            has_changed: false,
             round: Traffic::default(),
             run: (0, 0),
             covered: (0, 0),
@@ -115,6 +118,7 @@ impl Schedule {
     /// Records a message that wasn't part of a list.
     pub(super) fn record_message(&mut self, is_response: bool, is_news: bool) {
         let is_push = is_news && !is_response;
+        self.has_changed |= is_push;
         self.round.pushes += u64::from(is_push);
         self.round.others += u64::from(!is_push);
         self.round.news += u64::from(is_news);
@@ -182,7 +186,7 @@ impl Schedule {
         if self.need == Need::Owed && (has_paused || is_overdue) {
             Need::Owed
         } else if is_wanted && (self.is_idle && since > interval || is_overdue)
-            || since > if self.changes > 0 { CHANGED_INTERVAL_MAX } else { INTERVAL_MAX }
+            || since > if self.has_changed { CHANGED_INTERVAL_MAX } else { INTERVAL_MAX }
         {
             self.need.max(Need::Precaution)
         } else {
@@ -192,7 +196,7 @@ impl Schedule {
 
     /// Records the start of a check. `is_first` is set for the one that follows a connect. Returns whether one was owed.
     pub(super) fn start_check(&mut self, is_first: bool, now: Instant) -> bool {
-        (self.checked_at, self.was_first) = (now, is_first);
+        (self.checked_at, self.was_first, self.has_changed) = (now, is_first, false);
         self.forget_traffic()
     }
 
@@ -261,6 +265,17 @@ mod tests {
         assert_eq!(first_due(1000, false, then_idle(&[1; 6], 6 * 3600 - 6)), None);
         assert_eq!(first_due(1000, false, then_idle(&[1], 7 * 3600)).unwrap().1, Need::Precaution);
         assert_eq!(first_due(1000, false, then_idle(&[], 25 * 3600)).unwrap().0, 24 * 3600 + 1);
+    }
+
+    #[test]
+    fn write_that_a_check_has_covered_brings_the_next_one_forward_too() {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(0, start);
+        schedule.start_check(true, start);
+        schedule.record_message(false, true);
+        schedule.forget_traffic();
+        assert_eq!(schedule.due(true, start + CHANGED_INTERVAL_MAX), Need::None);
+        assert_eq!(schedule.due(true, start + CHANGED_INTERVAL_MAX + SECOND), Need::Precaution);
     }
 
     #[test]

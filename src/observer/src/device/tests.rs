@@ -1,6 +1,6 @@
 //! What a device's summary counts, from which the formation's status is derived.
 
-use peat_gateway_mesh::negentropy::{Bound, Mode};
+use peat_gateway_mesh::negentropy::{Bound, Mode, item_id};
 
 use super::tracker::QUEUED_REPLIES_MAX;
 use super::*;
@@ -156,6 +156,42 @@ fn pushes_that_fill_the_link_yield_to_critical_ones_and_get_few_streams() {
     assert!(track.is_backlog && !track.needs_probe, "{track:?}");
     assert!(!command.is_backlog && command.needs_probe, "{command:?}");
     assert_eq!(fixture.status().0, 1);
+}
+
+/// A device suppresses a write that closely follows a push. Only the first push after a connect may be its backlog.
+#[test]
+fn every_live_update_is_followed_by_a_probe_or_a_list() {
+    let times = (0..15).flat_map(|at| (0..15).map(move |answered_at| (at, answered_at)));
+    for (backlog, (at, answered_at)) in times.flat_map(|times| [(0, times), (20, times)]) {
+        let mut fixture = Fixture::new();
+        fixture.devices.attach(LINK, LinkTraits::default(), fixture.sample, fixture.now);
+        assert!(!fixture.push("tracks:live", None).source.needs_probe);
+        let mut is_probed = false;
+        for round in 0..20 {
+            if round == at {
+                (0..backlog).for_each(|number| _ = fixture.push(&format!("tracks:{number}"), None));
+                is_probed = fixture.push("tracks:live", None).source.needs_probe;
+            }
+            fixture.round(60);
+            if round >= answered_at {
+                // The device has reported every document, so the check lists none.
+                let keys = (0..backlog).map(|number| format!("tracks:{number}"));
+                let keys = keys.filter(|_| round >= at).chain(["tracks:live".to_owned()]);
+                let summary = Mode::IdList(keys.map(|key| item_id(&key)).collect());
+                let (summary, now) = ([(Bound::INFINITY, summary)], fixture.now);
+                fixture.devices.take_response(LINK, &summary, |_| Ok::<_, ()>(()), now).unwrap();
+            }
+        }
+        let checker = &fixture.devices.trackers[&KEY].checker;
+        let position = position_of(&DocumentKey::from_trusted("tracks:live"));
+        let is_wanted = |check: &Check| !check.is_full && check.may_await(position);
+        assert!(
+            is_probed
+                || checker.schedule.need > Need::None
+                || checker.check().is_some_and(is_wanted),
+            "update in round {at}, response in round {answered_at}, {backlog} other pushes"
+        );
+    }
 }
 
 #[test]

@@ -164,6 +164,9 @@ impl Tracker {
         let is_listed = mention.is_listed
             || check.zip(position).is_some_and(|(check, position)| check.expects(position));
         let is_opening = connection.is_some_and(|connection| connection.is_opening);
+        // A device also pushes what a peer merely confirms, so its first report proves nothing about the version's age.
+        let may_be_old = self.checker.cause() >= Some(Cause::Connect)
+            && check.zip(position).is_some_and(|(check, position)| check.may_await(position));
         let continued = self.outstanding.continued(document, link);
         let source = continued.unwrap_or_else(|| {
             let is_excess = match is_critical {
@@ -176,7 +179,7 @@ impl Tracker {
             let is_requested = is_listed && self.checker.is_waiting();
             let needs_probe = match is_requested {
                 true => is_local && check.map_or(0, Check::documents) < PROBED_LIST_DOCUMENTS_MAX,
-                false => is_local || !is_excess && (is_critical || !is_opening),
+                false => is_local || !is_excess && (is_critical || !is_opening || !may_be_old),
             };
             let is_backlog = is_listed || is_excess;
             Source { link, is_backlog, needs_probe }
@@ -184,15 +187,13 @@ impl Tracker {
         let is_receiving = connection.is_some_and(|connection| {
             connection.last.0.stats.frames_expected > 0 || self.meter.is_busy && !is_local
         });
-        // A device also pushes what a peer merely confirms, so its first report proves nothing about the version's age.
-        let may_be_old = self.checker.cause() >= Some(Cause::Connect)
-            && check.zip(position).is_some_and(|(check, position)| check.may_await(position));
         Handling {
             source,
             position,
             is_listed,
             is_response: continued.is_some(),
             is_critical,
+            may_be_old,
             may_be_live: !is_listed && !is_opening && !may_be_old,
             is_receiving,
             round_trip: self.meter.round_trip(),
@@ -251,8 +252,14 @@ impl Tracker {
             }
             connection.excess_pushes += usize::from(is_push);
             connection.critical_pushes += usize::from(is_push && handling.is_critical);
-            if is_push && !handling.source.needs_probe && !connection.is_opening {
+            let is_unprobed = is_push && !handling.source.needs_probe;
+            if is_unprobed && !connection.is_opening {
                 self.checker.schedule.raise(Need::Precaution);
+            }
+            // A check takes the place of that precaution, but skips the documents that the device has pushed.
+            let is_left_to_check = connection.is_opening || self.checker.is_starting();
+            if is_unprobed && is_news && is_left_to_check && !handling.may_be_old {
+                connection.cooldowns.expose(position_of(document));
             }
         }
         if handling.position.is_some() || self.checker.sentinel.is_none() {
