@@ -20,6 +20,7 @@ use crate::health::{AddedAlarm, Health};
 use crate::raft::Vote;
 use crate::store::space::{Space, SpaceLimits, measure};
 use crate::store::{IncomingSnapshot, SnapshotData, Store, StoreError};
+use crate::transport::admission::LogRateLimiter;
 use crate::transport::snapshot::{decompress, internal};
 use crate::transport::snapshot_file;
 use crate::wire::rpc;
@@ -43,6 +44,7 @@ struct Shared {
     /// Locked while a part is processed.
     transfer: tokio::sync::Mutex<Option<Transfer>>,
     progress: Mutex<Option<Progress>>,
+    failures: LogRateLimiter,
 }
 
 enum Transfer {
@@ -73,6 +75,7 @@ impl SnapshotReceiver {
             limits: core.timing.storage.clone(),
             transfer: Default::default(),
             progress: Mutex::default(),
+            failures: LogRateLimiter::default(),
         }))
     }
 
@@ -85,7 +88,8 @@ impl SnapshotReceiver {
         part: SnapshotPart,
     ) -> Result<SnapshotPartResponse, Status> {
         let shared = self.0.clone();
-        tokio::spawn(async move { shared.receive_part(part).await }).await.map_err(internal)?
+        let receiving = async move { shared.logged(shared.receive_part(part).await) };
+        tokio::spawn(receiving).await.map_err(internal)?
     }
 
     /// Receives and installs a whole snapshot from an older build.
@@ -96,12 +100,7 @@ impl SnapshotReceiver {
         &self,
         chunks: Streaming<proto::SnapshotChunk>,
     ) -> Result<Vote, Status> {
-        let (vote, file) = snapshot_file::receive(chunks).await?;
-        self.0.forget(&mut *self.0.transfer.lock().await).await;
-        let reserve_bytes = self.0.reserve_bytes(self.0.space().await?);
-        let data =
-            self.0.store.receive_snapshot_file(file, reserve_bytes).await.map_err(rejected)?;
-        self.0.install(vote, data).await
+        self.0.logged(self.0.receive_file(chunks).await)
     }
 
     /// Reports the progress, and drops a transfer that is no longer needed. Never returns.
@@ -170,6 +169,23 @@ impl Shared {
         Ok(ended(&own))
     }
 
+    async fn receive_file(&self, chunks: Streaming<proto::SnapshotChunk>) -> Result<Vote, Status> {
+        let (vote, file) = snapshot_file::receive(chunks).await?;
+        self.forget(&mut *self.transfer.lock().await).await;
+        let reserve_bytes = self.reserve_bytes(self.space().await?);
+        let data = self.store.receive_snapshot_file(file, reserve_bytes).await.map_err(rejected)?;
+        self.install(vote, data).await
+    }
+
+    /// Logs a failure, but not each time that the leader retries.
+    fn logged<T>(&self, result: Result<T, Status>) -> Result<T, Status> {
+        result.inspect_err(|status| {
+            if self.failures.due() {
+                tracing::warn!(error = status.message(), "could not receive the leader's snapshot");
+            }
+        })
+    }
+
     /// Replaces the previous transfer, unless that didn't fit and nothing has changed.
     async fn begin(
         &self,
@@ -205,7 +221,6 @@ impl Shared {
     }
 
     fn fail(&self, error: StoreError) -> Status {
-        tracing::warn!(error = chain(&error), "could not receive the leader's snapshot");
         let mut progress = self.progress();
         let is_too_large = matches!(error, StoreError::SnapshotTooLarge);
         *progress =

@@ -116,6 +116,7 @@ impl Peers {
                     address: PeerAddress::new(address),
                     channels: Default::default(),
                     foreign: admission::LogRateLimiter::default(),
+                    snapshot_failures: admission::LogRateLimiter::default(),
                 });
                 known.insert(node_id, peer.clone());
                 peer
@@ -144,11 +145,20 @@ pub(crate) struct Peer {
     address: PeerAddress,
     channels: [Mutex<Option<Channel>>; LANES],
     foreign: admission::LogRateLimiter,
+    snapshot_failures: admission::LogRateLimiter,
 }
 
 impl Peer {
     pub(crate) fn node_id(&self) -> u64 {
         self.node_id
+    }
+
+    /// Logs a rate-limited warning, because openraft retries a snapshot without logging the cause.
+    pub(super) fn log_snapshot_failure(&self, status: &Status) {
+        if self.snapshot_failures.due() {
+            let node = format!("{:016x}", self.node_id);
+            tracing::warn!(node, error = status.message(), "could not send a snapshot; retrying");
+        }
     }
 
     /// Logs a rate-limited warning if a node of another cluster responds at this peer's address.

@@ -69,23 +69,18 @@ pub(crate) async fn send(
         part_bytes: PART_BYTES.0,
         fastest: Duration::MAX,
     };
+    let log = |status: &Status| peer.log_snapshot_failure(status);
     let response = match transfer.call(transfer.part.clone()).await {
         Err(status) if status.code() == Code::Unimplemented => {
-            return snapshot_file::send(peer, vote, transfer.snapshot, part_timeout).await;
+            let sending = snapshot_file::send(peer, vote, transfer.snapshot, part_timeout);
+            return sending.await.inspect_err(log);
         }
         Err(status) if status.code() == Code::DeadlineExceeded => {
             proto::SnapshotPartResponse::default()
         }
-        response => response?,
+        response => response.inspect_err(log)?,
     };
-    // openraft retries without logging the cause.
-    let vote = transfer.run(response).await.inspect_err(|status| {
-        tracing::warn!(
-            node = peer.node_id(),
-            error = status.message(),
-            "could not send a snapshot; retrying"
-        );
-    })?;
+    let vote = transfer.run(response).await.inspect_err(log)?;
     tracing::info!(node = peer.node_id(), seconds = began.elapsed().as_secs(), "sent a snapshot");
     Ok(SnapshotResponse::new(vote))
 }

@@ -144,6 +144,12 @@ fn a_node_without_space_for_its_snapshot_says_so_and_catches_up_once_there_is() 
         })
         .await;
         cluster.nodes[BEHIND - 1].wait_logged("could not receive the leader's snapshot").await;
+        wait_for("the leader's warning", TIMEOUT, || async {
+            let logs = cluster.nodes.iter().flat_map(|node| std::fs::read_to_string(&node.log));
+            let logs: String = logs.collect();
+            if logs.contains("could not send a snapshot") { Ok(()) } else { Err(logs) }
+        })
+        .await;
         disk.free();
         cluster.wait_ready().await;
         cluster.wait_equal().await;
