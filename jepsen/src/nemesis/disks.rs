@@ -69,8 +69,22 @@ impl Tracer {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn();
-        Ok(Self(child.context("start strace")?))
+        let tracer = Self(child.context("start strace")?);
+        // On a busy machine, attaching takes longer than some faults last.
+        until(SYNC_TIMEOUT, Duration::from_millis(5), || {
+            ensure!(!has_untraced_thread(pid), "strace has not attached to every thread");
+            Ok(())
+        })?;
+        Ok(tracer)
     }
+}
+
+/// Whether a process has a live thread without a tracer. The injected fault may already have ended the process.
+fn has_untraced_thread(pid: u32) -> bool {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    threads
+        .filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok())
+        .any(|status| status.contains("TracerPid:\t0\n") && !status.contains("State:\tZ"))
 }
 
 impl Drop for Tracer {
@@ -95,7 +109,7 @@ pub(super) fn power_cut_at_sync(world: &World, duration: Duration, random: &mut 
         1 => (kill, SYNC_TIMEOUT, format!("right after sync {number}")),
         // A sync usually ends before a premature acknowledgment has left the node, which would hide that bug.
         _ => {
-            let delay = format!("delay_enter={}", (2 * HANG_TIME).as_micros());
+            let delay = format!("delay_enter={}", (2 * SYNC_TIMEOUT).as_micros());
             (delay, HANG_TIME, "during a sync that hangs".to_owned())
         }
     };
