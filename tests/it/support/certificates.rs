@@ -35,6 +35,7 @@ impl TestCa {
     }
 
     /// Returns a CRL that revokes nothing, as PEM.
+    #[cfg(feature = "full")]
     pub fn empty_crl(&self) -> String {
         let params = rcgen::CertificateRevocationListParams {
             this_update: rcgen::date_time_ymd(2020, 1, 1),
