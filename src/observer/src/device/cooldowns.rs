@@ -16,8 +16,9 @@ const ENTRY_BYTES: usize = 24;
 pub(super) struct Cooldowns {
     /// Those that were listed recently while the device seemed idle, oldest first.
     recent: VecDeque<(Instant, u64)>,
-    /// Those that were listed while it was writing or pushed without a probe, and since when there have been any.
+    /// Those to list again, because it listed them while it was writing, or because no probe followed their push.
     exposed: BTreeSet<u64>,
+    /// Since when there have been any.
     exposed_at: Option<Instant>,
     /// When the device last updated a document that doesn't change regularly. `None` once it has paused.
     written_at: Option<Instant>,

@@ -162,21 +162,34 @@ fn pushes_that_fill_the_link_yield_to_critical_ones_and_get_few_streams() {
 #[test]
 fn every_live_update_is_followed_by_a_probe_or_a_list() {
     let times = (0..15).flat_map(|at| (0..15).map(move |answered_at| (at, answered_at)));
-    for (backlog, (at, answered_at)) in times.flat_map(|times| [(0, times), (20, times)]) {
+    let causes = [(true, false), (false, true), (true, true)];
+    let cases = times.flat_map(|times| [(0, times), (20, times)]);
+    for ((backlog, (at, answered_at)), (connects, is_requested)) in
+        cases.flat_map(|case| causes.map(|cause| (case, cause)))
+    {
         let mut fixture = Fixture::new();
-        fixture.devices.attach(LINK, LinkTraits::default(), fixture.sample, fixture.now);
-        assert!(!fixture.push("tracks:live", None).source.needs_probe);
-        let mut is_probed = false;
+        if connects {
+            fixture.devices.attach(LINK, LinkTraits::default(), fixture.sample, fixture.now);
+            assert!(!fixture.push("tracks:live", None).source.needs_probe);
+        }
+        if is_requested {
+            let account = &mut fixture.devices.tracker(KEY).account;
+            account.settings.check_requested_at = Some(account.report.checked_at.unwrap() + 1);
+        }
+        let mut is_covered = false;
         for round in 0..20 {
             if round == at {
                 (0..backlog).for_each(|number| _ = fixture.push(&format!("tracks:{number}"), None));
-                is_probed = fixture.push("tracks:live", None).source.needs_probe;
+                let handling = fixture.push("tracks:live", None);
+                // While the document is being requested, its message is the list's entry.
+                is_covered = handling.source.needs_probe || handling.is_listed;
             }
             fixture.round(60);
             if round >= answered_at {
-                // The device has reported every document, so the check lists none.
+                // The device has no documents besides those that it has pushed.
                 let keys = (0..backlog).map(|number| format!("tracks:{number}"));
-                let keys = keys.filter(|_| round >= at).chain(["tracks:live".to_owned()]);
+                let live = (connects || round >= at).then(|| "tracks:live".to_owned());
+                let keys = keys.filter(|_| round >= at).chain(live);
                 let summary = Mode::IdList(keys.map(|key| item_id(&key)).collect());
                 let (summary, now) = ([(Bound::INFINITY, summary)], fixture.now);
                 fixture.devices.take_response(LINK, &summary, |_| Ok::<_, ()>(()), now).unwrap();
@@ -184,12 +197,14 @@ fn every_live_update_is_followed_by_a_probe_or_a_list() {
         }
         let checker = &fixture.devices.trackers[&KEY].checker;
         let position = position_of(&DocumentKey::from_trusted("tracks:live"));
-        let is_wanted = |check: &Check| !check.is_full && check.may_await(position);
+        let is_wanted =
+            |check: &Check| (!check.is_full || check.is_surveyed()) && check.may_await(position);
         assert!(
-            is_probed
+            is_covered
                 || checker.schedule.need > Need::None
                 || checker.check().is_some_and(is_wanted),
-            "update in round {at}, response in round {answered_at}, {backlog} other pushes"
+            "update in round {at}, response in round {answered_at}, {backlog} other pushes, \
+             connect: {connects}, request: {is_requested}"
         );
     }
 }

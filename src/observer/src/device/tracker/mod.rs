@@ -258,7 +258,8 @@ impl Tracker {
             }
             // A check takes the place of that precaution, but skips the documents that the device has pushed.
             let is_left_to_check = connection.is_opening || self.checker.is_starting();
-            if is_unprobed && is_news && is_left_to_check && !handling.may_be_old {
+            let is_offered = handling.may_be_old && self.checker.schedule.follows_connect();
+            if is_unprobed && is_news && is_left_to_check && !is_offered {
                 connection.cooldowns.expose(position_of(document));
             }
         }
