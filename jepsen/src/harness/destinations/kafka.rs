@@ -126,6 +126,9 @@ impl Server for Kafka {
     }
 
     fn read(&self, process: &Process) -> Result<Contents> {
+        // If no event followed a rollback that removed the topic, the sink waits for an operator to create it.
+        // This request does that.
+        process.run(&["kcat", "-L", "-b", &broker(process), "-t", TOPIC])?;
         let from = ["kcat", "-C", "-b", &broker(process), "-t", TOPIC, "-o", "beginning"];
         let text = process.run(&[&from[..], &["-e", "-q", "-f", "%k\\t%s\\n"]].concat())?;
         let record = |line: &str| -> Result<_> {

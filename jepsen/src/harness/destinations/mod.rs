@@ -185,7 +185,7 @@ impl Destination {
         self.server.back_up(&process, method).context("take a backup")?;
         std::thread::sleep(age);
         let name = self.product.name();
-        // An earlier rollback may have removed the topic, which is then created with the next event.
+        // An earlier rollback may have removed the topic, which takes a moment to be created again.
         let held = self.read_from(&process).unwrap_or_default();
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         let mut events = held.events;
