@@ -17,6 +17,17 @@ impl Site {
         self.device.write(&Change::Put { key: key.to_owned(), fields }).expect("written");
     }
 
+    /// Waits for writes of which the device pushes the first to each document, and suppresses those of the next 100 ms.
+    async fn update_in_quick_succession(&self, keys: &[&str]) {
+        for value in 1..=3 {
+            keys.iter().for_each(|key| self.update(key, value));
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        for key in keys {
+            self.until_stored(key).await;
+        }
+    }
+
     async fn until_traffic(&self, bytes: u64) {
         wait_for("traffic to the device", TIMEOUT, || async {
             let traffic = self.link.traffic();
@@ -69,18 +80,14 @@ fn write_that_closely_follows_another_right_after_a_connect_arrives() {
     shape.delay = Duration::from_millis(30);
     run(shape, async |site| {
         // The gateway probes one document anyway, to test the link.
-        let keys = ["tracks:1", "tracks:2", "tracks:3"];
-        keys.iter().for_each(|key| site.update(key, 0));
+        let offered = ["tracks:1", "tracks:2", "tracks:3"];
+        offered.iter().for_each(|key| site.update(key, 0));
         site.connect().await;
+        site.until_stored(offered[0]).await;
+        // Until the device has been checked, new documents look like its backlog.
+        site.update_in_quick_succession(&["tracks:4", "tracks:5", "tracks:6"]).await;
         site.until_checked().await;
-        // The device pushes the first write to each document, and suppresses those of the next 100 ms.
-        for value in 1..=3 {
-            keys.iter().for_each(|key| site.update(key, value));
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        for key in keys {
-            site.until_stored(key).await;
-        }
+        site.update_in_quick_succession(&offered).await;
     });
 }
 

@@ -31,10 +31,13 @@ impl Cooldowns {
         Self { recent, exposed, exposed_at, written_at, charge: budget.charge(Usage::SyncState, 0) }
     }
 
+    /// Records a list's entry, which includes any write that was suppressed earlier.
     pub(super) fn record_listed(&mut self, position: u64, now: Instant) {
-        match self.written_at {
-            Some(_) => drop(self.exposed.insert(position)),
-            None => self.recent.push_back((now, position)),
+        if self.written_at.is_some() {
+            self.exposed.insert(position);
+        } else {
+            self.exposed.remove(&position);
+            self.recent.push_back((now, position));
         }
     }
 
@@ -116,5 +119,14 @@ mod tests {
         assert_eq!(first_due(0..8, true), Some((13, vec![1, 2])));
         assert_eq!(first_due(12..20, true), Some((25, vec![1])));
         assert_eq!(first_due(0..200, true), Some((130, vec![1])));
+    }
+
+    #[test]
+    fn document_that_a_check_has_listed_since_its_push_is_not_listed_again() {
+        let (mut cooldowns, now) =
+            (Cooldowns::new(&MemoryBudget::of_bytes(1 << 20)), Instant::now());
+        [1, 2].into_iter().for_each(|position| cooldowns.expose(position));
+        cooldowns.record_listed(1, now);
+        assert_eq!(cooldowns.take_due(SECOND, now), BTreeSet::from([2]));
     }
 }

@@ -95,8 +95,6 @@ pub(crate) struct Handling {
     /// Whether it continues an exchange in which the gateway has requested changes.
     is_response: bool,
     pub is_critical: bool,
-    /// Whether it is the device's first report of the document in a check that follows a connect or a request.
-    may_be_old: bool,
     /// Whether the device may have got this version while it was connected.
     pub may_be_live: bool,
     /// Whether the link is busy, so that the response to an earlier request may be under way.

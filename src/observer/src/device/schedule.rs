@@ -158,11 +158,6 @@ impl Schedule {
         self.is_bursting
     }
 
-    /// Whether a connect started the last check. A device offers its backlog then, and before no other check.
-    pub(super) fn follows_connect(&self) -> bool {
-        self.was_first
-    }
-
     /// Whether the device has probably dropped writes, including in a burst that hasn't ended.
     pub(super) fn has_lost_writes(&self) -> bool {
         self.need == Need::Owed || self.is_bursting && self.run.1 > 0

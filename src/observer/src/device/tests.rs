@@ -43,8 +43,12 @@ impl Fixture {
     }
 
     fn push(&mut self, key: &str, pending: Option<Pending>) -> Handling {
+        self.report(key, false, pending)
+    }
+
+    fn report(&mut self, key: &str, is_listed: bool, pending: Option<Pending>) -> Handling {
         let document = DocumentKey::from_trusted(key);
-        let mention = Mention { is_listed: false, is_snapshot: true, bytes: 250 };
+        let mention = Mention { is_listed, is_snapshot: true, bytes: 250 };
         let handling = self.devices.classify(LINK, &document, mention).unwrap();
         let has_events = pending.is_none();
         let effect = Effect { pending, has_events, is_change: true, is_irregular: false };
@@ -158,18 +162,21 @@ fn pushes_that_fill_the_link_yield_to_critical_ones_and_get_few_streams() {
     assert_eq!(fixture.status().0, 1);
 }
 
-/// A device suppresses a write that closely follows a push. Only the first push after a connect may be its backlog.
+/// A device suppresses a write that closely follows a push, and its backlog looks like any other push.
 #[test]
-fn every_live_update_is_followed_by_a_probe_or_a_list() {
+fn every_change_is_followed_by_a_probe_or_a_list() {
     let times = (0..15).flat_map(|at| (0..15).map(move |answered_at| (at, answered_at)));
-    let causes = [(true, false), (false, true), (true, true)];
+    let contacts = [(false, false), (true, false), (true, true)];
+    let causes = contacts.into_iter().flat_map(|contact| [(contact, false), (contact, true)]);
     let cases = times.flat_map(|times| [(0, times), (20, times)]);
-    for ((backlog, (at, answered_at)), (connects, is_requested)) in
-        cases.flat_map(|case| causes.map(|cause| (case, cause)))
+    for ((backlog, (at, answered_at)), ((connects, is_offered), is_requested)) in
+        cases.flat_map(|case| causes.clone().map(move |cause| (case, cause)))
     {
         let mut fixture = Fixture::new();
         if connects {
             fixture.devices.attach(LINK, LinkTraits::default(), fixture.sample, fixture.now);
+        }
+        if is_offered {
             assert!(!fixture.push("tracks:live", None).source.needs_probe);
         }
         if is_requested {
@@ -188,7 +195,7 @@ fn every_live_update_is_followed_by_a_probe_or_a_list() {
             if round >= answered_at {
                 // The device has no documents besides those that it has pushed.
                 let keys = (0..backlog).map(|number| format!("tracks:{number}"));
-                let live = (connects || round >= at).then(|| "tracks:live".to_owned());
+                let live = (is_offered || round >= at).then(|| "tracks:live".to_owned());
                 let keys = keys.filter(|_| round >= at).chain(live);
                 let summary = Mode::IdList(keys.map(|key| item_id(&key)).collect());
                 let (summary, now) = ([(Bound::INFINITY, summary)], fixture.now);
@@ -204,8 +211,34 @@ fn every_live_update_is_followed_by_a_probe_or_a_list() {
                 || checker.schedule.need > Need::None
                 || checker.check().is_some_and(is_wanted),
             "update in round {at}, response in round {answered_at}, {backlog} other pushes, \
-             connect: {connects}, request: {is_requested}"
+             connect: {connects}, offer: {is_offered}, request: {is_requested}"
         );
+    }
+}
+
+#[test]
+fn first_updates_in_a_list_are_probed_but_a_backlog_is_not() {
+    for is_stored in [true, false] {
+        let mut fixture = Fixture::new();
+        fixture.devices.attach(LINK, LinkTraits::default(), fixture.sample, fixture.now);
+        fixture.round(60);
+        let keys: Vec<_> = (0..30).map(|number| format!("tracks:{number}")).collect();
+        let summary =
+            [(Bound::INFINITY, Mode::IdList(keys.iter().map(|key| item_id(key)).collect()))];
+        let load = |index: &mut Index| {
+            let stored = keys.iter().filter(|_| is_stored);
+            stored.for_each(|key| _ = index.insert(&DocumentKey::from_trusted(key)));
+            Ok::<_, ()>(())
+        };
+        fixture.devices.take_response(LINK, &summary, load, fixture.now).unwrap();
+        let window = fixture.round(60).window.unwrap();
+        let probed: Vec<_> =
+            keys.iter().map(|key| fixture.report(key, true, None).source.needs_probe).collect();
+        assert!(probed[..window].iter().all(|is_probed| *is_probed == is_stored), "{probed:?}");
+        // The window has grown, because the documents are smaller than was assumed.
+        let limit = if is_stored { fixture.round(60).window.unwrap() } else { 0 };
+        let count = probed.iter().filter(|is_probed| **is_probed).count();
+        assert!(count <= limit && limit < keys.len(), "{probed:?}, window: {limit}");
     }
 }
 

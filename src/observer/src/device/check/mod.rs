@@ -134,6 +134,8 @@ pub(super) struct Check {
     misses: u32,
     /// How many stored documents have been listed, and how many of those had been updated.
     sampled: (u64, u64),
+    /// How many listed changes are probed, since the check began or was restarted.
+    pub(super) probed: usize,
 }
 
 impl Check {
@@ -151,6 +153,7 @@ impl Check {
             has_compared: false,
             misses: 0,
             sampled: (0, 0),
+            probed: 0,
         }
     }
 
@@ -159,7 +162,7 @@ impl Check {
     pub(super) fn restart(&mut self) {
         self.inventory.replace_all(Status::Current, Status::Stale);
         (self.is_full, self.has_summary, self.request) = (true, false, None);
-        (self.addressing, self.misses) = (Addressing::Unknown, 0);
+        (self.addressing, self.misses, self.probed) = (Addressing::Unknown, 0, 0);
     }
 
     /// Makes a new check one that fetches nothing, unless the device can only be asked for its whole list.
@@ -195,6 +198,11 @@ impl Check {
             .map_or_else(|| !self.is_surveyed(), |status| status != Status::Current)
     }
 
+    /// Whether the gateway is known to have no version of a document.
+    pub(super) fn is_missing(&self, position: u64) -> bool {
+        self.inventory.get(position) == Some(Status::Missing)
+    }
+
     /// Records that the device reported its version of a document.
     pub(super) fn record_report(&mut self, position: u64, is_news: bool) {
         let before = self.inventory.set(position, Status::Current);
@@ -210,7 +218,7 @@ impl Check {
 
     /// Records that another device has delivered a new document.
     pub(super) fn record_stored(&mut self, position: u64) {
-        if self.inventory.get(position) == Some(Status::Missing) {
+        if self.is_missing(position) {
             self.inventory.set(position, Status::Unchecked);
         }
     }

@@ -1,5 +1,6 @@
 //! Everything that the gateway keeps about one device across its connections, and the requests that follow from it.
 
+mod classify;
 mod summary;
 
 use std::time::{Duration, Instant};
@@ -18,7 +19,7 @@ use super::meter::{Meter, Pace, Sample};
 use super::outstanding::{Outstanding, Pending, Source};
 use super::schedule::Need;
 use super::timing::{IDLE_TIMEOUT, POLL_INTERVAL, PUSH_COOLDOWN, SPREAD_TIME};
-use super::{Action, Effect, Handling, Mention, expires, is_critical};
+use super::{Action, Effect, Handling, Mention, expires};
 use crate::memory::MemoryBudget;
 use crate::reply::LinkId;
 pub(crate) use summary::DeviceSummary;
@@ -39,8 +40,6 @@ const REMINDED_TIME_MAX: Duration = IDLE_TIMEOUT.saturating_mul(2);
 /// With this many replies queued, a device hasn't caught up. Each makes it push that document again, which exhausts
 /// its rate limit.
 pub(super) const QUEUED_REPLIES_MAX: u64 = 100;
-/// A device with more documents isn't probed for those that it lists.
-const PROBED_LIST_DOCUMENTS_MAX: usize = 100;
 
 /// The link on which a device's documents are requested.
 struct Connection {
@@ -150,61 +149,6 @@ impl Tracker {
         }
     }
 
-    /// Classifies a message before it is processed.
-    pub(super) fn classify(
-        &self,
-        link: LinkId,
-        document: &DocumentKey,
-        mention: Mention,
-    ) -> Handling {
-        let (is_local, is_critical) = (self.meter.is_local(), is_critical(document));
-        let connection = self.connection.as_ref().filter(|connection| connection.link == link);
-        let check = self.checker.check().filter(|_| connection.is_some());
-        let position = check.map(|_| position_of(document));
-        let is_listed = mention.is_listed
-            || check.zip(position).is_some_and(|(check, position)| check.expects(position));
-        let is_opening = connection.is_some_and(|connection| connection.is_opening);
-        // A device also pushes what a peer merely confirms, so its first report proves nothing about the version's age.
-        let may_be_old = self.checker.cause() >= Some(Cause::Connect)
-            && check.zip(position).is_some_and(|(check, position)| check.may_await(position));
-        let continued = self.outstanding.continued(document, link);
-        let source = continued.unwrap_or_else(|| {
-            let is_excess = match is_critical {
-                true => connection
-                    .zip(self.meter.window())
-                    .is_some_and(|(one, window)| one.critical_pushes >= window),
-                false => self.is_pushing_backlog(),
-            };
-            // A device that batches its changes lists them unasked.
-            let is_requested = is_listed && self.checker.is_waiting();
-            let needs_probe = match is_requested {
-                true => is_local && check.map_or(0, Check::documents) < PROBED_LIST_DOCUMENTS_MAX,
-                false => is_local || !is_excess && (is_critical || !is_opening || !may_be_old),
-            };
-            let is_backlog = is_listed || is_excess;
-            Source { link, is_backlog, needs_probe }
-        });
-        let is_receiving = connection.is_some_and(|connection| {
-            connection.last.0.stats.frames_expected > 0 || self.meter.is_busy && !is_local
-        });
-        Handling {
-            source,
-            position,
-            is_listed,
-            is_response: continued.is_some(),
-            is_critical,
-            may_be_old,
-            may_be_live: !is_listed && !is_opening && !may_be_old,
-            is_receiving,
-            round_trip: self.meter.round_trip(),
-            probe_delay: self.meter.background_delay(if mention.is_snapshot {
-                mention.bytes
-            } else {
-                0
-            }),
-        }
-    }
-
     /// Whether the device pushes more than live writes may take of its link. A backlog looks like any other push.
     fn is_pushing_backlog(&self) -> bool {
         let connection = self.connection.as_ref().zip(self.meter.window());
@@ -258,8 +202,7 @@ impl Tracker {
             }
             // A check takes the place of that precaution, but skips the documents that the device has pushed.
             let is_left_to_check = connection.is_opening || self.checker.is_starting();
-            let is_offered = handling.may_be_old && self.checker.schedule.follows_connect();
-            if is_unprobed && is_news && is_left_to_check && !is_offered {
+            if is_unprobed && is_news && is_left_to_check {
                 connection.cooldowns.expose(position_of(document));
             }
         }
@@ -270,6 +213,8 @@ impl Tracker {
         }
         if let Some((check, position)) = self.checker.check_mut().zip(handling.position) {
             check.record_report(position, is_news);
+            check.probed +=
+                usize::from(is_news && handling.is_listed && handling.source.needs_probe);
             if is_news && !handling.is_response {
                 self.outstanding.unnamed -= u64::from(self.outstanding.unnamed > 1);
             }
