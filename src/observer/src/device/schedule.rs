@@ -73,6 +73,9 @@ pub(super) struct Schedule {
     /// Whether it has pushed any since the check began. The check may have missed a write that followed one of those.
     has_changed: bool,
     round: Traffic,
+    /// The changes that it pushed in the last round, and those of this round that a check has covered. They may be part
+    /// of a burst whose rest the device drops after its response, without another push.
+    recent_changes: (u64, u64),
     /// The pushes and the news of the current burst, or else of the last round.
     run: (u64, u64),
     /// The pushes after a connect that its check has covered, in the last round and in this one. They hide no write, but
@@ -100,6 +103,7 @@ impl Schedule {
             changes: 0,
             has_changed: false,
             round: Traffic::default(),
+            recent_changes: (0, 0),
             run: (0, 0),
             covered: (0, 0),
             is_bursting: false,
@@ -134,13 +138,20 @@ impl Schedule {
         // Polls and echoes use up the device's limit like any other push.
         let pushes = round.pushes + round.others.saturating_sub(expected);
         self.changes += round.pushes;
+        let checked = self.recent_changes.1;
+        self.recent_changes = (checked + round.pushes, 0);
         self.is_idle = pushes == 0;
         self.is_bursting =
             pushes >= BURST_ROUND_PUSHES_MIN || is_busy && (pushes > 0 || self.is_bursting);
-        let run = (self.run.0 + pushes, self.run.1 + round.news);
-        self.run = if self.is_bursting { run } else { (pushes, round.news) };
+        let added = (checked + pushes, checked + round.news);
+        let run = (self.run.0 + added.0, self.run.1 + added.1);
+        self.run = if self.is_bursting { run } else { added };
         // A device that keeps writing below its limit drops nothing, so a long run counts only once it has ended.
         let has_overflowed = pushes >= BURST_PUSHES || run.0 >= BURST_PUSHES && !self.is_bursting;
+        if has_overflowed && !self.is_bursting {
+            // Otherwise, the check that this causes would cause another.
+            (self.run, self.recent_changes.0) = ((pushes, round.news), round.pushes);
+        }
         let covered = self.covered.0 + self.covered.1;
         self.covered = (self.covered.1, 0);
         let is_cut_short = covered + pushes >= BURST_PUSHES && round.pushes >= BULK_CHANGES_MIN;
@@ -197,6 +208,9 @@ impl Schedule {
     /// Records the start of a check. `is_first` is set for the one that follows a connect. Returns whether one was owed.
     pub(super) fn start_check(&mut self, is_first: bool, now: Instant) -> bool {
         (self.checked_at, self.was_first, self.has_changed) = (now, is_first, false);
+        if is_first {
+            (self.recent_changes, self.round.pushes) = ((0, 0), 0);
+        }
         self.forget_traffic()
     }
 
@@ -212,7 +226,9 @@ impl Schedule {
             let unasked = self.round.others.saturating_sub(self.responses_expected);
             self.covered.1 += self.run.0 + self.round.pushes + unasked;
         }
-        (self.need, self.changes, self.run) = (Need::None, 0, (0, 0));
+        let last = self.recent_changes.0;
+        (self.need, self.changes, self.run) = (Need::None, 0, (last, last));
+        self.recent_changes.1 += self.round.pushes;
         (self.round.pushes, self.round.news) = (0, 0);
         self.responses_expected = self.responses_expected.saturating_sub(self.round.others);
         self.round.others = 0;
@@ -306,13 +322,42 @@ mod tests {
             schedule.start_check(true, now);
             send(&mut schedule, earlier, false);
             schedule.record_round(0, false, now);
-            send(&mut schedule, 100 - earlier, true);
+            send(&mut schedule, 100 - earlier, false);
             schedule.forget_traffic();
             (0..delay).for_each(|_| schedule.record_round(0, false, now));
             send(&mut schedule, writes, true);
             schedule.record_round(0, false, now);
             let is_owed = schedule.need == Need::Owed;
             assert_eq!(is_owed, writes > 0 && delay < 2, "{earlier}, {delay}, {writes}");
+        }
+    }
+
+    /// The device may drop the last writes of a burst right after it has responded, and then says nothing more.
+    #[test]
+    fn burst_is_owed_one_check_wherever_an_earlier_check_falls_into_it() {
+        let cases = (0..=110).flat_map(|round_end| (0..=110).map(move |at| (round_end, at)));
+        for (is_first, (round_end, at)) in cases.flat_map(|case| [(false, case), (true, case)]) {
+            let now = Instant::now();
+            let mut schedule = Schedule::new(0, now);
+            schedule.start_check(is_first, now);
+            for pushed in 0..=110 {
+                if pushed == round_end {
+                    schedule.record_round(0, false, now);
+                }
+                if pushed == at {
+                    schedule.forget_traffic();
+                }
+                if pushed < 110 {
+                    schedule.record_message(false, true);
+                }
+            }
+            schedule.record_round(0, false, now);
+            if schedule.is_bursting() {
+                schedule.record_round(0, false, now);
+            }
+            assert!(schedule.start_check(false, now), "{is_first}, {round_end}, {at}");
+            (0..3).for_each(|_| schedule.record_round(0, false, now));
+            assert_eq!(schedule.need, Need::None, "{is_first}, {round_end}, {at}");
         }
     }
 
