@@ -74,20 +74,34 @@ fn writes_that_fall_into_a_check_arrive() {
     });
 }
 
-#[test]
-fn write_that_closely_follows_another_right_after_a_connect_arrives() {
+/// Returns a fast link whose round trip is too long for a local network.
+fn distant_link() -> Shape {
     let mut shape = Shape::radio(1_000_000, 0.0);
     shape.delay = Duration::from_millis(30);
-    run(shape, async |site| {
+    shape
+}
+
+#[test]
+fn write_that_closely_follows_another_right_after_a_connect_arrives() {
+    run(distant_link(), async |site| {
         // The gateway probes one document anyway, to test the link.
         let offered = ["tracks:1", "tracks:2", "tracks:3"];
         offered.iter().for_each(|key| site.update(key, 0));
         site.connect().await;
-        site.until_stored(offered[0]).await;
-        // Until the device has been checked, new documents look like its backlog.
-        site.update_in_quick_succession(&["tracks:4", "tracks:5", "tracks:6"]).await;
         site.until_checked().await;
         site.update_in_quick_succession(&offered).await;
+    });
+}
+
+/// Until the device has been checked, new documents look like its backlog.
+#[test]
+fn write_that_closely_follows_a_creation_before_the_first_check_arrives() {
+    run(distant_link(), async |site| {
+        let offered = ["tracks:1", "tracks:2", "tracks:3"];
+        offered.iter().for_each(|key| site.update(key, 0));
+        site.connect().await;
+        site.until_stored(offered[0]).await;
+        site.update_in_quick_succession(&["tracks:4", "tracks:5", "tracks:6"]).await;
     });
 }
 

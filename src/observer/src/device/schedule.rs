@@ -310,9 +310,10 @@ mod tests {
     /// Wherever the rounds end. The device offers its documents when it connects, and the check covers only those.
     #[test]
     fn burst_right_after_a_connect_is_owed_a_check_although_less_of_it_arrives() {
-        for (earlier, delay, writes) in [0, 50, 100]
-            .into_iter()
-            .flat_map(|earlier| [(0, 0), (0, 40), (1, 40), (2, 40)].map(|(a, b)| (earlier, a, b)))
+        let offers = [0, 50, 100].into_iter().flat_map(|count| [(count, false), (count, true)]);
+        let bursts = [(0, 0), (0, 40), (1, 40), (2, 40)];
+        for ((earlier, are_changed), (delay, writes)) in
+            offers.flat_map(|offers| bursts.map(|burst| (offers, burst)))
         {
             let now = Instant::now();
             let mut schedule = Schedule::new(0, now);
@@ -322,13 +323,15 @@ mod tests {
             schedule.start_check(true, now);
             send(&mut schedule, earlier, false);
             schedule.record_round(0, false, now);
-            send(&mut schedule, 100 - earlier, false);
+            send(&mut schedule, 100 - earlier, are_changed);
             schedule.forget_traffic();
             (0..delay).for_each(|_| schedule.record_round(0, false, now));
             send(&mut schedule, writes, true);
             schedule.record_round(0, false, now);
-            let is_owed = schedule.need == Need::Owed;
-            assert_eq!(is_owed, writes > 0 && delay < 2, "{earlier}, {delay}, {writes}");
+            // Offers of 100 changed documents can't be told from a burst that spans the response.
+            let is_owed = writes > 0 && delay < 2 || are_changed && earlier == 0;
+            let case = format!("{earlier}, {are_changed}, {delay}, {writes}");
+            assert_eq!(schedule.need == Need::Owed, is_owed, "{case}");
         }
     }
 

@@ -164,7 +164,7 @@ fn pushes_that_fill_the_link_yield_to_critical_ones_and_get_few_streams() {
 
 /// A device suppresses a write that closely follows a push, and its backlog looks like any other push.
 #[test]
-fn every_change_is_followed_by_a_probe_or_a_list() {
+fn every_change_outside_a_list_is_followed_by_a_probe_or_a_list() {
     let times = (0..15).flat_map(|at| (0..15).map(move |answered_at| (at, answered_at)));
     let contacts = [(false, false), (true, false), (true, true)];
     let causes = contacts.into_iter().flat_map(|contact| [(contact, false), (contact, true)]);
