@@ -56,7 +56,8 @@ pub const MUTANTS: [Mutant; 18] = [
         name: "UnknownTriedAgain",
         does: "a write with an unknown outcome is retried without the client requesting it",
         caught_by: &["audit", "versions", "linear"],
-        faults: &[Class::Kill, Class::Partition, Class::TransferStorm],
+        // The leader must fail after replicating a write, and before responding.
+        faults: &[Class::Kill],
     },
     Mutant {
         name: "CursorBeforeDelivery",
@@ -182,6 +183,12 @@ fn inject(mutant: &Mutant, options: &Options) -> Result<Option<(String, f64)>> {
         settings.chaos_s = options.seconds.unwrap_or(CHAOS_S);
         let length_ms = settings.chaos_s * 1_000;
         settings.schedule = schedule(mutant.faults, length_ms, &mut Random::seeded(seed));
+        // A random kill rarely causes a failover while a request is in flight, so later runs always kill the leader.
+        for planned in &mut settings.schedule.nodes {
+            if number > 0 && planned.class == Class::Kill {
+                planned.variant = Some("leader".to_owned());
+            }
+        }
         let directory = options.out.join(format!("mutant-{}-{seed}", mutant.name));
         let results = attempt(&settings, &directory)?;
         took += results.figures.length_s;
