@@ -37,7 +37,7 @@ RUN apt-get update \
     && rm -r /var/lib/apt/lists/*
 
 FROM base
-ARG VERSION=0.1.1
+ARG VERSION=0.1.2
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="peat-gateway" \
       org.opencontainers.image.description="Replicated control plane for Peat meshes" \
