@@ -75,6 +75,12 @@ fn clones_that_share_a_target_directory_always_run_their_own_current_code() {
     assert_eq!(run(&first), ("first".into(), true));
     assert_eq!(run(&first), ("first".into(), false));
 
+    // A script that compiles nothing, such as `./task server`, leaves the other clone's build alone.
+    let mut setup = Command::new("sh");
+    setup.args(["-c", ". .ci/setup"]).current_dir(&second).env_remove("CARGO_TARGET_DIR");
+    assert!(setup.env("XDG_CACHE_HOME", directory.path()).status().unwrap().success());
+    assert_eq!(run(&first), ("first".into(), false));
+
     write_clone(&first, "edited");
     assert_eq!(run(&first), ("edited".into(), true));
 
