@@ -1,6 +1,7 @@
-//! Parses and formats durations and sizes, such as `30d` and `512MiB`.
+//! Parses and formats sizes and times, and abbreviates durations for tables.
 
 use peat_gateway_api_types::internal::times;
+use peat_gateway_config::internal::duration;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -20,49 +21,6 @@ const SIZES: &[(u64, &[&str])] = &[
     (1_000_000_000_000, &["tb"]),
 ];
 const DAY_MS: u64 = 24 * 3600 * 1000;
-const WEEK_MS: u64 = 7 * DAY_MS;
-const YEAR_MS: u64 = 365 * DAY_MS;
-
-/// Parses a duration into milliseconds. A number without a unit means days.
-///
-/// # Errors
-/// The text is not a duration. The message completes "invalid value: …".
-pub(super) fn days(text: &str) -> Result<u64, String> {
-    duration(text, DAY_MS)
-}
-
-/// Parses a duration into milliseconds. A number without a unit means milliseconds.
-///
-/// # Errors
-/// The text is not a duration. The message completes "invalid value: …".
-pub(super) fn milliseconds(text: &str) -> Result<u64, String> {
-    duration(text, 1)
-}
-
-fn duration(text: &str, unit_ms: u64) -> Result<u64, String> {
-    let invalid = || {
-        "expected a number followed by s, m (minutes), h, d, w or y, such as 12h or 30d".to_owned()
-    };
-    let (number, unit) = split(text).ok_or_else(invalid)?;
-    let unit_ms = if unit.is_empty() { Some(unit_ms) } else { time_unit_ms(&unit) };
-    unit_ms.and_then(|unit| number.checked_mul(unit)).ok_or_else(invalid)
-}
-
-/// Returns the length of a time unit. Months are rejected because their length varies, and so are units below a
-/// millisecond, which the API can't represent.
-fn time_unit_ms(unit: &str) -> Option<u64> {
-    // humantime would also accept fractions and sums, such as 1.5d and 1d12h.
-    if !unit.bytes().all(|byte| byte.is_ascii_alphabetic()) {
-        return None;
-    }
-    let length = humantime::parse_duration(&format!("1{unit}")).ok()?;
-    match u64::try_from(length.as_millis()).ok()? {
-        ms @ 1..=WEEK_MS => Some(ms),
-        // humantime's year has 365.25 days.
-        YEAR_MS.. => Some(YEAR_MS),
-        _ => None,
-    }
-}
 
 /// Parses a timestamp into Unix milliseconds. A time without an offset is UTC, as in table output.
 ///
@@ -79,13 +37,14 @@ pub(super) fn timestamp(text: &str) -> Result<u64, String> {
 /// The text is neither. The message completes "invalid value: …".
 pub(super) fn past(text: &str) -> Result<u64, String> {
     let ago = text.trim().trim_end_matches("ago").trim_end();
-    match milliseconds(ago) {
+    match duration::parse(ago) {
         Ok(ms) if ago.ends_with(char::is_alphabetic) => {
             Ok(peat_gateway_host::clock::unix_ms().saturating_sub(ms))
         }
-        _ => {
+        Ok(_) | Err(duration::Error::Malformed) => {
             timestamp(text).map_err(|expected| format!("{expected}; or how long ago, such as 24h"))
         }
+        Err(error) => Err(error.to_string()),
     }
 }
 
@@ -160,23 +119,17 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_parsed_and_formatted_with_their_unit() {
-        for (text, ms) in [
-            ("30", 30 * DAY_MS),
-            ("30d", 30 * DAY_MS),
-            ("30 Days", 30 * DAY_MS),
-            ("12h", DAY_MS / 2),
-            ("90m", 5_400_000),
-            ("2w", 14 * DAY_MS),
-            ("1y", 365 * DAY_MS),
-            ("0", 0),
-        ] {
-            assert_eq!(days(text), Ok(ms), "{text}");
+    fn time_in_the_past_is_a_timestamp_or_an_unambiguous_duration() {
+        assert_eq!(past("1970-01-02T00:00:00Z"), Ok(DAY_MS));
+        assert_eq!(past("1000y ago"), Ok(0));
+        assert!(past("6M ago").unwrap_err().contains("180d"));
+        for text in ["0", "8", "yesterday"] {
+            assert!(past(text).unwrap_err().contains("how long ago"), "{text}");
         }
-        assert_eq!((milliseconds("500"), milliseconds("1h")), (Ok(500), Ok(3_600_000)));
-        for text in ["", "d", "-1", "1.5d", "30x", "99999999999999999y", "1d12h", "1month", "5ns"] {
-            assert!(days(text).unwrap_err().contains("30d"), "{text}");
-        }
+    }
+
+    #[test]
+    fn durations_are_formatted_with_their_unit() {
         for (ms, text) in
             [(30 * DAY_MS, "30d"), (DAY_MS / 2, "12h"), (1500, "1500ms"), (0, "unlimited")]
         {

@@ -16,7 +16,7 @@ use super::confirm::Confirm;
 use super::fields::columns;
 use super::grant::Grant;
 use super::output::Column;
-use super::{Connection, Context, Failure, amount, rotation};
+use super::{Connection, Context, Failure, durations, rotation};
 
 /// Arguments of `certificate`.
 #[derive(Args, Debug)]
@@ -49,7 +49,7 @@ enum Verb {
     /// List certificates; without --formation, covers all formations
     List {
         /// Only valid certificates that expire within this time, such as 7d or 12h
-        #[arg(long, value_name = "TIME", value_parser = amount::days)]
+        #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
         expiring_within: Option<u64>,
     },
     /// Show a device's latest certificate

@@ -9,7 +9,8 @@ use peat_gateway_config::Process;
 use peat_gateway_host::clock::unix_ms;
 use serde_json::{Value, json};
 
-use super::amount::{self, format_duration, format_size, format_timestamp};
+use super::amount::{format_duration, format_size, format_timestamp};
+use super::durations;
 use super::names::FormationArgument;
 use super::output::{self, Column, Format};
 use super::{Connection, Context, Failure, links};
@@ -46,7 +47,7 @@ enum Verb {
         #[command(flatten)]
         selection: Selection,
         /// A device is silent after this long without contact, such as `15m`
-        #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds)]
+        #[arg(long, value_name = "DURATION", value_parser = durations::MILLISECONDS)]
         every: Option<u64>,
         /// Remove the interval. A device then has the formation's
         #[arg(long, conflicts_with = "every")]
@@ -61,7 +62,7 @@ enum Verb {
         #[command(flatten)]
         selection: Selection,
         /// How long the silence is planned for, such as `8h`
-        #[arg(long = "for", value_name = "DURATION", value_parser = amount::milliseconds)]
+        #[arg(long = "for", value_name = "DURATION", value_parser = durations::MILLISECONDS)]
         duration: u64,
     },
     /// End the muting early

@@ -28,8 +28,8 @@ use super::names::FormationArgument;
 use super::output::{Column, Format};
 use super::overview::DryRun;
 use super::{
-    Connection, Context, Exit, Failure, amount, completeness, decoding, links, output, peat_node,
-    policy, rotation,
+    Connection, Context, Exit, Failure, completeness, decoding, durations, links, output,
+    peat_node, policy, rotation,
 };
 
 /// Arguments of `formation`.
@@ -69,7 +69,7 @@ struct Target {
 #[derive(Args, Debug)]
 struct Enrollment {
     /// Certificate lifetime, such as 30d or 12h; 0 means no expiry. Defaults to 30 days for a new formation
-    #[arg(long, value_name = "TIME", value_parser = amount::days)]
+    #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
     valid_for: Option<u64>,
     /// Whether enrolled devices receive the formation's secret, which is required to join the mesh. Defaults
     /// to true for a new formation
@@ -86,7 +86,7 @@ struct Enrollment {
     adopts_certificates: Option<bool>,
     /// Let devices of the single-node gateway enroll without a signature for this long, such as 30d; at most 90
     /// days. 0 turns it off
-    #[arg(long, value_name = "TIME", value_parser = amount::days)]
+    #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
     allow_unsigned_for: Option<u64>,
 }
 

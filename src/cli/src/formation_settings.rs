@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use utoipa::PartialSchema as _;
 
 use super::output::{self, Format};
-use super::{Context, Failure, amount, input};
+use super::{Context, Failure, amount, durations, input};
 
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
@@ -61,11 +61,7 @@ fn change(text: &str) -> Result<(String, Value), Failure> {
     let invalid = |why| input::invalid(format!("invalid value for {name}: {why}"));
     let value = match trim(value) {
         "" => Value::Null,
-        // As in the files of `apply`, a bare number has the unit of the name.
-        value if name.ends_with("_ms") && value.parse::<u64>().is_err() => {
-            amount::milliseconds(value).map_err(invalid)?.into()
-        }
-        value => serde_json::from_str(value).unwrap_or_else(|_| value.into()),
+        value => durations::field_value(&name, value).map_err(invalid)?,
     };
     Ok((name, value))
 }

@@ -4,7 +4,7 @@ use clap::builder::TypedValueParser;
 use clap::{Args, ValueEnum};
 use peat_gateway_api_types::{CertificateBody, TierName};
 
-use super::amount;
+use super::durations;
 use super::input::one_of;
 
 #[derive(Args, Debug)]
@@ -16,7 +16,7 @@ pub(super) struct Grant {
     #[arg(long = "permit", value_enum, value_name = "PERMISSION", value_delimiter = ',')]
     permissions: Vec<Permission>,
     /// Certificate lifetime, such as 30d or 12h; 0 means no expiry [default: the formation's setting]
-    #[arg(long, value_name = "TIME", value_parser = amount::days)]
+    #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
     pub(super) valid_for: Option<u64>,
 }
 

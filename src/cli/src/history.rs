@@ -6,13 +6,13 @@ use peat_gateway_client::requests;
 use serde_json::{Value, json};
 
 use super::fields::field;
-use super::{Context, Failure, Format, amount, confirm, output};
+use super::{Context, Failure, Format, amount, confirm, durations, output};
 
 /// The limits of a retention setting.
 #[derive(Args, Debug)]
 pub struct Limits {
     /// Delete history older than this, such as 90d. Should exceed the longest time that a device is offline
-    #[arg(long, value_name = "DURATION", value_parser = amount::days)]
+    #[arg(long, value_name = "DURATION", value_parser = durations::DAYS)]
     max_age: Option<u64>,
     /// Delete the oldest history while documents and their history exceed this size, such as 10GiB
     #[arg(long, value_name = "SIZE", value_parser = amount::bytes)]
@@ -75,7 +75,7 @@ pub(crate) async fn set_retention(
 }
 
 fn warning(org: &str, retention: HistoryRetentionBody) -> String {
-    let age = retention.max_age_ms.map(|ms| format!("older than {}", amount::format_duration(ms)));
+    let age = retention.max_age_ms.map(|ms| format!("older than {}", durations::spell_out(ms)));
     let size = retention.max_bytes.map(|bytes| format!("beyond {bytes} bytes"));
     let limits: Vec<String> = age.into_iter().chain(size).collect();
     format!(
@@ -95,7 +95,7 @@ fn print(context: &Context, history: &Value) -> Result<(), Failure> {
     let row = json!({
         "bytes": or(field!(HistoryView: usage?.bytes).json(history), "not measured"),
         "oldest": oldest.map(amount::format_timestamp),
-        "max_age": amount::format_duration(age.unwrap_or(0)),
+        "max_age": age.map_or_else(|| "unlimited".to_owned(), durations::spell_out),
         "max_bytes": or(field!(HistoryView: retention?.max_bytes).json(history), "unlimited"),
         "over_limit": field!(HistoryView: usage?.over_limit).json(history),
     });

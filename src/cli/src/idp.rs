@@ -238,10 +238,12 @@ fn read(file: &Path) -> Result<String, Failure> {
     Process.read_file(file).map_err(unreadable)
 }
 
-/// Parses `NAME=VALUE`. A value that isn't valid JSON is treated as a string.
-fn setting(text: &str) -> Result<(String, Value), &'static str> {
+/// Parses `NAME=VALUE`. A value that is neither valid JSON nor a duration is treated as a string.
+fn setting(text: &str) -> Result<(String, Value), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    Ok((name.trim().to_owned(), serde_json::from_str(value).unwrap_or_else(|_| value.into())))
+    let name = name.trim();
+    let value = crate::durations::field_value(name, value).map_err(|why| why.to_string())?;
+    Ok((name.to_owned(), value))
 }
 
 /// Prints each finding on its own line, because a table would truncate them.

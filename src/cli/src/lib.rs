@@ -24,6 +24,7 @@ mod decoding;
 mod device;
 mod document;
 mod document_query;
+mod durations;
 mod enrollment;
 pub mod examples;
 mod fields;

@@ -9,7 +9,8 @@ use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 use serde_json::{Value, json};
 
-use super::amount::{self, format_duration, format_timestamp};
+use super::amount::{format_duration, format_timestamp};
+use super::durations;
 use super::fields::{columns, items};
 use super::input::{from_secret_json, invalid, json_problem};
 use super::output::{self, Column, Format};
@@ -76,10 +77,10 @@ struct Set {
     #[arg(long, value_parser = ["json", "slack"], ignore_case = true)]
     format: Option<String>,
     /// How long a problem must last before it is sent, and be gone before its resolution is [default: 30s]
-    #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds)]
+    #[arg(long, value_name = "DURATION", value_parser = durations::MILLISECONDS)]
     delay: Option<u64>,
     /// Send a heartbeat after this long without a message; 0s turns it off
-    #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds)]
+    #[arg(long, value_name = "DURATION", value_parser = durations::MILLISECONDS)]
     heartbeat: Option<u64>,
 }
 

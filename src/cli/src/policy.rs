@@ -8,7 +8,7 @@ use peat_gateway_state::record::{CollectionPolicy, may_remove_more};
 use serde_json::{Map, Value, json};
 
 use super::output::Format;
-use super::{Context, Exit, Failure, amount, confirm, input, output};
+use super::{Context, Exit, Failure, confirm, durations, input, output};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
@@ -48,7 +48,7 @@ pub(crate) struct Set {
     /// Collection, or a pattern in which `*` matches any text
     collection: String,
     /// Delete a document after this long without an update, such as `1h`
-    #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds)]
+    #[arg(long, value_name = "DURATION", value_parser = durations::MILLISECONDS)]
     expire_after: Option<u64>,
     /// Delete a document when no device holds it any more
     #[arg(long)]
@@ -63,10 +63,10 @@ pub(crate) struct Set {
     #[arg(long = "version-field", value_name = "PATH", value_delimiter = ',')]
     version_fields: Vec<String>,
     /// How long a disconnected device still counts as holding its documents [default: 24h]
-    #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds)]
+    #[arg(long, value_name = "DURATION", value_parser = durations::MILLISECONDS)]
     absence: Option<u64>,
     /// Keep each observed version for this long after it was superseded, for `document history` and `--at`
-    #[arg(long, value_name = "DURATION", value_parser = amount::milliseconds, conflicts_with = "ignore")]
+    #[arg(long, value_name = "DURATION", value_parser = durations::MILLISECONDS, conflicts_with = "ignore")]
     keep_versions: Option<u64>,
     /// Dotted paths of the position's coordinates, if the usual names don't find it
     #[arg(long, value_name = "LATITUDE,LONGITUDE", value_parser = two_paths)]
@@ -150,8 +150,11 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
             let (yes, rule) = (set.yes, set.rule());
             let (old, new) = (applying(&body.policies, &rule.collection), options(&rule));
             let reset = old.iter().filter(|(field, _)| !new.contains_key(*field));
-            let reset: Vec<String> =
-                reset.map(|(field, value)| format!("{field} ({value})")).collect();
+            let describe = |(field, value): (&String, &Value)| {
+                let words = durations::spell_out_field(field, value);
+                format!("{field} ({})", words.unwrap_or_else(|| value.to_string()))
+            };
+            let reset: Vec<String> = reset.map(describe).collect();
             if !reset.is_empty() {
                 let warning = format!(
                     "this resets the options of {} that it omits: {}; to keep them, use `formation policy update`",
@@ -182,11 +185,32 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
         eprintln!(
             "This applies to the stored documents of {app} too, and deletes the documents or the kept versions that it covers."
         );
+        let new = body.to_policies().unwrap_or_default().into_iter().map(PolicyRule::from);
+        for rule in new.filter(|rule| !stored.policies.contains(rule)) {
+            for limit in age_limits(&rule) {
+                eprintln!("  {}: {limit}", replace_invisible(&rule.collection));
+            }
+        }
         must_ask = true;
     }
     confirm::ask(is_confirmed || !must_ask)?;
     let request = requests::set_policies(org, &app, &body).if_match(Some(stored.revision));
     print(context, &context.client.call(request).await?)
+}
+
+/// Describes what a policy deletes by age.
+fn age_limits(rule: &PolicyRule) -> Vec<String> {
+    let mut limits = Vec::new();
+    if let Some(age) = rule.expire_after_ms.map(durations::spell_out) {
+        limits.push(format!("a document is deleted after {age} without an update"));
+    }
+    if let Some(age) = rule.absence_ms.filter(|_| rule.expire_unheld).map(durations::spell_out) {
+        limits.push(format!("a disconnected device counts as holding its documents for {age}"));
+    }
+    if let Some(age) = rule.keep_versions_ms.map(durations::spell_out) {
+        limits.push(format!("a version is deleted {age} after it was superseded"));
+    }
+    limits
 }
 
 /// Returns the options of the policy that applies to a collection or pattern today, which may be a wider pattern's.
@@ -225,7 +249,7 @@ fn print(context: &Context, view: &PoliciesView) -> Result<(), Failure> {
         return Ok(output::write(&output::json(&json!(view)))?);
     }
     let row = |rule: &PolicyRule| {
-        let after = rule.expire_after_ms.map(|ms| format!("after {}", amount::format_duration(ms)));
+        let after = rule.expire_after_ms.map(|ms| format!("after {}", durations::spell_out(ms)));
         let expiry: Vec<String> =
             after.into_iter().chain(rule.expire_unheld.then(|| "when unheld".to_owned())).collect();
         let expires = match (rule.ignore, expiry.is_empty()) {
@@ -239,7 +263,7 @@ fn print(context: &Context, view: &PoliciesView) -> Result<(), Failure> {
             "expires": expires,
             "soft": rule.soft_delete,
             "fields": rule.version_fields.join(", "),
-            "kept": rule.keep_versions_ms.map(amount::format_duration),
+            "kept": rule.keep_versions_ms.map(durations::spell_out),
             "position": position.map(|(latitude, longitude)| format!("{latitude}, {longitude}")),
         })
     };

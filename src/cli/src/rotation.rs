@@ -15,7 +15,7 @@ use super::confirm::{self, Confirm};
 use super::fields::{columns, field};
 use super::names::FormationArgument;
 use super::output::{self, Column, Format};
-use super::{Context, Exit, Failure, amount, peat_node};
+use super::{Context, Exit, Failure, durations, peat_node};
 
 /// Arguments of `formation rotate`.
 #[derive(Args, Debug)]
@@ -55,7 +55,7 @@ pub(super) struct Grace {
     #[command(flatten)]
     app: FormationArgument,
     /// New grace period, such as 14d; at most 30 days. With 0, a returning device waits for an operator's approval
-    #[arg(long, value_name = "TIME", value_parser = amount::days)]
+    #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
     set: Option<u64>,
 }
 

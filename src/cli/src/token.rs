@@ -13,7 +13,7 @@ use super::fields::{columns, field};
 use super::grant::Grant;
 use super::names::FormationArgument;
 use super::output::{Column, Format};
-use super::{Connection, Context, Exit, Failure, amount, output};
+use super::{Connection, Context, Exit, Failure, durations, output};
 
 /// Arguments of `token`.
 #[derive(Args, Debug)]
@@ -40,7 +40,7 @@ enum Verb {
         #[arg(long, value_name = "COUNT")]
         uses: Option<u32>,
         /// Token lifetime, such as 7d or 12h; by default, the token is valid until revoked
-        #[arg(long, value_name = "TIME", value_parser = amount::days)]
+        #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
         expires_in: Option<u64>,
         /// Print the join string for `mesh-node --join` instead: the secret with the gateway's identity and addresses
         #[arg(long)]

@@ -10,7 +10,7 @@ use peat_gateway_client::requests;
 use super::fields::columns;
 use super::input::one_of;
 use super::output::{Column, Format};
-use super::{Context, Failure, amount, output};
+use super::{Context, Failure, durations, output};
 
 #[derive(Args, Debug)]
 pub(super) struct Changes {
@@ -18,10 +18,10 @@ pub(super) struct Changes {
     #[arg(long, value_parser = one_of([("auto", Who::Auto), ("manual", Who::Manual)]))]
     upgrade: Option<Who>,
     /// Retention of idempotency keys, such as 24h; a number without a unit is in ms
-    #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
+    #[arg(long, value_name = "TIME", value_parser = durations::MILLISECONDS)]
     idempotency_retention_ms: Option<u64>,
     /// Retention of delivered journal rows, such as 1h; a number without a unit is in ms
-    #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
+    #[arg(long, value_name = "TIME", value_parser = durations::MILLISECONDS)]
     journal_retention_ms: Option<u64>,
 }
 
@@ -66,7 +66,14 @@ pub(super) async fn settings(context: &Context, changes: Changes) -> Result<(), 
             })
         }
     };
-    context.show(request, SETTINGS).await
+    context.show(request, SETTINGS).await?;
+    if let Some(age) = changes.idempotency_retention_ms.map(durations::spell_out) {
+        eprintln!("Idempotency keys are kept for {age}.");
+    }
+    if let Some(age) = changes.journal_retention_ms.map(durations::spell_out) {
+        eprintln!("Delivered events are kept for {age}.");
+    }
+    Ok(())
 }
 
 /// Describes what an upgrade is waiting for, one item per line.

@@ -7,6 +7,7 @@ use peat_gateway_host::environment::Environment;
 use peat_gateway_host::saved_text::{trim, unquoted};
 use zeroize::Zeroizing;
 
+use super::duration::{self, Unit};
 use super::path;
 use super::setting::{Kind, Value};
 
@@ -80,7 +81,7 @@ impl<'a> RawConfig<'a> {
         };
         // Quotes around a secret are rejected rather than stripped, because they might be part of it.
         let cleaned = if T::KIND == Kind::Secret { text.as_str() } else { unquoted(trim(&text)) };
-        match T::parse(cleaned) {
+        match parse_setting::<T>(key, cleaned) {
             Ok(value) => Some(value),
             Err(reason) => {
                 let displayed = if T::KIND == Kind::Secret {
@@ -100,4 +101,13 @@ impl<'a> RawConfig<'a> {
         let text = self.environment.read_file(&path).map(Zeroizing::new);
         text.map_err(|error| format!("could not read {}: {error}", path.display()))
     }
+}
+
+/// Parses a value. A number whose key states a unit of time can also be written as a duration.
+fn parse_setting<T: Value>(key: &str, text: &str) -> Result<T, String> {
+    let Some(unit) = Unit::of_name(key).filter(|_| T::KIND == Kind::Number) else {
+        return T::parse(text);
+    };
+    let number = duration::parse_into(text, unit).map_err(|why| format!("invalid: {why}"))?;
+    T::parse(&number.to_string())
 }

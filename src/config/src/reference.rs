@@ -16,6 +16,9 @@ certificate and key files.
 Lists are arrays in the file. In variables and flags, separate items with commas, semicolons or whitespace. To read a
 secret from a file, append `_FILE` to the variable or `_file` to the key. Flags accept secrets only as files.
 
+A setting whose name has the unit `ms`, `s` or `secs` takes a number in that unit, or a [duration](cli.md#durations) such as `90s` or
+`1h`. In the file, a duration needs quotes.
+
 Whitespace, quotes and byte order marks around a value are ignored. Quotes around a secret are rejected, because they
 might be part of it. Paths that contain `~` or `$NAME` are rejected, because only a shell expands those.
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use toml::Value as Toml;
 use zeroize::Zeroizing;
 
+use super::duration::{self, Unit};
 use super::flags::Flags;
 use super::raw::{RawConfig, RawValue};
 use super::setting::{Kind, Setting, current_name};
@@ -88,15 +89,22 @@ fn read_key(given: &mut RawConfig, path: &Path, key: &str, value: &Toml) {
 }
 
 fn as_text(setting: &Setting, value: &Toml) -> Result<String, &'static str> {
+    let is_duration = Unit::of_name(setting.key).is_some();
     match (setting.kind, value) {
         (Kind::Text | Kind::Secret, Toml::String(text)) => Ok(text.clone()),
         (Kind::Number, Toml::Integer(number)) => Ok(number.to_string()),
+        (Kind::Number, Toml::String(text))
+            if is_duration && duration::bare_number(text).is_none() =>
+        {
+            Ok(text.clone())
+        }
         (Kind::Boolean, Toml::Boolean(boolean)) => Ok(boolean.to_string()),
         (Kind::List, Toml::Array(items)) => {
             let texts: Option<Vec<&str>> = items.iter().map(Toml::as_str).collect();
             texts.map(|texts| texts.join(",")).ok_or("an array of strings")
         }
         (Kind::Text | Kind::Secret, _) => Err("a string"),
+        (Kind::Number, _) if is_duration => Err("an integer, or a duration such as \"30s\""),
         (Kind::Number, _) => Err("an integer"),
         (Kind::Boolean, _) => Err("true or false"),
         (Kind::List, _) => Err("an array of strings"),

@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use peat_gateway_config::internal::duration::seconds_within;
 use peat_gateway_config::telemetry;
 use peat_gateway_config::{Environment, Log, Process};
 use peat_gateway_console::output::{self, Format};
@@ -90,13 +91,13 @@ pub struct Arguments {
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
     /// Seconds between status lines
-    #[arg(long, value_name = "SECONDS", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 1, value_parser = seconds_within(1..=3600))]
     status_every: u64,
     /// Go offline each time the node has been online for this many seconds; writes continue while offline
-    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, value_name = "SECONDS", value_parser = seconds_within(1..=86_400))]
     offline_every: Option<u64>,
     /// Seconds to stay offline
-    #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = seconds_within(1..=86_400))]
     offline_for: u64,
     /// Output format of the status lines
     #[arg(short, long, value_enum, default_value_t)]

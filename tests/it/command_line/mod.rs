@@ -2,6 +2,7 @@
 
 mod completion;
 mod contexts;
+mod durations;
 mod names;
 mod support_bundle;
 

@@ -9,7 +9,7 @@ use peat_gateway_config::Process;
 use super::Arguments;
 use crate::fields::{columns, field};
 use crate::output::{self, Column};
-use crate::{Exit, Failure, amount};
+use crate::{Exit, Failure, durations};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
@@ -27,7 +27,7 @@ pub enum Verb {
         #[arg(long = "network", value_delimiter = ',')]
         networks: Vec<String>,
         /// Lifetime of the secret, such as 30d or 12h; defaults to 90 days
-        #[arg(long, value_name = "TIME", value_parser = amount::days)]
+        #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
         valid_for: Option<u64>,
     },
     /// List API tokens, without their secrets
@@ -37,10 +37,10 @@ pub enum Verb {
         /// Token ID or name, as shown by `api-token list`
         id: String,
         /// How long the old secret remains valid, such as 10m or 0s; defaults to 1 hour
-        #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
+        #[arg(long, value_name = "TIME", value_parser = durations::MILLISECONDS)]
         overlap: Option<u64>,
         /// Lifetime of the secret, such as 30d or 12h; defaults to 90 days
-        #[arg(long, value_name = "TIME", value_parser = amount::days)]
+        #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
         valid_for: Option<u64>,
     },
     /// Delete an API token

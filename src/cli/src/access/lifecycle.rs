@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::Arguments;
 use crate::fields::{columns, field, items};
 use crate::output::{self, Column, Format};
-use crate::{Connection, Context, Exit, Failure, amount, exit_of};
+use crate::{Connection, Context, Exit, Failure, durations, exit_of};
 
 /// Arguments of `offboard`.
 #[derive(Args, Debug)]
@@ -40,7 +40,7 @@ pub enum ScimVerb {
         /// Provider ID or display name, or ORG:ID
         provider: String,
         /// Lifetime of the token, such as 90d; defaults to 365 days
-        #[arg(long, value_name = "TIME", value_parser = amount::days)]
+        #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
         valid_for: Option<u64>,
     },
     /// Show a provider's SCIM URL, and how many users and groups it has provisioned
@@ -58,7 +58,7 @@ pub enum ScimVerb {
         /// Provider ID or display name, or ORG:ID
         provider: String,
         /// How long the directory's groups count after the provider's last request, such as 7d; at most 365 days
-        #[arg(long = "for", value_name = "TIME", value_parser = amount::days)]
+        #[arg(long = "for", value_name = "TIME", value_parser = durations::DAYS)]
         trusted_for: Option<u64>,
         /// Subject who may sign in without a SCIM user; can be repeated. Replaces the list; '' empties it
         #[arg(long, value_name = "SUBJECT")]

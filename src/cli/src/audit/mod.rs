@@ -41,7 +41,7 @@ enum Verb {
     /// Show or set the age at which entries are removed, once they have been forwarded
     Retention {
         /// Remove entries that are older than this, such as `400d`
-        #[arg(long, value_name = "DURATION", value_parser = crate::amount::milliseconds)]
+        #[arg(long, value_name = "DURATION", value_parser = crate::durations::MILLISECONDS)]
         max_age: Option<u64>,
         /// Keep all entries from now on
         #[arg(long, conflicts_with = "max_age")]

@@ -5,7 +5,7 @@ use peat_gateway_client::requests;
 use serde_json::json;
 
 use crate::output::Format;
-use crate::{Context, Failure, amount, confirm, output};
+use crate::{Context, Failure, confirm, durations, output};
 
 /// Shows a chain's retention, after setting it to `max_age` if that is given.
 ///
@@ -25,7 +25,7 @@ pub(super) async fn run(
         if let Some(age_ms) =
             max_age_ms.filter(|age_ms| view.max_age_ms.is_none_or(|stored| *age_ms < stored))
         {
-            let age = amount::format_duration(age_ms);
+            let age = durations::spell_out(age_ms);
             eprintln!(
                 "This permanently removes the audit entries that are older than {age}. `audit export` saves them first."
             );
@@ -42,7 +42,7 @@ pub(super) async fn run(
     if context.format == Format::Json {
         return Ok(output::write(&output::json(&json!(view)))?);
     }
-    let max_age = view.max_age_ms.map_or_else(|| "unlimited".to_owned(), amount::format_duration);
+    let max_age = view.max_age_ms.map_or_else(|| "unlimited".to_owned(), durations::spell_out);
     let row = json!({"max_age": max_age, "removed_through": view.removed_through});
     context.print_record(&[("MAX AGE", "/max_age"), ("REMOVED THROUGH", "/removed_through")], &row)
 }

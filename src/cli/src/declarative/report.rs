@@ -130,6 +130,9 @@ impl Report {
                 from.unwrap_or_default(),
                 show(&one.to)
             ))?;
+            for phrase in crate::durations::spell_out_fields(&one.field, &one.to) {
+                self.line(&format!("    # {phrase}"))?;
+            }
         }
         remarks(change).iter().try_for_each(|remark| self.line(&format!("    # {remark}")))?;
         change

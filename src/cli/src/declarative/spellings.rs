@@ -2,6 +2,7 @@
 //!
 //! The rules depend only on the names of fields and variants, so they also cover those that the API gains later.
 
+use peat_gateway_config::internal::duration;
 use serde_json::{Value, json};
 
 use crate::amount;
@@ -33,14 +34,12 @@ impl Unit {
         if let Ok(number) = text.trim().parse::<u64>() {
             return Ok(number);
         }
-        match self {
-            Self::Milliseconds => amount::milliseconds(text),
-            Self::Seconds => match amount::milliseconds(text)? {
-                ms if ms.is_multiple_of(1000) => Ok(ms / 1000),
-                _ => Err("expected a whole number of seconds".to_owned()),
-            },
-            Self::Bytes => amount::bytes(text),
-        }
+        let unit = match self {
+            Self::Milliseconds => duration::Unit::Milliseconds,
+            Self::Seconds => duration::Unit::Seconds,
+            Self::Bytes => return amount::bytes(text),
+        };
+        duration::parse_into(text, unit).map_err(|why| why.to_string())
     }
 
     /// Describes the valid values, for an error message.
@@ -66,11 +65,16 @@ pub(super) fn add_to_schema(definition: &mut Value) {
     }
     let fields = definition.get_mut("properties").and_then(Value::as_object_mut);
     for (name, field) in fields.into_iter().flatten() {
-        if Unit::of_field(name).is_some() {
+        if let Some(unit) = Unit::of_field(name) {
             let mut number = field.take();
             let description = number.as_object_mut().and_then(|own| own.remove("description"));
             let text = json!({ "type": "string", "pattern": "^[0-9]+ ?[A-Za-z]*$" });
-            *field = json!({ "anyOf": [number, text] });
+            let mut forms = vec![number, text];
+            if !matches!(unit, Unit::Bytes) {
+                let sum = r"^([0-9]+(\.[0-9]+)? ?[A-Za-z]+ ?)+$";
+                forms.push(json!({ "type": "string", "pattern": sum }));
+            }
+            *field = json!({ "anyOf": forms });
             if let Some(description) = description {
                 field["description"] = description;
             }

@@ -11,13 +11,14 @@ use clap::builder::TypedValueParser as _;
 use ed25519_dalek::VerifyingKey;
 use peat_gateway_api_types::Rights;
 use peat_gateway_api_types::invisible_chars::is_invisible;
+use peat_gateway_config::internal::duration::{self, Unit};
 use peat_gateway_state::record::TOKEN_LABEL_BYTES_MAX;
 
 use super::table::{self, ColumnNames, Row};
+use crate::Failure;
 use crate::certificate::hexadecimal;
 use crate::credential_files::unusable;
 use crate::grant::{self, Grant, Permission};
-use crate::{Failure, amount};
 
 /// Maximum size of the list. A larger file is rejected.
 const FILE_BYTES_MAX: u64 = 8 << 20;
@@ -114,8 +115,10 @@ fn request(row: &Row, defaults: &Grant) -> Result<Request, String> {
         )
     });
     let permissions = cell("permissions").map(permissions).transpose()?;
-    let validity = cell("validfor")
-        .map(|text| amount::days(text).map_err(|why| format!("invalid valid_for {text:?}: {why}")));
+    let validity = cell("validfor").map(|text| {
+        duration::parse_or(text, Unit::Days)
+            .map_err(|why| format!("invalid valid_for {text:?}: {why}"))
+    });
     let request = Request {
         public_key: cell("publickey").map(public_key).transpose()?,
         rights: Rights {

@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 
 use crate::grant::Grant;
 use crate::output::Column;
-use crate::{Context, Exit, Failure, amount};
+use crate::{Context, Exit, Failure, amount, durations};
 use devices::{Device, Request};
 use plan::{Action, Planner};
 use results::{Credential, Entry, PENDING, Results};
@@ -55,7 +55,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     replace: bool,
     /// Token lifetime, such as 7d or 12h; by default, tokens are valid until they are used or revoked
-    #[arg(long, value_name = "TIME", value_parser = amount::days)]
+    #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
     expires_in: Option<u64>,
     #[command(flatten)]
     grant: Grant,

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use super::condition::{condition, equality, object};
 use crate::grant::{Permission, tier};
 use crate::input::one_of;
-use crate::{Context, Failure, amount};
+use crate::{Context, Failure, durations};
 
 #[derive(Args, Debug)]
 pub(super) struct Arguments {
@@ -30,7 +30,7 @@ pub(super) struct Arguments {
     #[arg(long = "permit", value_enum, value_name = "PERMISSION", value_delimiter = ',')]
     permissions: Vec<Permission>,
     /// Certificate lifetime, such as 30d or 12h; 0 means no expiry
-    #[arg(long, value_name = "TIME", value_parser = amount::days)]
+    #[arg(long, value_name = "TIME", value_parser = durations::DAYS)]
     valid_for: Option<u64>,
     /// Priority; lower numbers are evaluated first
     #[arg(long)]

@@ -11,7 +11,7 @@ use peat_gateway_host::clock::unix_ms;
 
 use crate::fields::{columns, field};
 use crate::output::{self, Column, Format};
-use crate::{Context, Exit, Failure, amount};
+use crate::{Context, Exit, Failure, durations};
 
 /// Subcommands for a sink's dead letters.
 #[derive(Subcommand, Debug)]
@@ -58,7 +58,7 @@ pub(super) struct DeadLetterFilter {
     #[arg(long, alias = "answer", value_name = "TEXT")]
     response: Option<String>,
     /// Only events that were dead-lettered within this time, such as 2h or 30m
-    #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
+    #[arg(long, value_name = "TIME", value_parser = durations::MILLISECONDS)]
     within: Option<u64>,
 }
 

@@ -22,7 +22,7 @@ use super::fields::{columns, field, items};
 use super::input::one_of;
 use super::output::{Column, Format};
 use super::overview::DryRun;
-use super::{Connection, Context, Failure, amount};
+use super::{Connection, Context, Failure, amount, durations};
 use destination::Destination;
 
 /// Follows the examples in the help text.
@@ -318,6 +318,10 @@ fn print(context: &Context, mut sink: Value) -> Result<(), Failure> {
         defaults::fill_in(&mut sink);
         columns.push(("SETTINGS", "/settings"));
         columns.extend(sink.get("options").map(|_| ("OPTIONS", "/options")));
+        if let Some(ms) = sink.pointer("/options/file/retention_ms").and_then(Value::as_u64) {
+            sink["retention"] = durations::spell_out(ms).into();
+            columns.push(("RETENTION", "/retention"));
+        }
     }
     let secret = field!(SinkView: signing_secret);
     if !secret.json(&sink).is_null() {

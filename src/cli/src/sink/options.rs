@@ -8,7 +8,7 @@ use peat_gateway_host::saved_text::trim;
 use serde::de::DeserializeOwned;
 
 use crate::input::invalid;
-use crate::{Failure, amount};
+use crate::{Failure, amount, durations};
 
 #[derive(Args, Debug, Default, PartialEq)]
 pub(super) struct DestinationOptions {
@@ -41,7 +41,7 @@ pub(super) struct DestinationOptions {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     partitioned: Option<bool>,
     /// File: delete files this long after their last write, such as 30d; 0s keeps them
-    #[arg(long = "retention", value_name = "TIME", value_parser = amount::milliseconds)]
+    #[arg(long = "retention", value_name = "TIME", value_parser = durations::MILLISECONDS)]
     retention_ms: Option<u64>,
     /// NATS: the JetStream domain that has the stream
     #[arg(long, value_name = "NAME")]

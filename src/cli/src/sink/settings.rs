@@ -9,7 +9,7 @@ use peat_gateway_api_types::{
 
 use super::options::DestinationOptions;
 use crate::input::{invalid, one_of};
-use crate::{Exit, Failure, amount};
+use crate::{Exit, Failure, amount, durations};
 
 /// The folder in a bucket, if `--file` names none.
 const BUCKET_FOLDER: &str = "events";
@@ -50,7 +50,7 @@ pub(super) struct SinkSettings {
     #[arg(long, value_name = "SIZE", value_parser = amount::bytes)]
     rotate_bytes: Option<u64>,
     /// File: rotate at this age, such as 1h
-    #[arg(long = "rotate-after", value_name = "TIME", value_parser = amount::milliseconds)]
+    #[arg(long = "rotate-after", value_name = "TIME", value_parser = durations::MILLISECONDS)]
     rotate_ms: Option<u64>,
     /// Webhook: event format
     #[arg(long, value_parser = webhook_format())]

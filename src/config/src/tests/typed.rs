@@ -177,3 +177,33 @@ fn initial_peers_are_ignored_by_a_node_that_has_data() {
     assert_rejected(&moved(), &["own address 127.0.0.1:7009 is missing"]);
     assert!(moved().file("./data/CURRENT", "").load().is_ok());
 }
+
+#[test]
+fn every_setting_with_a_unit_of_time_rejects_capital_m() {
+    let timed: Vec<_> =
+        settings().filter(|setting| duration::Unit::of_name(setting.key).is_some()).collect();
+    assert!(timed.len() >= 19, "found only {timed:?}");
+    for setting in timed {
+        let environment = FakeEnvironment::default().variable(setting.environment, "6M");
+        assert_rejected(&environment, &[setting.key, "6m for minutes", "180d for months"]);
+    }
+}
+
+#[test]
+fn durations_are_converted_to_the_unit_of_the_setting() {
+    let config = FakeEnvironment::default()
+        .file("/f", "[backup]\ninterval_s = \"2h\"")
+        .variable("PEAT_CONFIG", "/f")
+        .variable("PEAT_DRAIN_LEAD_MS", "1.5s")
+        .variable("PEAT_SCRUB_INTERVAL_S", "90")
+        .load()
+        .unwrap();
+    assert_eq!(config.backup.interval_s, 7200);
+    assert_eq!(config.gateway.drain_lead_ms, 1500);
+    assert_eq!(config.storage.scrub_interval_s, 90);
+
+    let fraction = FakeEnvironment::default().variable("PEAT_SCRUB_INTERVAL_S", "1500ms");
+    assert_rejected(&fraction, &["a whole number of seconds"]);
+    let rate = FakeEnvironment::default().variable("PEAT_SCRUB_MIB_PER_S", "1m");
+    assert_rejected(&rate, &["not a non-negative integer"]);
+}

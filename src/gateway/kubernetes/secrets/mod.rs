@@ -75,6 +75,7 @@ pub(crate) struct Arguments {
     kubernetes_account_dir: PathBuf,
     /// How long to retry failed requests to the Kubernetes API
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+    #[arg(value_parser = peat_gateway_config::internal::duration::seconds_within(0..=u64::MAX))]
     retry_secs: u64,
 }
 
