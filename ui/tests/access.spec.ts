@@ -232,7 +232,7 @@ test('the two-person rule blocks an action until a second person approves it', a
   await user.act('Set retention…', { 'Max age': '30 d', [`Type ${org} to confirm`]: org });
   await user.actByCommand(site, user.field('Reason'), { Reason: 'disk usage' });
   await user.click(user.link('Approvals'));
-  await expect(user.row('disk usage')).toContainText('limit history to 30 d');
+  await expect(user.row('disk usage')).toContainText('limit history to 30 days');
   await user.click('Withdraw');
   await user.sees('No approval requests');
   await user.enter(site, `/access?org_id=${org}`);

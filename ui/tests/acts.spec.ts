@@ -19,7 +19,7 @@ test('an organization and its formation are created, edited and deleted', async 
     'Max size': '2 gib',
     'Type brief to confirm': 'brief',
   });
-  await user.sees('History is limited to 90 d and 2 GiB.');
+  await user.sees('History is limited to 90 days and 2 GiB.');
   await user.act('Keep everything…');
   await user.sees('All history is kept.');
   await user.act('New formation', { ID: 'hill', Policy: 'Open' });

@@ -121,13 +121,13 @@ test('policies are suggested for a new formation, and edited in order', async ({
     "Use Peat's default collection policies (recommended)": 'on',
   });
   await user.click(user.link('Policies'));
-  await expect(user.row('beacons')).toContainText('after 1 h');
+  await expect(user.row('beacons')).toContainText('after 1 hour');
   await user.act('New policy', {
     Collection: 'nats.*',
     'Expire after': '10 min',
     'Version fields': 'seq, at',
   });
-  await expect(user.row('nats.*')).toContainText('after 10 min');
+  await expect(user.row('nats.*')).toContainText('after 10 minutes');
   expect((await stored()).slice(-2)).toEqual([
     { collection: 'nats.*', expire_after_ms: 600_000, version_fields: ['seq', 'at'] },
     { collection: '*', soft_delete: true },
@@ -155,7 +155,7 @@ test('an application key, a decrypting sink and an audit retention are set up', 
   await user.sees('Encrypted values are decrypted.');
   await user.enter(site, `/orgs/${org}/audit`);
   await user.act('Retention…', { 'Keep entries for': '400 d' });
-  await user.sees('Entries are kept for 400 d.');
+  await user.sees('Entries are kept for 400 days.');
 });
 
 test('a formation over its document quota shows as incomplete, also on the overview', async ({

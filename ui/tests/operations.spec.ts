@@ -271,11 +271,11 @@ test('where was this unit earlier', async ({ user, spare, page }) => {
   await user.fill('Keep versions for', '1 h');
   await user.click('Save');
   await user.sees(
-    'This permanently deletes the kept versions of units that were superseded more than 1 h ago.',
+    'This permanently deletes the kept versions of units that were superseded more than 1 hour ago.',
   );
   await inspect(user, 'policy-versions');
   await user.submit();
-  await expect(user.row('units')).toContainText(/1 h\s+lon, lat/);
+  await expect(user.row('units')).toContainText(/1 hour\s+lon, lat/);
   await user.click(user.link('Map'));
   await expect(user.row('units:bravo')).toContainText(/8\.00000\s+50\.00000/);
 

@@ -5,14 +5,16 @@ import { pageOfPasted } from '$lib/shell/pasted';
 import { compareKey, derivedName, listHasKey, nameWarnings, withMarks } from '$lib/text/names';
 import { commandLine, shellWord } from '$lib/text/shell';
 import { clockTime, fromTimeInput, toTimeInput, zoneName } from '$lib/text/time';
-import { BYTE_UNITS, TIME_UNITS, duration, exactQuantity, parseQuantity } from '$lib/text/units';
+import { BYTE_UNITS, duration, exactQuantity, parseBytes } from '$lib/text/units';
 
-test('quantities are parsed in common notations, and round-trip exactly through a form', () => {
-  expect(parseQuantity(' 1H 30 minutes', TIME_UNITS)).toBe(5_400_000);
-  expect(parseQuantity('1.5gib', BYTE_UNITS)).toBe(1.5 * 2 ** 30);
-  for (const text of ['30', '-1 d', '1,5 h', '3 weeks']) expect(parseQuantity(text, TIME_UNITS)).toBeNaN();
-  for (const ms of [0, 1, 90_000, 86_400_001])
-    expect(parseQuantity(exactQuantity(ms, TIME_UNITS), TIME_UNITS)).toBe(ms);
+test('sizes are parsed in common notations, and round-trip exactly through a form', () => {
+  expect(parseBytes('1.5gib')).toBe(1.5 * 2 ** 30);
+  for (const text of ['30', '-1 GiB', '1,5 GiB', '3 h']) expect(parseBytes(text)).toBeNaN();
+  for (const bytes of [0, 1, 2048, 2 ** 30 + 1])
+    expect(parseBytes(exactQuantity(bytes, BYTE_UNITS))).toBe(bytes);
+});
+
+test('a duration is abbreviated to at most two units', () => {
   expect(duration(7_500_000)).toBe('2 h 5 min');
 });
 

@@ -10,7 +10,7 @@ import { commandLine } from '$lib/text/shell';
 import { TIME_UNITS, exactQuantity } from '$lib/text/units';
 
 type Provider = RowOf<'/access/idps'>;
-type Setting = FieldSpec & { reader?: 'list' | 'integer' | 'pairs' | 'milliseconds' | 'flag' };
+type Setting = FieldSpec & { reader?: 'list' | 'integer' | 'pairs' | 'milliseconds' | 'seconds' | 'flag' };
 
 const rare = (name: string, label: string, rest: Partial<Setting> = {}): Setting => ({
   name,
@@ -52,9 +52,9 @@ const SETTINGS: Record<string, Setting[] | undefined> = {
     rare('subject_claim', 'Subject claim', { placeholder: 'sub' }),
     rare('acr_values', 'Required acr values', { reader: 'list', hint: 'Any one of them is enough.' }),
     rare('amr_values', 'Required amr values', { reader: 'list', hint: 'Such as mfa.' }),
-    rare('max_age_s', 'Maximum authentication age (seconds)', { reader: 'integer' }),
+    rare('max_age_s', 'Maximum authentication age (seconds)', { reader: 'seconds' }),
     rare('provider_logout', 'Also sign out of the provider', { kind: 'check', reader: 'flag' }),
-    rare('clock_skew_s', 'Clock skew (seconds)', { reader: 'integer' }),
+    rare('clock_skew_s', 'Clock skew (seconds)', { reader: 'seconds' }),
     rare('ca_pem', 'Provider CA certificate (PEM)', { kind: 'lines' }),
   ],
   saml: [

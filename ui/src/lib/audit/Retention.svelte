@@ -4,14 +4,15 @@
   import { send } from '$lib/api/client';
   import ActButton from '$lib/forms/ActButton.svelte';
   import type { Act } from '$lib/forms/acts.svelte';
-  import { commandLine } from '$lib/text/shell';
+  import { spellOut } from '$lib/text/durations';
+  import { commandLine, periodOption } from '$lib/text/shell';
   import { TIME_UNITS, exactQuantity } from '$lib/text/units';
 
   let { org_id }: { org_id?: string } = $props();
   const stored = $derived(
     (org_id ? read('/orgs/{org_id}/audit/retention', { org_id }) : read('/cluster/audit/retention', {})).data,
   );
-  const age = $derived(exactQuantity(stored?.max_age_ms, TIME_UNITS));
+  const ageMs = $derived(stored?.max_age_ms);
   const act: Act = $derived({
     label: 'Retention…',
     permission: 'audit:forward',
@@ -20,7 +21,7 @@
       title: 'Retention of the audit log',
       submit: 'Save',
       text: 'Older entries are removed permanently, once they have been forwarded. The remaining log stays verifiable.',
-      values: { max_age_ms: age },
+      values: { max_age_ms: exactQuantity(ageMs, TIME_UNITS) },
       fields: [
         {
           name: 'max_age_ms',
@@ -31,7 +32,7 @@
       command: (form) =>
         commandLine('audit retention', [], {
           org: org_id,
-          'max-age': form.text('max_age_ms').replace(' ', ''),
+          'max-age': periodOption(form.text('max_age_ms')),
           off: !form.text('max_age_ms'),
         }),
     },
@@ -47,7 +48,7 @@
 
 {#if stored}
   <p>
-    <span class="quiet">{age ? `Entries are kept for ${age}.` : 'All entries are kept.'}</span>
+    <span class="quiet">{ageMs ? `Entries are kept for ${spellOut(ageMs)}.` : 'All entries are kept.'}</span>
     <ActButton {act} inRow />
   </p>
 {/if}

@@ -8,6 +8,7 @@ import { type Tone, orUnknown } from '$lib/components/tone';
 import { formationPage } from '$lib/formations/acts';
 import type { Act } from '$lib/forms/acts.svelte';
 import { inWords, shortId, withMarks } from '$lib/text/names';
+import { spellOut } from '$lib/text/durations';
 import { commandLine, periodOption } from '$lib/text/shell';
 import { TIME_UNITS, amount, counted, exactQuantity, sumOf } from '$lib/text/units';
 
@@ -183,8 +184,9 @@ export function mute(formation: InFormation, device?: Identity): Act {
         }),
     },
     async run(form) {
-      await update(formation, device, { mute_ms: form.milliseconds('mute_ms') });
-      return { message: `Muted ${subject(formation, device)}.` };
+      const mute_ms = form.milliseconds('mute_ms') ?? 0;
+      await update(formation, device, { mute_ms });
+      return { message: `Muted ${subject(formation, device)} for ${spellOut(mute_ms)}.` };
     },
   };
 }

@@ -47,7 +47,13 @@ export function createToken({ org_id, app_id }: InFormation): Act {
       fields: [
         { name: 'label', label: 'Label', required: true },
         { name: 'max_uses', label: 'Max uses', hint: 'Leave empty for unlimited.', half: true },
-        { name: 'expires_at', label: 'Expires after', hint: 'Leave empty to never expire.', half: true },
+        {
+          name: 'expires_at',
+          label: 'Expires after',
+          kind: 'duration',
+          hint: 'Leave empty to never expire.',
+          half: true,
+        },
         ...RIGHTS_FIELDS.map((field) => ({ ...field, advanced: true })),
       ],
     },

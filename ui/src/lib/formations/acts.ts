@@ -50,6 +50,7 @@ const MIGRATION: FieldSpec[] = [
   {
     name: 'unsigned_for',
     label: 'Allow unsigned enrollment for',
+    kind: 'duration',
     hint: 'For devices of a single-node gateway: a duration of at most 90 d from now, or 0 to turn it off.',
     advanced: true,
   },

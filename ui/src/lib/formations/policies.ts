@@ -7,6 +7,7 @@ import type { InFormation, Schemas } from '$lib/api/routes';
 import { session } from '$lib/api/session.svelte';
 import type { Act, Outcome } from '$lib/forms/acts.svelte';
 import { type Entered, type FieldSpec, toValues } from '$lib/forms/fields';
+import { spellOut } from '$lib/text/durations';
 import { commandLine, periodOption } from '$lib/text/shell';
 import { TIME_UNITS, exactQuantity } from '$lib/text/units';
 
@@ -53,7 +54,7 @@ const FIELDS: FieldSpec[] = [
 
 export function expiryOf({ ignore, expire_after_ms, expire_unheld }: Rule): string {
   if (ignore) return 'ignored';
-  const after = expire_after_ms ? `after ${exactQuantity(expire_after_ms, TIME_UNITS)}` : '';
+  const after = expire_after_ms ? `after ${spellOut(expire_after_ms)}` : '';
   return [after, expire_unheld && 'when no device holds it'].filter(Boolean).join(', or ') || 'never';
 }
 
@@ -91,7 +92,7 @@ export function versionLosses(from: Rule[], to: Rule[]): string[] {
   return [...new Set([...from, ...to].map(({ collection }) => collection))].flatMap((pattern) => {
     const kept = keptMs(to, pattern);
     if (kept >= keptMs(from, pattern)) return [];
-    const which = kept ? ` that were superseded more than ${exactQuantity(kept, TIME_UNITS)} ago` : '';
+    const which = kept ? ` that were superseded more than ${spellOut(kept)} ago` : '';
     return `This permanently deletes the kept versions of ${pattern}${which}.`;
   });
 }
@@ -172,7 +173,7 @@ export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule):
       command: (form) =>
         commandLine('formation policy set', [formation.app_id, pattern(form)], {
           org: formation.org_id,
-          'expire-after': form.text('expire_after_ms').replace(' ', ''),
+          'expire-after': periodOption(form.text('expire_after_ms')),
           'expire-unheld': form.flag('expire_unheld'),
           'soft-delete': form.flag('soft_delete'),
           'version-field': form.list('version_fields').join(','),
@@ -181,7 +182,7 @@ export function editPolicy(formation: InFormation, stored: Stored, rule?: Rule):
             .filter(Boolean)
             .join(','),
           ignore: form.flag('ignore'),
-          absence: form.text('absence_ms').replace(' ', ''),
+          absence: periodOption(form.text('absence_ms')),
         }),
     },
     run: async (form) => savePolicies(formation, { policies: policiesOf(form) }, stored.revision),

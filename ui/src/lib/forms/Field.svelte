@@ -1,16 +1,18 @@
 <script lang="ts">
-  import type { FieldSpec } from '$lib/forms/fields';
+  import { type FieldSpec, durationInWords } from '$lib/forms/fields';
 
   let { field, value = $bindable(), error }: { field: FieldSpec; value?: string; error?: string } = $props();
   const id = $props.id();
   const choices = $derived(
     field.choices?.map((choice) => (typeof choice === 'string' ? [choice, choice] : choice)),
   );
+  const words = $derived(durationInWords(field, value));
+  const note = $derived(error ?? [words && `That is ${words}.`, field.hint].filter(Boolean).join(' '));
   const shared = $derived({
     id,
     'aria-required': field.required,
     'aria-invalid': !!error,
-    'aria-describedby': error || field.hint ? `${id}-note` : undefined,
+    'aria-describedby': note ? `${id}-note` : undefined,
   });
   const typing = $derived({
     ...shared,
@@ -45,7 +47,7 @@
       <input {...typing} type={field.secret ? 'password' : 'text'} bind:value />
     {/if}
   {/if}
-  {#if error || field.hint}<small id="{id}-note" class={{ error }}>{error ?? field.hint}</small>{/if}
+  {#if note}<small id="{id}-note" class={{ error }}>{note}</small>{/if}
 </div>
 
 <style>

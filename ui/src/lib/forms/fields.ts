@@ -1,8 +1,9 @@
 // Forms hold only text, which keeps drafts and merges simple. `Entered` parses the text into API values.
 
 import { Problem } from '$lib/api/problem';
+import { parseDuration, spellOut } from '$lib/text/durations';
 import { fromTimeInput } from '$lib/text/time';
-import { BYTE_UNITS, TIME_UNITS, parseQuantity } from '$lib/text/units';
+import { parseBytes } from '$lib/text/units';
 
 export type Values = Record<string, string>;
 export type Choice = string | [value: string, label: string];
@@ -11,7 +12,8 @@ export interface FieldSpec {
   /** The field's name in the API, so that validation errors appear next to it. */
   name: string;
   label: string;
-  kind?: 'lines' | 'check' | 'time';
+  /** A field whose name ends with `_ms` or `_s` is a duration without saying so. */
+  kind?: 'lines' | 'check' | 'time' | 'duration';
   choices?: Choice[];
   hint?: string;
   placeholder?: string;
@@ -29,6 +31,13 @@ export const REASON: FieldSpec = { name: 'reason', label: 'Reason', hint: 'Recor
 /** Returns the CLI option for the `REASON` field. */
 export function reasonOption(form: Entered) {
   return { 'audit-reason': form.text(REASON.name) };
+}
+
+/** Spells out a field's text if it is a valid duration. Zero is left alone, because it often means "never". */
+export function durationInWords({ name, kind }: FieldSpec, text = ''): string | undefined {
+  const isDuration = kind === 'duration' || /_m?s$/.test(name);
+  const ms = isDuration ? parseDuration(text).ms : undefined;
+  return ms ? spellOut(ms) : undefined;
 }
 
 /** Converts an API object to form values. */
@@ -70,14 +79,24 @@ export class Entered {
     );
   }
 
-  milliseconds(name: string) {
-    return this.#number(name, 'a duration such as 30 d, 12 h or 5 min', (text) =>
-      parseQuantity(text, TIME_UNITS),
-    );
+  milliseconds(name: string): number | undefined {
+    const text = this.text(name);
+    if (!text) return undefined;
+    const { ms, error } = parseDuration(text);
+    if (error) throw Problem.ofField(name, `“${text}” is not a valid duration: ${error}.`);
+    return ms;
+  }
+
+  /** Reads a duration, in which a bare number means seconds. */
+  seconds(name: string): number | undefined {
+    if (/^[\d\s]*$/.test(this.text(name))) return this.integer(name);
+    const ms = this.milliseconds(name) ?? 0;
+    if (ms % 1000) throw Problem.ofField(name, `“${this.text(name)}” is not a whole number of seconds.`);
+    return ms / 1000;
   }
 
   bytes(name: string) {
-    return this.#number(name, 'a size such as 512 MiB or 4 GiB', (text) => parseQuantity(text, BYTE_UNITS));
+    return this.#number(name, 'a size such as 512 MiB or 4 GiB', parseBytes);
   }
 
   time(name: string) {

@@ -2,6 +2,7 @@
 
 import type { Schemas } from '$lib/api/routes';
 import type { Entered } from '$lib/forms/fields';
+import { spellOut } from '$lib/text/durations';
 import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '$lib/text/units';
 
 type Retention = Schemas['HistoryRetentionBody'];
@@ -14,8 +15,9 @@ function limits({ max_age_ms, max_bytes }: Retention): string[] {
   return [exactQuantity(max_age_ms, TIME_UNITS), exactQuantity(max_bytes, BYTE_UNITS)];
 }
 
-export function retentionInWords(retention: Retention): string {
-  return limits(retention).filter(Boolean).join(' and ');
+export function retentionInWords({ max_age_ms, max_bytes }: Retention): string {
+  const age = max_age_ms && spellOut(max_age_ms);
+  return [age, exactQuantity(max_bytes, BYTE_UNITS)].filter(Boolean).join(' and ');
 }
 
 export function retentionOptions(retention: Retention) {

@@ -1,4 +1,5 @@
-import { TIME_UNITS, exactQuantity, parseQuantity } from '$lib/text/units';
+import { parseDuration } from '$lib/text/durations';
+import { TIME_UNITS, exactQuantity } from '$lib/text/units';
 
 export function shellWord(value: string | number): string {
   const text = String(value);
@@ -26,9 +27,9 @@ export function commandLine(
   return ['peat-gateway', command, ...rest].join(' ');
 }
 
-/** Converts a duration to a single unit, as the CLI requires: `1 h 30 min` becomes `90min`. */
+/** Converts a duration to a single unit, so that it needs no quotes: `1 h 30 min` becomes `90min`. */
 export function periodOption(typed: string): string {
-  const ms = parseQuantity(typed, TIME_UNITS);
+  const { ms } = parseDuration(typed);
   return ms ? exactQuantity(ms, TIME_UNITS).replace(' ', '') : typed;
 }
 

@@ -15,16 +15,6 @@ export const BYTE_UNITS: Units = [
   ['KiB', 1024],
   ['B', 1],
 ];
-const SPELLINGS: Record<string, string> = {
-  day: 'd',
-  days: 'd',
-  hour: 'h',
-  hours: 'h',
-  m: 'min',
-  minute: 'min',
-  minutes: 'min',
-  seconds: 's',
-};
 const NUMBERS = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 
 /** Groups digits with narrow spaces, which can't be mistaken for a decimal separator in any locale. */
@@ -58,19 +48,19 @@ export function duration(ms: number): string {
   return rest ? `${whole} ${name} ${rest} ${smallName}` : `${whole} ${name}`;
 }
 
-/** Formats a quantity for a form, so that it round-trips exactly through `parseQuantity`. */
+/** Formats a quantity for a form, so that it round-trips exactly through `parseDuration` or `parseBytes`. */
 export function exactQuantity(value: number | null | undefined, units: Units): string {
   if (!value) return String(value ?? '');
   const [name, size] = units.find(([, size]) => value % size === 0) ?? ['', 1];
   return `${value / size} ${name}`;
 }
 
-/** Parses `30 d`, `1h 30min` or `1.5 GiB`. Returns NaN for anything else. Only zero may omit the unit. */
-export function parseQuantity(text: string, units: Units): number {
+/** Parses `512 MiB` or `1.5 GiB`. Returns NaN for anything else. Only zero may omit the unit. */
+export function parseBytes(text: string): number {
   if (text.trim() === '0') return 0;
   let sum = 0;
   const rest = text.toLowerCase().replace(/(\d+(?:\.\d+)?)\s*([a-z]+)/g, (_, digits, unit) => {
-    sum += digits * (units.find(([name]) => name.toLowerCase() === (SPELLINGS[unit] ?? unit))?.[1] ?? NaN);
+    sum += digits * (BYTE_UNITS.find(([name]) => name.toLowerCase() === unit)?.[1] ?? NaN);
     return '';
   });
   return rest.trim() ? NaN : Math.round(sum);

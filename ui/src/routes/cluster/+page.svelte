@@ -15,6 +15,7 @@
   import ActButton from '$lib/forms/ActButton.svelte';
   import Needs from '$lib/overview/Needs.svelte';
   import { clusterNeeds } from '$lib/overview/needs';
+  import { spellOut } from '$lib/text/durations';
   import { amount, byteSize, duration } from '$lib/text/units';
 
   const needs = $derived(clusterNeeds());
@@ -60,9 +61,9 @@
               {#snippet children(value)}
                 <dl class="panel">
                   <dt>Delivered events</dt>
-                  <dd>kept for {duration(value.journal_retention_ms)}</dd>
+                  <dd>kept for {spellOut(value.journal_retention_ms)}</dd>
                   <dt>Idempotency keys</dt>
-                  <dd>kept for {duration(value.idempotency_retention_ms)}</dd>
+                  <dd>kept for {spellOut(value.idempotency_retention_ms)}</dd>
                   <dt>Upgrades</dt>
                   <dd>finished {value.upgrade === 'auto' ? 'automatically' : 'manually'}</dd>
                 </dl>

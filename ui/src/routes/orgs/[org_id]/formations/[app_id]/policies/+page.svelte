@@ -9,7 +9,8 @@
   import { addPreset, editPolicy, expiryOf, positionFields, removePolicy } from '$lib/formations/policies';
   import ActButton from '$lib/forms/ActButton.svelte';
   import { commandLine } from '$lib/text/shell';
-  import { TIME_UNITS, amount, exactQuantity } from '$lib/text/units';
+  import { spellOut } from '$lib/text/durations';
+  import { amount } from '$lib/text/units';
 
   let { params } = $props();
   const totals = $derived(read('/document-totals', {}, params).data?.[0]);
@@ -43,7 +44,7 @@
           <td>{expiryOf(rule)}</td>
           <td>{rule.soft_delete ? 'yes' : 'no'}</td>
           <td><Name text={rule.version_fields?.join(', ') || '–'} /></td>
-          <td>{exactQuantity(rule.keep_versions_ms, TIME_UNITS) || 'no'}</td>
+          <td>{rule.keep_versions_ms ? spellOut(rule.keep_versions_ms) : 'no'}</td>
           <td><Name text={positionFields(rule).join(', ') || 'detected'} /></td>
           <td>
             <ActButton act={editPolicy(params, stored, rule)} />
