@@ -304,6 +304,42 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
     assert!(again.wait_exit().success());
 }
 
+/// Returns the admin UI's page, or nothing if the port doesn't respond.
+fn page(port: u16) -> Vec<u8> {
+    let mut curl = Command::new("curl");
+    curl.args(["--silent", "--compressed", "--noproxy", "*"]);
+    curl.arg(format!("http://127.0.0.1:{port}/_/")).output().expect("curl runs").stdout
+}
+
+#[test]
+fn the_demos_address_works_whichever_node_is_killed() {
+    let _exclusive = support::exclusive();
+    let data = tempfile::tempdir().expect("a directory");
+    let ports = PortRange::claim();
+    let port = ports.first;
+    let mut dev = Dev::start(data.path(), port, &["--no-mesh"]);
+    dev.wait_line("readiness", |line| line.starts_with("ready "));
+    let expected_page = page(port);
+    assert!(!expected_page.is_empty());
+    for node in ["node-1", "node-2"] {
+        dev.wait_line(&format!("{node} to lead"), |line| {
+            let all_respond = line.matches(" follower ").count() == 2;
+            let leads = line.contains(&format!("{node} leader "));
+            if all_respond && !leads {
+                let mut transfer = command();
+                transfer.args(["cluster", "transfer", "--to", node, "--url"]);
+                transfer.arg(format!("http://127.0.0.1:{port}")).output().expect("the CLI runs");
+            }
+            all_respond && leads
+        });
+        dev.kill_leader();
+        dev.wait_line("a new leader", |line| line.contains(" dead") && line.contains(" leader "));
+        assert!(page(port) == expected_page, "the page is gone after {node} was killed");
+        assert_eq!(listed(port, &["sink", "list"]).len(), 1);
+        dev.send_key("r");
+    }
+}
+
 #[test]
 fn dev_reports_clearly_that_a_port_is_in_use() {
     let root = tempfile::tempdir().expect("a temporary directory");

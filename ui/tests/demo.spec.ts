@@ -93,10 +93,10 @@ test('the demo shows a fleet, and loses nothing when a link is cut and the leade
     await expect(device('truck-1')).toContainText('silent');
     await demo.type('k', /^killed .*, the leader/);
     await demo.type('c', /restored the link of truck-1/);
-    // The killed node may be the one that serves the page.
     await demo.prints(/ dead.* leader term| leader term.* dead/);
-    await demo.type('r', /restarted/);
+    // The page works even if the killed node was serving it.
     await expect(device('truck-1')).toContainText(/\sconnected/);
+    await demo.type('r', /restarted/);
 
     await expect.poll(sequence).toBeGreaterThan(beforeOutage + 10);
     const written = Array.from({ length: await sequence() }, (_, index) => index + 1);

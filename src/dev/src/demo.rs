@@ -9,9 +9,11 @@ use peat_gateway_client::{Client, Error};
 use peat_gateway_harness::{self as harness, Environment, Member};
 use serde_json::Value;
 
+use super::balancer::{Backend, Balancer};
 use super::directory::Directory;
 use super::fleet::{DeviceRow, Fleet, Tally};
 use super::plan::Plan;
+use super::ports::HttpPorts;
 use super::process::Child;
 use super::secrets::Secrets;
 use super::sink_tail::SinkTail;
@@ -40,6 +42,9 @@ pub(super) struct Demo {
     pub(super) sink_id: String,
     /// Servers to create sinks for, in addition to the file sink.
     pub(super) servers: super::SinkServers,
+    /// The URL that works while any node runs.
+    address: String,
+    _balancer: Balancer,
     urls: Vec<String>,
     messages: VecDeque<String>,
     /// Whether messages are printed immediately. In full-screen mode they are only buffered.
@@ -52,42 +57,47 @@ pub(super) struct Demo {
 }
 
 impl Demo {
-    /// Returns the line that points the user to the UI on a running node.
+    /// Returns the line that points the user to the UI.
     pub(super) fn usage_hint(&self) -> String {
-        let running = self.nodes.iter().zip(self.urls()).find(|(node, _)| node.pid().is_some());
-        running.map_or_else(
-            || "no nodes are running".to_owned(),
-            |(_, url)| format!("open {url}/_/ in a browser"),
-        )
+        if self.nodes.iter().any(|node| node.pid().is_some()) {
+            format!("open {}/_/ in a browser", self.address)
+        } else {
+            "no nodes are running".to_owned()
+        }
     }
 
-    /// Prepares the files and processes without starting anything.
+    /// Prepares the files and processes without starting a node.
     ///
     /// # Errors
     /// Files can't be created.
     pub(super) fn new(
         directory: &Directory,
         plan: &Plan,
-        http_ports: Vec<u16>,
+        ports: HttpPorts,
         arguments: &Arguments,
     ) -> Result<Self, DevError> {
         let sink = directory.subdirectory("sink")?;
-        let urls: Vec<String> =
-            http_ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
-        let nodes = gateway_nodes(directory, plan, &http_ports, &sink)?;
-        let client =
-            client(&urls).map_err(|source| DevError::Step { step: "create a client", source })?;
+        let urls: Vec<String> = ports.nodes.iter().copied().map(url).collect();
+        let nodes = gateway_nodes(directory, plan, &ports.nodes, &sink)?;
+        let mut backends = Vec::new();
+        for &port in &ports.nodes {
+            backends.push(Backend { port, client: client(&[url(port)])? });
+        }
+        let balancer = Balancer::start(ports.listener, backends)
+            .map_err(|source| DevError::Port { port: ports.shared, source })?;
         Ok(Self {
             directory: directory.path().to_owned(),
             nodes,
             fleet: None,
-            client,
+            client: client(&urls)?,
             mesh_node_port: plan.mesh_node_port,
             rate: (!arguments.no_mesh).then_some(arguments.rate),
             status: DemoStatus::default(),
             sink: SinkTail::new(sink),
             sink_id: String::new(),
             servers: arguments.servers.clone(),
+            address: url(ports.shared),
+            _balancer: balancer,
             urls,
             messages: VecDeque::new(),
             printing: true,
@@ -100,6 +110,12 @@ impl Demo {
     /// Returns the nodes' URLs, in order.
     pub(super) fn urls(&self) -> &[String] {
         &self.urls
+    }
+
+    /// Returns a URL for each node, on the consecutive ports that start at `--port`.
+    pub(super) fn consecutive_urls(&self) -> Vec<&str> {
+        let others = self.urls.iter().skip(1);
+        std::iter::once(&self.address).chain(others).map(String::as_str).collect()
     }
 
     /// Returns the most recent messages, oldest first.
@@ -289,7 +305,7 @@ impl Demo {
     }
 
     /// Creates a client for a single node, for readiness checks.
-    pub(super) fn client_of(&self, node: usize) -> Result<Client, Error> {
+    pub(super) fn client_of(&self, node: usize) -> Result<Client, DevError> {
         client(std::slice::from_ref(&self.urls[node]))
     }
 }
@@ -322,9 +338,14 @@ fn gateway_nodes(
 }
 
 /// Returns a client without retries, because the demo checks between attempts that its processes are alive.
-fn client(urls: &[String]) -> Result<Client, Error> {
-    let http = peat_gateway_net::builder(None).map_err(|error| Error::Usage(error.to_string()))?;
-    Client::builder(urls).http(http).retries(0).build()
+fn client(urls: &[String]) -> Result<Client, DevError> {
+    let http = peat_gateway_net::builder(None).map_err(|error| Error::Usage(error.to_string()));
+    let client = http.and_then(|http| Client::builder(urls).http(http).retries(0).build());
+    client.map_err(|source| DevError::Step { step: "create a client", source })
+}
+
+fn url(port: u16) -> String {
+    format!("http://127.0.0.1:{port}")
 }
 
 /// Returns the number of writes by the single device that an earlier release ran in this directory.

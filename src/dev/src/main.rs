@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   dev (this process) ── starts, watches, stops ─► serve × N    on 127.0.0.1, peers with mTLS
+//!        ├── forwards --port to a node that is ready
 //!        ├── runs the fleet's devices, which sync with the leader over QUIC
 //!        ├── HTTP, like any client: organization, formation, sink, leader, progress
 //!        └── DIR/sink: what was delivered
@@ -10,12 +11,14 @@
 //! Nodes are separate processes, as in production, and are unaware of `dev`. However this process exits, its
 //! children exit with it ([`process`]).
 
+mod balancer;
 mod demo;
 mod directory;
 mod fleet;
 mod input;
 mod names;
 mod plan;
+mod ports;
 mod process;
 mod screen;
 mod secrets;
@@ -41,6 +44,7 @@ use demo::Demo;
 use directory::Directory;
 use input::{Input, Request};
 use plan::Plan;
+use ports::HttpPorts;
 use screen::Screen;
 
 /// How often the status is fetched and displayed.
@@ -63,7 +67,7 @@ struct Arguments {
     /// Data directory; a later run resumes from the state in it
     #[arg(long, value_name = "DIR", default_value = "./peat-dev", value_parser = path_argument())]
     data: PathBuf,
-    /// HTTP port of the first node; the other nodes use consecutive ports
+    /// HTTP port that leads to the first node, or to another one while it is down; the other nodes use consecutive ports
     #[arg(long, default_value_t = 8080)]
     port: u16,
     /// Number of changes that the devices write per second, in total
@@ -201,7 +205,7 @@ impl DevError {
 /// See [`DevError`]. All children have exited when this returns.
 async fn run(arguments: Arguments) -> Result<(), DevError> {
     // Check the ports first, so that --fresh deletes nothing if one is in use.
-    let http_ports = plan::http_ports(arguments.port, arguments.nodes)?;
+    let http_ports = HttpPorts::bind(arguments.port, arguments.nodes)?;
     let directory = Directory::open(&arguments.data, arguments.fresh)?;
     let plan = Plan::load_or_create(directory.path(), arguments.nodes)?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -242,7 +246,7 @@ async fn event_loop(
 ) -> Result<(), DevError> {
     let mut screen = if plain {
         demo.log(&demo.usage_hint());
-        demo.log(&format!("ready {}", demo.urls().join(" ")));
+        demo.log(&format!("ready {}", demo.consecutive_urls().join(" ")));
         None
     } else {
         Some(Screen::open()?)

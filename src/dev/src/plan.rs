@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::DevError;
 use super::directory::write_private;
+use super::ports::bind_tcp;
 
 /// Maximum number of nodes. More would only slow down a single machine.
 pub(super) const NODES_MAX: u16 = 9;
@@ -74,35 +75,13 @@ impl Plan {
             });
         }
         for port in &self.peer_ports {
-            free_tcp(*port)?;
+            bind_tcp(*port)?;
         }
         let address = (Ipv4Addr::LOCALHOST, self.mesh_node_port);
         UdpSocket::bind(address)
             .map(drop)
             .map_err(|source| DevError::Port { port: self.mesh_node_port, source })
     }
-}
-
-/// Returns consecutive HTTP ports starting at `first`, after checking that each is free.
-///
-/// # Errors
-/// A port is in use or out of range. The error identifies it.
-pub(super) fn http_ports(first: u16, nodes: u16) -> Result<Vec<u16>, DevError> {
-    let ports: Vec<u16> = (0..nodes).map_while(|i| first.checked_add(i)).collect();
-    if ports.len() != usize::from(nodes) || first == 0 {
-        return Err(DevError::Usage(format!(
-            "--port {first} leaves no room for {nodes} ports: choose 1 to {}",
-            u16::MAX - nodes + 1
-        )));
-    }
-    ports.iter().try_for_each(|port| free_tcp(*port))?;
-    Ok(ports)
-}
-
-fn free_tcp(port: u16) -> Result<(), DevError> {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-        .map(drop)
-        .map_err(|source| DevError::Port { port, source })
 }
 
 #[cfg(test)]
@@ -117,16 +96,6 @@ mod tests {
         assert_eq!(Plan::load_or_create(root.path(), 3).unwrap(), plan);
         let error = Plan::load_or_create(root.path(), 5).unwrap_err();
         assert!(error.to_string().contains("--nodes 3"), "{error}");
-    }
-
-    #[test]
-    fn error_names_the_port_in_use() {
-        let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let port = taken.local_addr().unwrap().port();
-        let error = http_ports(port, 1).unwrap_err();
-        assert!(error.to_string().contains(&port.to_string()), "{error}");
-        assert!(http_ports(65_534, 3).is_err());
-        assert!(http_ports(0, 3).is_err());
     }
 
     #[test]

@@ -56,9 +56,7 @@ pub(super) async fn run(demo: &mut Demo) -> Result<(), DevError> {
 
 async fn ready(demo: &mut Demo, node: usize) -> Result<(), DevError> {
     let begin = Instant::now();
-    let client = demo
-        .client_of(node)
-        .map_err(|source| DevError::Step { step: "create a client", source })?;
+    let client = demo.client_of(node)?;
     while client.send(requests::readyz()).await.is_err() {
         demo.check_processes()?;
         if begin.elapsed() > STEP_TIMEOUT {
