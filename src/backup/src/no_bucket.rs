@@ -3,6 +3,7 @@
 use std::io::{self, Read};
 
 use peat_gateway_config::BucketUrl;
+use peat_gateway_host::internal::missing_feature;
 use peat_gateway_keys::Keyring;
 
 use super::BackupFile;
@@ -10,7 +11,7 @@ use super::save::{Job, Saved};
 use super::side_files::Listed;
 
 fn unsupported() -> io::Error {
-    io::Error::other("a bucket requires a build with the feature s3")
+    io::Error::other(format!("a bucket {}", missing_feature("s3")))
 }
 
 pub(super) fn list(_: &BucketUrl, _: &Job) -> io::Result<Vec<BackupFile>> {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, absolute};
 use std::time::Duration;
 
+use peat_gateway_host::internal::missing_feature;
 use reqwest::Url;
 
 use super::addresses::{check_advertised, check_brokers};
@@ -252,19 +253,14 @@ pub(super) fn cdc(given: &mut RawConfig, cdc: &Cdc) {
     }
     match cdc.kafka_brokers.as_deref().map(check_brokers) {
         Some(_) if !cfg!(feature = "kafka") => {
-            given.problem(
-                "cdc.kafka_brokers requires the feature kafka, which this build doesn't include"
-                    .into(),
-            );
+            given.problem(format!("cdc.kafka_brokers {}", missing_feature("kafka")));
         }
         Some(Err(problem)) => given.problem(format!("cdc.kafka_brokers: {problem}")),
         Some(Ok(())) | None => {}
     }
     let Some(url) = &cdc.nats_url else { return };
     if !cfg!(feature = "nats") {
-        given.problem(
-            "cdc.nats_url requires the feature nats, which this build doesn't include".into(),
-        );
+        given.problem(format!("cdc.nats_url {}", missing_feature("nats")));
     } else if !url.split(',').all(|url| has_scheme(url.trim(), &["nats", "tls"])) {
         // The URL may contain a password, so the message omits it.
         given.problem("cdc.nats_url: must begin with nats:// or tls://".into());
@@ -290,7 +286,7 @@ pub(super) fn backup(
     };
     let problem = match backup.dir.as_deref().map_or(Ok(None), BucketUrl::parse) {
         Err(problem) => problem,
-        Ok(Some(_)) if !cfg!(feature = "s3") => "a bucket requires a build with the feature s3".into(),
+        Ok(Some(_)) if !cfg!(feature = "s3") => format!("a bucket {}", missing_feature("s3")),
         Ok(Some(_)) if keys.is_some_and(lacks_key) => {
             "backups in a bucket are encrypted, and their key must outlive this node's disk; set PEAT_KEK_FILE, \
              PEAT_VAULT_ADDR or PEAT_KMS_KEY_ARN"

@@ -1,5 +1,6 @@
 //! Validates the sign-in settings.
 
+use peat_gateway_host::internal::missing_feature;
 use peat_gateway_host::pem;
 use peat_gateway_identity::oidc;
 use reqwest::Url;
@@ -69,7 +70,7 @@ pub(super) fn provider(
         return None;
     };
     if !cfg!(feature = "oidc") {
-        given.problem("identity.oidc_issuer_url: this build lacks the feature `oidc`".into());
+        given.problem(format!("identity.oidc_issuer_url {}", missing_feature("oidc")));
     }
     let ca_pem = identity.oidc_ca.as_ref().and_then(|file| {
         let text = environment.read_file(file).map_err(|error| error.to_string());

@@ -1,5 +1,7 @@
 //! Validation of the NATS ingress's settings.
 
+use peat_gateway_host::internal::missing_feature;
+
 use super::Ingress;
 use super::check::has_scheme;
 use super::raw::RawConfig;
@@ -59,9 +61,7 @@ pub(super) fn ingress(given: &mut RawConfig, ingress: &Ingress) {
         Err(why) => return given.problem(format!("ingress.nats_url: {why}")),
     };
     if !cfg!(feature = "nats") {
-        given.problem(
-            "ingress.nats_url requires the feature nats, which this build doesn't include".into(),
-        );
+        given.problem(format!("ingress.nats_url {}", missing_feature("nats")));
     } else if !url.split(',').all(|url| has_scheme(url.trim(), &["nats", "tls"])) {
         // The URL may contain a password, so the message omits it.
         given.problem(

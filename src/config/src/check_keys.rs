@@ -1,5 +1,6 @@
 //! Validates the settings of the keys that encrypt secrets.
 
+use peat_gateway_host::internal::missing_feature;
 use reqwest::Url;
 
 use super::raw::RawConfig;
@@ -23,9 +24,7 @@ pub(super) fn keys(given: &mut RawConfig, keys: &Keys, cluster: Option<&Cluster>
         ("aws-kms", cfg!(feature = "aws-kms"), "PEAT_KMS_KEY_ARN", keys.kms_key_arn.is_some()),
     ] {
         if !there && (needed || keys.provider() == feature) {
-            given.problem(format!(
-                "keys: {variable} requires the feature {feature}, which this build doesn't include"
-            ));
+            given.problem(format!("keys: {variable} {}", missing_feature(feature)));
         }
     }
     match keys.provider() {

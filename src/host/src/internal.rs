@@ -6,6 +6,7 @@ use tokio::task::{JoinError, JoinHandle};
 
 pub use crate::blocking::block_on;
 pub use crate::delivery_memory::{Charged, DeliveryMemory, Turn};
+pub use crate::missing_feature::missing_feature;
 pub use crate::problems::details::{Details, INVALID_CERTIFICATES, nodes_down, since};
 pub use crate::problems::kind::{Guide, all_kinds, kind_named, kinds};
 #[cfg(feature = "test-support")]

@@ -11,6 +11,7 @@ pub mod internal;
 pub mod kek;
 pub mod limited_read;
 pub mod memory;
+mod missing_feature;
 pub mod notices;
 pub mod open_files;
 pub mod parent;

@@ -55,7 +55,7 @@ impl CredentialVerifier {
                 .map(|verifier| Self::Certificate(verifier.into())),
             #[cfg(not(all(feature = "oidc", feature = "saml")))]
             other => {
-                let why = format!("requires a build with the feature `{}`", other.kind().name());
+                let why = peat_gateway_host::internal::missing_feature(other.kind().name());
                 return Err(super::definition::invalid("kind", &why));
             }
         };

@@ -162,8 +162,6 @@ impl SinkType {
 }
 
 fn missing_feature(feature: &str) -> Invalid {
-    let why = format!(
-        "this build of peat-gateway does not support '{feature}' sinks; build it with --features {feature}"
-    );
-    Invalid::new("", why)
+    let why = peat_gateway_host::internal::missing_feature(feature);
+    Invalid::new("", format!("this type of sink {why}"))
 }

@@ -154,8 +154,7 @@ pub(crate) async fn read(
 #[cfg(not(feature = "postgres"))]
 mod postgres {
     pub(super) async fn read(_: &str, _: Option<String>) -> Result<super::Store, super::Failure> {
-        Err(crate::usage(
-            "this build can't read Postgres; use a release binary, or build with `--features postgres`",
-        ))
+        let why = peat_gateway_host::internal::missing_feature("postgres");
+        Err(crate::usage(format!("importing from Postgres {why}")))
     }
 }
