@@ -345,7 +345,7 @@ fn provider_of_a_missing_feature_is_rejected_with_the_feature_name() {
             Ok(config) => assert!(there && config.keys.provider() == feature),
             Err(problems) => {
                 assert!(!there, "{problems}");
-                assert!(problems.to_string().contains(&format!("the feature {feature}")));
+                assert!(problems.to_string().contains(&format!("the feature `{feature}`")));
             }
         }
     }
