@@ -11,6 +11,10 @@ pub mod times {
     pub use crate::times::*;
 }
 
+/// The field of a provider's update that removes its client secret. [`crate::ProviderBody`] can't gain fields, so it
+/// has this one among its `settings`.
+pub const REMOVE_CLIENT_SECRET: &str = "remove_client_secret";
+
 /// A value that was read without dropping a field, at any depth.
 ///
 /// Types that appear in responses ignore unknown fields, so that they can grow. In a request, an unknown field is a

@@ -2,7 +2,10 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::query::ScopeQuery;
-use peat_gateway_api_types::{NotifierBody, NotifierTest, NotifierView, OpenProblem};
+use peat_gateway_api_types::{
+    CredentialNames, NotifierBody, NotifierTest, NotifierView, OpenProblem,
+};
+use peat_gateway_control::internal::notifier_credential_names;
 use serde::Deserialize;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -18,6 +21,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .merge(also_for_cluster("notifier", routes!(list_notifiers)))
         .merge(also_for_cluster("notifier", routes!(set_notifier, delete_notifier)))
         .merge(also_for_cluster("notifier", routes!(test_notifier)))
+        .merge(also_for_cluster("notifier", routes!(get_notifier_credential_names)))
 }
 
 /// Without an organization, the notifiers are the platform's.
@@ -71,6 +75,27 @@ async fn set_notifier(
     let (notifiers, id) = (&api.service.notifiers, (path.org_id.as_deref(), &*path.notifier));
     let reply = notifiers.set(&request.call, id, request.body.0, request.expected_revision).await?;
     Ok(ApiResponse::of(reply, |notifier| notifier).secret())
+}
+
+/// Returns the names of a notifier's credentials.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/notifiers/{notifier}/credentials",
+    tag = "notifiers",
+    responses((status = 200, body = CredentialNames))
+)]
+async fn get_notifier_credential_names(
+    State(api): State<Api>,
+    Ids(path): Ids<NotifierPath>,
+    request: ReadRequest<()>,
+) -> HandlerResult<CredentialNames> {
+    let notifiers = &api.service.notifiers;
+    let org = path.org_id.as_deref();
+    let reply = notifier_credential_names(notifiers, &request.call, org, &path.notifier).await?;
+    Ok(ApiResponse::of(reply, |names| CredentialNames {
+        fields: names.into_iter().map(str::to_owned).collect(),
+        set_at: None,
+    }))
 }
 
 /// Deletes a notifier.

@@ -3,6 +3,7 @@
 
 use std::sync::LazyLock;
 
+use peat_gateway_api_types::internal::REMOVE_CLIENT_SECRET;
 use peat_gateway_api_types::{
     ChangedPath, FormationSpec, Problem, RequiredApproval, SinkSpec, Spec, SpecUsage, WatchHello,
 };
@@ -95,6 +96,10 @@ pub(super) fn render(document: &Document) -> String {
     value["components"]["schemas"]["SinkView"]["properties"]["destination_kind"] = json!({
         "type": "string",
         "description": "The kind of the destination in lower case. Unlike `sink_type`, it tells `s3` from `file`.",
+    });
+    value["components"]["schemas"]["ProviderBody"]["properties"][REMOVE_CLIENT_SECRET] = json!({
+        "type": ["boolean", "null"],
+        "description": "In an update: removes the stored client secret.",
     });
     value["components"]["schemas"]["EventView"]["properties"]["event_type"] = json!({
         "type": "string",

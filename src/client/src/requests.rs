@@ -74,10 +74,12 @@ operations! {
     list_cluster_notifiers(): GET "/cluster/notifiers" => Vec<NotifierView>;
     set_cluster_notifier(notifier): PUT "/cluster/notifiers/{notifier}" body NotifierBody => NotifierView;
     delete_cluster_notifier(notifier): DELETE "/cluster/notifiers/{notifier}" => ();
+    get_cluster_notifier_credential_names(notifier): GET "/cluster/notifiers/{notifier}/credentials" => CredentialNames;
     test_cluster_notifier(notifier): POST "/cluster/notifiers/{notifier}/test" => NotifierTest;
     list_notifiers(org_id): GET "/orgs/{org_id}/notifiers" => Vec<NotifierView>;
     set_notifier(org_id, notifier): PUT "/orgs/{org_id}/notifiers/{notifier}" body NotifierBody => NotifierView;
     delete_notifier(org_id, notifier): DELETE "/orgs/{org_id}/notifiers/{notifier}" => ();
+    get_notifier_credential_names(org_id, notifier): GET "/orgs/{org_id}/notifiers/{notifier}/credentials" => CredentialNames;
     test_notifier(org_id, notifier): POST "/orgs/{org_id}/notifiers/{notifier}/test" => NotifierTest;
 
     get_cluster_audit(): GET "/cluster/audit" => Vec<AuditEntryView>;
@@ -89,6 +91,7 @@ operations! {
     set_cluster_audit_retention(): PUT "/cluster/audit/retention" body AuditRetentionBody => AuditRetentionView;
     end_cluster_audit_forwarding(): DELETE "/cluster/audit/forwarding" => ();
     get_cluster_audit_forwarding(): GET "/cluster/audit/forwarding" => ForwardingAnswer;
+    get_cluster_audit_forwarding_credential_names(): GET "/cluster/audit/forwarding/credentials" => CredentialNames;
     set_cluster_audit_forwarding(): PUT "/cluster/audit/forwarding" body ForwardingBody => ForwardingAnswer;
     update_cluster_audit_forwarding(): PATCH "/cluster/audit/forwarding" body ForwardingPatch => ForwardingAnswer;
     get_cluster_audit_status(): GET "/cluster/audit/status" => ChainStatusView;
@@ -102,6 +105,7 @@ operations! {
     set_audit_retention(org_id): PUT "/orgs/{org_id}/audit/retention" body AuditRetentionBody => AuditRetentionView;
     end_audit_forwarding(org_id): DELETE "/orgs/{org_id}/audit/forwarding" => ();
     get_audit_forwarding(org_id): GET "/orgs/{org_id}/audit/forwarding" => ForwardingAnswer;
+    get_audit_forwarding_credential_names(org_id): GET "/orgs/{org_id}/audit/forwarding/credentials" => CredentialNames;
     set_audit_forwarding(org_id): PUT "/orgs/{org_id}/audit/forwarding" body ForwardingBody => ForwardingAnswer;
     update_audit_forwarding(org_id): PATCH "/orgs/{org_id}/audit/forwarding" body ForwardingPatch => ForwardingAnswer;
     get_refused_devices(org_id): GET "/orgs/{org_id}/audit/refused-devices" => Vec<AuditEntryView>;

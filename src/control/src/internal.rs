@@ -5,7 +5,9 @@ pub use peat_gateway_service::internal::MemoryLifecycle;
 pub use peat_gateway_service::internal::NeededApproval;
 
 pub use crate::audit::filter::{Filter as AuditFilter, Searches as AuditSearches};
-pub use crate::audit::forwarding_update::update as update_audit_forwarding;
+pub use crate::audit::forwarding_update::{
+    credential_names as audit_forwarding_credential_names, update as update_audit_forwarding,
+};
 pub use crate::clock::change_clock;
 pub use crate::deletions::finish_deletions;
 pub use crate::devices::view::{is_connected, link_report as device_link_report};
@@ -15,6 +17,7 @@ pub use crate::formations::confirmation::confirm_devices;
 pub use crate::formations::settings::{
     get as formation_settings, update as update_formation_settings,
 };
+pub use crate::notifiers::credentials::names as notifier_credential_names;
 pub use crate::problems::{
     Entry as ProblemEntry, of_node as problems_of_node, shared as shared_problems,
 };

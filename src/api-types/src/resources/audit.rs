@@ -169,6 +169,11 @@ pub struct ForwardingPatch {
     /// Credentials that replace all existing ones, except that an omitted `signing_secret` is kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<Credentials>,
+    /// The names of the stored credentials to keep. The others are replaced by `credentials` or removed, except for
+    /// a webhook's `signing_secret`. Credentials that the destination receives can't be kept if its
+    /// address, its transport security or `ca` changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_credentials: Option<Vec<String>>,
     /// Whether only checkpoints are forwarded, and no other entries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checkpoints_only: Option<bool>,

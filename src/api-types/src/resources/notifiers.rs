@@ -53,10 +53,15 @@ pub struct NotifierBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub url: Option<SecretText>,
-    /// The credentials, as for a webhook sink. Requires `url`. Without a `signing_secret`, the notifier keeps its own,
-    /// or one is generated.
+    /// The credentials, as for a webhook sink. Requires `url` or `keep_credentials`. Without a `signing_secret`, the
+    /// notifier keeps its own, or one is generated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<Credentials>,
+    /// The names of the stored credentials to keep. The others are replaced by `credentials` or removed, except for
+    /// `signing_secret`. Credentials that the destination receives can't be kept if its
+    /// address, its transport security or `ca` changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_credentials: Option<Vec<String>>,
     /// `json` (the default), or `slack` for the incoming webhooks of Slack and Mattermost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<String>,

@@ -281,12 +281,12 @@ redacted_debug!(SinkView {
     changed_at,
 });
 
-/// The names of the credentials that are set for a sink. Their values are never returned.
+/// The names of the credentials that are set for a destination. Their values are never returned.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct CredentialNames {
     /// The fields of `credentials` that are set.
     pub fields: Vec<String>,
-    /// Unix time in ms at which the credentials were set; null without credentials, and before
-    /// cluster version 7.
+    /// Unix time in ms at which the credentials were set; null without credentials, before
+    /// cluster version 7, and for anything but a sink.
     pub set_at: Option<u64>,
 }

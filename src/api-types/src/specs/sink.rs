@@ -33,6 +33,11 @@ pub struct SinkSpec<Secrets = Credentials> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Credentials>)]
     pub credentials: Option<Secrets>,
+    /// The names of the stored credentials to keep. The others are replaced by `credentials` or removed, except for
+    /// a webhook's `signing_secret` and a `hash_key` that is in use. Credentials that the destination receives can't be kept if its
+    /// address, its transport security or `ca` changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_credentials: Option<Vec<String>>,
     /// Selects the events that the sink receives.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filter: Option<Filter>,
@@ -68,6 +73,7 @@ impl<Secrets> SinkSpec<Secrets> {
     pub fn with_credentials<Other>(self, credentials: Option<Other>) -> SinkSpec<Other> {
         SinkSpec {
             credentials,
+            keep_credentials: self.keep_credentials,
             name: self.name,
             enabled: self.enabled,
             sink_type: self.sink_type,
@@ -90,6 +96,7 @@ impl<Secrets: Default + Serialize + 'static> Spec for SinkSpec<Secrets> {
         sink_type: [Create, Update, File, Response], required: [Create, File];
         enabled: [Update, File, Response];
         credentials: [Create, Update, File];
+        keep_credentials: [Update];
         start: [Create, File];
         renamed_from: [File];
     };
@@ -126,6 +133,7 @@ impl From<&Sink> for SinkSpec {
             enabled: Some(sink.enabled),
             sink_type: None,
             credentials: None,
+            keep_credentials: None,
             filter: Some(sink.filter.clone().into()),
             start: None,
             order: Some(sink.order.unwrap_or_default().into()),

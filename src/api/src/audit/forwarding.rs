@@ -1,11 +1,13 @@
 //! Routes for forwarding an audit chain to a SIEM or to files.
 
 use axum::extract::State;
-use peat_gateway_api_types::{ForwardingAnswer, ForwardingBody, ForwardingPatch};
+use peat_gateway_api_types::{CredentialNames, ForwardingAnswer, ForwardingBody, ForwardingPatch};
 use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_control::Reply;
 use peat_gateway_control::audit::forwarding::ForwardingStatus;
-use peat_gateway_control::internal::update_audit_forwarding as update;
+use peat_gateway_control::internal::{
+    audit_forwarding_credential_names, update_audit_forwarding as update,
+};
 use peat_gateway_control::sinks::sink_credentials;
 use peat_gateway_state::record::ForwardingSettings;
 use utoipa_axum::router::OpenApiRouter;
@@ -24,6 +26,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         update_audit_forwarding,
         end_audit_forwarding
     ))
+    .merge(for_both_chains(routes!(get_audit_forwarding_credential_names)))
 }
 
 fn respond(reply: Reply<ForwardingStatus>) -> ApiResponse<ForwardingAnswer> {
@@ -43,6 +46,27 @@ async fn get_audit_forwarding(
     request: ReadRequest<()>,
 ) -> HandlerResult<ForwardingAnswer> {
     Ok(respond(api.service.audit_forwarding.get(&request.call, path.org_id.as_deref()).await?))
+}
+
+/// Returns the names of the credentials with which the audit chain is forwarded.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/audit/forwarding/credentials",
+    tag = "audit",
+    responses((status = 200, body = CredentialNames))
+)]
+async fn get_audit_forwarding_credential_names(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    request: ReadRequest<()>,
+) -> HandlerResult<CredentialNames> {
+    let forwarding = &api.service.audit_forwarding;
+    let org = path.org_id.as_deref();
+    let reply = audit_forwarding_credential_names(forwarding, &request.call, org).await?;
+    Ok(ApiResponse::of(reply, |names| CredentialNames {
+        fields: names.into_iter().map(str::to_owned).collect(),
+        set_at: None,
+    }))
 }
 
 /// Forwards the audit chain, starting with its first entry. Replacing existing settings keeps the position.

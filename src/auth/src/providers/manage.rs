@@ -1,5 +1,6 @@
 //! Creates, reads, updates, checks and deletes providers. An `org` of `None` means the platform.
 
+use peat_gateway_api_types::internal::REMOVE_CLIENT_SECRET;
 use peat_gateway_config::Secret;
 use peat_gateway_identity::Finding;
 use peat_gateway_service::internal::oidc_settings;
@@ -7,6 +8,7 @@ use peat_gateway_state::command::{ChangeAccess, PutProvider};
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::record::SealedSecret;
 use peat_gateway_state::{Outcome, query};
+use serde_json::Value;
 
 use super::cache::secret_binding;
 use super::definition::invalid;
@@ -106,7 +108,7 @@ impl Providers {
         call: &Call,
         org: Option<&str>,
         id: &str,
-        changes: Changes,
+        mut changes: Changes,
         expected_revision: Option<u64>,
     ) -> Result<Reply<StoredProvider>, Error> {
         let name = provider_name(call, Operation::ChangeProvider, org, id)?;
@@ -117,18 +119,20 @@ impl Providers {
             let detail = "the provider has no such revision; read it again";
             return Err(Error::new(Kind::PreconditionFailed, "precondition_failed", detail));
         }
+        let removes_secret = take_removal(&mut changes)? && before.definition.has_secret;
+        let mut kept = before.definition.clone();
+        kept.has_secret &= !removes_secret;
         let old = &before.definition.protocol;
         let settings = old.settings().into_iter().chain(changes.settings.clone()).collect();
-        let mut definition =
-            changed(&before.definition, read_protocol(old.kind(), settings)?, &changes)?;
+        let mut definition = changed(&kept, read_protocol(old.kind(), settings)?, &changes)?;
         let staged = self.stage_large_crls(&name, &mut definition).await?;
         // Validate only changed settings, so that a provider whose settings no longer work can be disabled.
         if definition.protocol != *old {
             CredentialVerifier::new(self, &name, &definition.protocol, None)?;
         }
-        let mut put = self
-            .prepare_put(name, Some(&before), &definition, changes.client_secret.as_ref())
-            .await?;
+        // A command can't delete an encrypted row, so a removed secret is overwritten.
+        let secret = changes.client_secret.or_else(|| removes_secret.then(|| Secret::new("-")));
+        let mut put = self.prepare_put(name, Some(&before), &definition, secret.as_ref()).await?;
         put.enabled = changes.enabled.unwrap_or(before.record.enabled);
         put.replaces_revision = expected_revision.or(put.replaces_revision);
         let updated = self.put(call, put).await?;
@@ -288,6 +292,17 @@ impl Providers {
             return Err(Error::new(Kind::Conflict, "from_configuration", detail));
         }
         Ok(found)
+    }
+}
+
+/// Takes the field that removes the client secret out of an update's settings, and returns its value.
+fn take_removal(changes: &mut Changes) -> Result<bool, Error> {
+    match changes.settings.remove(REMOVE_CLIENT_SECRET) {
+        None | Some(Value::Null | Value::Bool(false)) => Ok(false),
+        Some(Value::Bool(true)) if changes.client_secret.is_none() => Ok(true),
+        Some(_) => {
+            Err(invalid(REMOVE_CLIENT_SECRET, "must be a boolean, and excludes client_secret"))
+        }
     }
 }
 

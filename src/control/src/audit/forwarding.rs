@@ -146,6 +146,15 @@ impl AuditForwarding {
         {
             return Err(Error::not_found("such forwarding of", chain_name(owner)));
         }
+        self.decrypt_credentials_in(snapshot, owner).await
+    }
+
+    /// Decrypts the forwarding credentials that a snapshot has, and returns them with their binding.
+    pub(super) async fn decrypt_credentials_in<'o>(
+        &self,
+        snapshot: Snapshot,
+        owner: Option<&'o OrgId>,
+    ) -> Result<(SinkCredentials, Binding<'o>), Error> {
         let sealed = query::forwarding_credentials(snapshot.reader(), owner)?;
         let binding = Binding {
             seal_domain: seal_domain(&snapshot)?,

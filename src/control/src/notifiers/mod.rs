@@ -5,6 +5,7 @@
 //!                                                                                        └──◄ Delivered ◄──┘
 //! ```
 
+pub(crate) mod credentials;
 mod message;
 mod sender;
 mod tracker;
@@ -17,7 +18,7 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_cdc::attempt_log;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_cdc::sinks::{Destination, NodeSettings, OpenContext, SinkType};
+use peat_gateway_cdc::sinks::{Destination, NodeSettings, OpenContext, Settings, SinkType};
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::{chain_name, chain_target};
@@ -39,6 +40,7 @@ use crate::problems::{self, Entry};
 pub use crate::problems::{NodeProblem, PROBLEMS_QUERY};
 use crate::scope::Scope;
 use crate::sinks::encryption::{checked_settings, complete};
+use crate::sinks::kept_credentials::StoredCredentials;
 use crate::sinks::sink_credentials;
 use crate::store::Store;
 use crate::vitals::Nodes;
@@ -143,7 +145,7 @@ impl Notifiers {
     /// Creates a notifier, or replaces its settings.
     ///
     /// # Errors
-    /// `not_found`, `invalid_settings`, `invalid_credentials`, `quota_exceeded`, `version_not_enabled`.
+    /// `not_found`, `invalid_settings`, `invalid_credentials`, `credentials_required`, `quota_exceeded`, `version_not_enabled`.
     pub async fn set(
         &self,
         call: &Call,
@@ -238,7 +240,10 @@ impl Notifiers {
         body: NotifierBody,
         stored: Option<Endpoint>,
     ) -> Result<(Endpoint, bool), Error> {
-        let Some(url) = body.url else {
+        let has_url = body.url.is_some();
+        let kept_url = stored.as_ref().filter(|_| body.keep_credentials.is_some());
+        let kept_url = kept_url.map(|endpoint| endpoint.url.clone());
+        let Some(url) = body.url.or(kept_url) else {
             let kept =
                 stored.filter(|_| body.credentials.is_none()).map(|endpoint| (endpoint, false));
             let detail = "url is required for a new notifier, and together with credentials";
@@ -258,7 +263,20 @@ impl Notifiers {
         let SinkType::Webhook(WebhookSink { url, .. }) = &destination.sink_type else {
             return Err(Error::internal("a webhook was normalized to another type"));
         };
-        // Only the signing secret is kept, so that a new address never receives the previous one's token.
+        if let Some(names) = &body.keep_credentials {
+            let old = stored.as_ref().map(|old| old.credentials.clone()).unwrap_or_default();
+            let old_url = stored.as_ref().map_or(url.as_str(), |old| old.url.expose());
+            let before = Settings::new(webhook(old_url), SinkOptions::default());
+            let kept = StoredCredentials { credentials: &old, settings: &before };
+            let merged = kept.keep(names, credentials, &destination)?;
+            // The URL is a secret too, and another CA could vouch for another server.
+            if !has_url && merged.ca != old.ca {
+                let detail = "the update changes the CA: provide url again";
+                return Err(Error::field("credentials_required", "/url", detail));
+            }
+            credentials = Some(merged);
+        }
+        // Otherwise only the signing secret is kept, so that a new address never receives the previous one's token.
         let secrets =
             stored.map(|endpoint| endpoint.credentials.signing_secrets).unwrap_or_default();
         let (credentials, generated) = complete(credentials, secrets, &destination)?;

@@ -14,6 +14,7 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{SealedSecret, Sink, SinkKind};
 
+use super::kept_credentials::StoredCredentials;
 use super::{Sinks, existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, binding, org_id, seal_domain};
@@ -41,7 +42,8 @@ impl Sinks {
             (StoredSink { sink, sealed, seal_domain: seal_domain(&snapshot)? }, snapshot.index())
         };
         let names = self.decrypt(&stored).await?.unwrap_or_default().names();
-        Ok(Reply { value: (names, stored.sink.credentials_set_at), index })
+        let set_at = stored.sink.credentials_set_at.filter(|_| !names.is_empty());
+        Ok(Reply { value: (names, set_at), index })
     }
 
     /// Reads a sink and its encrypted credentials.
@@ -67,11 +69,27 @@ impl Sinks {
         stored: &StoredSink,
         kind: Option<&Settings>,
         given: Option<SinkCredentials>,
+        keep: Option<&[String]>,
         hashes: bool,
     ) -> Result<(Option<SealedSecret>, Option<SecretText>), Error> {
         let old = self.decrypt(stored).await?;
         let before = Settings::read(&stored.sink.sink_type).map_err(Error::internal)?;
         let kind = kind.unwrap_or(&before);
+        if let Some(names) = keep {
+            let old = old.unwrap_or_default();
+            let merged = StoredCredentials { credentials: &old, settings: &before }
+                .keep(names, given, kind)?;
+            check_basic_auth(self.store.cluster_version(), &kind.sink_type, Some(&merged))?;
+            // A hash key that is in use stays, because another one would change every hash.
+            let fallback = hashes.then(|| old.clone());
+            let (new, generated) = complete_with_hash_key(Some(merged), fallback, kind, hashes)?;
+            // A command can't delete an encrypted row, so empty credentials stand for none.
+            let new = new.unwrap_or_default();
+            if new == old {
+                return Ok((None, None));
+            }
+            return Ok((Some(self.encrypt_next(call, stored, &new).await?), generated));
+        }
         let Some(given) = given else {
             if !kind.uses_only_servers_of(&before)
                 && old.as_ref().is_some_and(SinkCredentials::has_transmitted_secrets)
@@ -97,15 +115,14 @@ impl Sinks {
             return Ok((Some(self.encrypt_next(call, stored, &kept).await?), None));
         };
         check_basic_auth(self.store.cluster_version(), &kind.sink_type, Some(&given))?;
-        let had_some = old.is_some();
+        let had_some = old.as_ref().is_some_and(|old| *old != SinkCredentials::default());
         let (credentials, generated) = complete_with_hash_key(Some(given), old, kind, hashes)?;
         let Some(credentials) = credentials else {
             if had_some {
-                // A command can replace an encrypted row, but can't delete it.
                 return Err(Error::field(
                     "invalid_credentials",
                     "/credentials",
-                    "credentials can be replaced but not removed; create a new sink",
+                    "empty credentials are not removed implicitly; to remove them, send `keep_credentials: []`",
                 ));
             }
             return Ok((None, None));
@@ -211,7 +228,7 @@ pub(crate) fn checked_settings(
 }
 
 /// Parses a sink's settings. Any password in them is moved to the credentials.
-pub(super) fn normalized(
+pub(crate) fn normalized(
     given: &SinkKind,
     options: SinkOptions,
     credentials: &mut Option<SinkCredentials>,

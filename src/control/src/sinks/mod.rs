@@ -6,6 +6,7 @@ pub(crate) mod decoding;
 pub(super) mod encryption;
 mod filter;
 mod imported;
+pub(super) mod kept_credentials;
 pub(super) mod ownership;
 pub(super) mod payload;
 mod preview;

@@ -50,6 +50,7 @@ impl Sinks {
             || spec.order.is_some()
             || spec.unwrap_value.is_some()
             || spec.options.is_some()
+            || spec.keep_credentials.is_some()
             || changes.sink_type.is_some();
         // If the sink no longer exists, `apply` rejects the request or, for a retry, returns the earlier result.
         let stored = match is_constrained || changes.credentials.is_some() {
@@ -82,8 +83,10 @@ impl Sinks {
         }
         let mut generated = None;
         if let Some(stored) = stored {
-            generated =
-                self.resolve(call, &stored, settings, changes.credentials, &mut command).await?;
+            let keep = spec.keep_credentials.as_deref();
+            generated = self
+                .resolve(call, &stored, settings, changes.credentials, keep, &mut command)
+                .await?;
             if is_constrained {
                 // Two updates that are each valid against this revision may be invalid together.
                 command.expected_revision.get_or_insert(stored.sink.revision);
@@ -145,6 +148,7 @@ impl Sinks {
         stored: &StoredSink,
         settings: Option<Settings>,
         credentials: Option<SinkCredentials>,
+        keep: Option<&[String]>,
         command: &mut UpdateSink,
     ) -> Result<Option<SecretText>, Error> {
         let old = &stored.sink;
@@ -164,11 +168,12 @@ impl Sinks {
         result.check(after)?;
         let hashes = result.hashes();
         let starts_hashing = hashes && old_fields.hash.is_empty();
-        if settings.is_none() && credentials.is_none() && !starts_hashing {
+        if settings.is_none() && credentials.is_none() && keep.is_none() && !starts_hashing {
             return Ok(None);
         }
-        let (sealed, generated) =
-            self.new_credentials(call, stored, settings.as_ref(), credentials, hashes).await?;
+        let (sealed, generated) = self
+            .new_credentials(call, stored, settings.as_ref(), credentials, keep, hashes)
+            .await?;
         command.credentials = sealed;
         Ok(generated)
     }
