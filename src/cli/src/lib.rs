@@ -40,6 +40,7 @@ mod ingress;
 mod input;
 mod job;
 mod journal;
+mod kept_credentials;
 mod keys;
 mod links;
 mod login;

@@ -13,6 +13,7 @@ use super::amount::{format_duration, format_timestamp};
 use super::durations;
 use super::fields::{columns, items};
 use super::input::{from_secret_json, invalid, json_problem};
+use super::kept_credentials::{GivenCredentials, explain_earlier_release};
 use super::output::{self, Column, Format};
 use super::{Connection, Context, Exit, Failure, credential_files};
 
@@ -70,7 +71,7 @@ struct Set {
     /// File with the URL, which keeps a secret URL out of the shell's history
     #[arg(long, value_name = "FILE", group = "address")]
     webhook_file: Option<PathBuf>,
-    /// JSON file with the webhook's credentials, as for a sink
+    /// JSON file with the webhook's credentials, as for a sink; replaces all stored ones, so `{}` removes them
     #[arg(long, value_name = "FILE", requires = "address")]
     credentials_file: Option<PathBuf>,
     /// Format of the messages: signed `json`, or `slack` for Slack and Mattermost [default: json]
@@ -137,12 +138,24 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .find(|one| one.name.eq_ignore_ascii_case(set.name.trim()));
             let (name, revision) =
                 (set.name.clone(), stored.as_ref().map(|stored| stored.revision));
-            let body = set.body(stored)?;
+            let is_complete = set.credentials_file.is_some();
+            let mut body = set.body(stored)?;
+            // Without a URL, the gateway keeps all credentials.
+            if revision.is_some() && body.url.is_some() {
+                let given =
+                    GivenCredentials { credentials: body.credentials.as_ref(), is_complete };
+                let names = match org {
+                    Some(org) => requests::get_notifier_credential_names(org, &name),
+                    None => requests::get_cluster_notifier_credential_names(&name),
+                };
+                body.keep_credentials = given.to_keep(client, names).await?;
+            }
             let request = match org {
                 Some(org) => requests::set_notifier(org, name, &body),
                 None => requests::set_cluster_notifier(name, &body),
             };
-            let notifier = client.call(request.if_match(revision)).await?;
+            let notifier =
+                client.call(request.if_match(revision)).await.map_err(explain_earlier_release)?;
             let secret =
                 notifier.signing_secret.iter().map(|_| ("NEW SIGNING SECRET", "/signing_secret"));
             context.print_record(

@@ -18,7 +18,7 @@ const TYPES: &[(&str, &str, &str)] = &[
     ("QuotasView", "QuotasPatch", ""),
     // `retention` is `history_retention`, and `enabled` is `two_person_rule`.
     ("HistoryView TwoPersonRule", "Organization", "retention enabled usage"),
-    ("FormationView", "Formation", "mesh_id mesh_port mesh_addresses warnings documents"),
+    ("FormationView", "Formation", "mesh_id mesh_addresses warnings documents"),
     // The API never returns an imported root of trust, so it can't be exported.
     (
         "FormationBody FormationPatch",
@@ -26,11 +26,19 @@ const TYPES: &[(&str, &str, &str)] = &[
         "genesis shared_key device_app_id disconnect_devices",
     ),
     ("EnrollmentView", "EnrollmentBody", ""),
-    ("ProviderView ProviderBody", "Provider", "kind provider has_secret from_configuration urls"),
+    (
+        "ProviderView ProviderBody",
+        "Provider",
+        "kind provider has_secret remove_client_secret from_configuration urls",
+    ),
     ("RuleView", "RuleBody", "rule_id summary"),
     // A rule has no format of its own, so its request could gain a field that `export` has no value for.
     ("RuleBody", "RuleView", ""),
-    ("SinkView SinkBody SinkPatch", "Sink", "sink_id signing_secret destination_kind"),
+    (
+        "SinkView SinkBody SinkPatch",
+        "Sink",
+        "sink_id signing_secret destination_kind keep_credentials",
+    ),
     ("BindingView BindingBody", "RoleBinding", "binding_id permissions dry_run"),
 ];
 

@@ -5,8 +5,11 @@ mod guards;
 mod invalid;
 #[cfg(feature = "oidc")]
 mod people;
+mod ports;
 #[cfg(feature = "oidc")]
 mod round_trip;
+#[cfg(feature = "oidc")]
+mod secrets;
 #[cfg(feature = "full")]
 mod settings;
 mod spellings;
@@ -19,7 +22,6 @@ use serde_json::Value;
 use crate::support::api::Api;
 use crate::support::cli::{CommandOutput, finish};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
-use crate::support::ports;
 
 /// A node, and a directory in which an operator runs commands against it.
 struct Site {
@@ -39,7 +41,7 @@ impl Site {
         cluster.set("AWS_SECRET_ACCESS_KEY", "test");
         cluster.set("AWS_EC2_METADATA_DISABLED", "true");
         if has_shared_port {
-            cluster.set("PEAT_MESH_SHARED_PORT", &ports::free().to_string());
+            cluster.set("PEAT_MESH_SHARED_PORT", &crate::support::ports::free().to_string());
         }
         cluster.start_all();
         cluster.wait_ready().await;
@@ -87,6 +89,12 @@ impl Site {
         let items = self.api.read(path).await;
         items.as_array().expect("a list").iter().map(|item| item[field].clone()).collect()
     }
+}
+
+/// Removes the formations' ports from an export, because two clusters on one machine can't have the same.
+#[cfg(feature = "oidc")]
+fn without_ports(export: &str) -> String {
+    export.split_inclusive('\n').filter(|line| !line.contains("mesh_port:")).collect()
 }
 
 #[track_caller]

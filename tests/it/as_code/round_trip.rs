@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Site, assert_has};
+use super::{Site, assert_has, without_ports};
 use crate::support;
 use crate::support::certificates::TestCa;
 use crate::support::webhook::Receiver;
@@ -106,7 +106,7 @@ fn export_applied_to_an_empty_cluster_exports_the_same_text() {
         let receiver = Receiver::start().await;
         receiver.trust(SIGNING_SECRET);
         fill(&source, &receiver.url).await;
-        let text = source.ok("export");
+        let text = without_ports(&source.ok("export"));
         assert!(!text.contains("canary") && !text.contains("whsec_"), "{text}");
         assert_eq!(text.matches("role: org-viewer").count(), BINDINGS);
         let one = source.ok("export --org acme");
@@ -138,7 +138,7 @@ fn export_applied_to_an_empty_cluster_exports_the_same_text() {
             target.set(&format!("SECRET__ACME__SINK__HOOK__{field}"), value);
         }
         assert!(!target.ok("apply -f - < all.yaml").contains("canary"));
-        assert_eq!(target.ok("export"), text);
+        assert_eq!(without_ports(&target.ok("export")), text);
         let (mut expected, mut found) = (reported(&source).await, reported(&target).await);
         assert_eq!(
             target.column("/orgs/acme/policy-rules", "tier").await,
@@ -173,7 +173,7 @@ fn export_applied_to_an_empty_cluster_exports_the_same_text() {
         assert_has(&output.stdout, &["pending: update history retention of acme"]);
         let unlimited =
             text.replace("history_retention:\n      max_age_ms: 90000", "history_retention: {}");
-        assert_eq!(target.ok("export"), unlimited);
+        assert_eq!(without_ports(&target.ok("export")), unlimited);
         assert_eq!(target.column("/orgs/acme/sinks", "sink_id").await, ids);
     });
 }
@@ -190,5 +190,9 @@ organizations:
     history_retention: {}
     formations: [{app_id: field}]
     rules: [{label: z, claim_key: a, claim_value: b, tier: Endpoint}]
-    sinks: [{name: HOOK, sink_type: {Webhook: {url: 'http://127.0.0.1:9/'}}, redact: {drop: [a], hash: [b]}}]
+    sinks:
+      - name: HOOK
+        sink_type: {Webhook: {url: 'http://127.0.0.1:9/'}}
+        credentials: {bearer_token: remove, headers: remove}
+        redact: {drop: [a], hash: [b]}
 ";

@@ -302,7 +302,7 @@ fn every_setting_that_the_api_can_write_survives_an_export() {
         results.retain(|_, result| result.is_err());
         assert!(results.is_empty(), "these fields were never set: {results:#?}");
 
-        let text = source.ok("export");
+        let text = super::without_ports(&source.ok("export"));
         let (_, omitted) = text.split_once("# Not exported:").unwrap();
         super::assert_has(omitted, &unexported);
         for name in text.split_whitespace().filter(|word| word.starts_with("SECRET__")) {
@@ -323,7 +323,7 @@ fn every_setting_that_the_api_can_write_survives_an_export() {
             let different: Vec<_> = found[0].symmetric_difference(&found[1]).collect();
             assert!(different.is_empty(), "{route}: {different:#?}");
         }
-        assert_eq!(target.ok("export"), text);
+        assert_eq!(super::without_ports(&target.ok("export")), text);
         target.ok("diff -f all.yaml");
     });
 }

@@ -31,6 +31,10 @@ pub struct FormationSpec {
     /// Whether the formation uses `PEAT_MESH_SHARED_PORT`. Can't be changed later.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared_port: Option<bool>,
+    /// The formation's own UDP port. A new formation gets the lowest free port, so `apply` creates formations in the
+    /// order of this field, and warns if one has another port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mesh_port: Option<u16>,
     /// The genesis of an existing mesh, in base64.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, write_only)]
@@ -53,6 +57,8 @@ impl Spec for FormationSpec {
         // Suspending and resuming are operations of their own.
         status: [File, Response];
         shared_port: [Create, File, Response];
+        // A response has it beside the spec.
+        mesh_port: [File];
         genesis: [Create];
         shared_key: [Create];
         device_app_id: [Create];

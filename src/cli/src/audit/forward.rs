@@ -1,13 +1,16 @@
 //! `audit forward`: forwards an audit chain to an external destination.
 
 use clap::Subcommand;
-use peat_gateway_api_types::{ForwardingAnswer, ForwardingBody, ForwardingPatch, SinkSpec};
-use peat_gateway_client::requests;
+use peat_gateway_api_types::{
+    CredentialNames, ForwardingAnswer, ForwardingBody, ForwardingPatch, SinkSpec,
+};
+use peat_gateway_client::{Request, requests};
 use peat_gateway_config::Process;
 use serde_json::{Value, json};
 
 use crate::fields::columns;
 use crate::input::invalid;
+use crate::kept_credentials::{GivenCredentials, explain_earlier_release};
 use crate::output::Column;
 use crate::sink::destination::Destination;
 use crate::{Context, Exit, Failure};
@@ -32,7 +35,7 @@ const FOR_DOCUMENTS: [&str; 14] = [
 
 #[derive(Subcommand, Debug)]
 pub(super) enum Verb {
-    /// Forward the chain from its first entry, or replace all settings and credentials
+    /// Forward the chain from its first entry, or replace all settings; without --credentials-file, the credentials stay
     #[command(mut_args = hide_if_for_documents)]
     Set {
         #[command(flatten)]
@@ -83,6 +86,7 @@ impl Verb {
         };
         let request = match self {
             Verb::Set { destination, checkpoints_only, all_chains } => {
+                let is_complete = destination.has_all_credentials();
                 let sink = spec(*destination, None)?;
                 let body = ForwardingBody {
                     sink_type: sink.sink_type.expect("a new sink has a destination"),
@@ -90,9 +94,11 @@ impl Verb {
                     checkpoints_only,
                     all_chains,
                 };
-                match org {
-                    Some(org) => requests::set_audit_forwarding(org, &body),
-                    None => requests::set_cluster_audit_forwarding(&body),
+                match context.client.call(show()).await?.forwarding {
+                    Some(stored) => replace(context, org, body, is_complete)
+                        .await?
+                        .if_match(Some(stored.revision)),
+                    None => set_request(org, &body),
                 }
             }
             Verb::Update { destination, checkpoints_only, all_chains } => {
@@ -102,15 +108,18 @@ impl Verb {
                         "the chain isn't forwarded; start with `audit forward set`",
                     )
                 })?;
+                let is_complete = destination.has_all_credentials();
                 let sink = spec(*destination, Some(&json!(stored)))?;
                 let mut patch = ForwardingPatch::default();
+                if sink.credentials.is_some() {
+                    let given =
+                        GivenCredentials { credentials: sink.credentials.as_ref(), is_complete };
+                    patch.keep_credentials =
+                        given.to_keep(&context.client, list_request(org)).await?;
+                }
                 (patch.sink_type, patch.credentials) = (sink.sink_type, sink.credentials);
                 (patch.checkpoints_only, patch.all_chains) = (checkpoints_only, all_chains);
-                let request = match org {
-                    Some(org) => requests::update_audit_forwarding(org, &patch),
-                    None => requests::update_cluster_audit_forwarding(&patch),
-                };
-                request.if_match(Some(stored.revision))
+                update_request(org, &patch).if_match(Some(stored.revision))
             }
             Verb::Show => show(),
             Verb::Delete => {
@@ -121,8 +130,51 @@ impl Verb {
                 return context.execute(request).await;
             }
         };
-        context.show(request, COLUMNS).await
+        let response = context.client.send(request).await.map_err(explain_earlier_release)?;
+        context.print_record(COLUMNS, response.json())
     }
+}
+
+/// Returns the request that replaces existing settings. It keeps the credentials that `body` omits, unless it
+/// `is_complete`.
+async fn replace(
+    context: &Context,
+    org: Option<&str>,
+    body: ForwardingBody,
+    is_complete: bool,
+) -> Result<Request<ForwardingAnswer>, Failure> {
+    let given = GivenCredentials { credentials: body.credentials.as_ref(), is_complete };
+    let Some(kept) = given.to_keep(&context.client, list_request(org)).await? else {
+        return Ok(set_request(org, &body));
+    };
+    let mut patch = ForwardingPatch::default();
+    patch.sink_type = Some(body.sink_type);
+    patch.credentials = body.credentials;
+    patch.keep_credentials = Some(kept);
+    patch.checkpoints_only = Some(body.checkpoints_only);
+    patch.all_chains = Some(body.all_chains);
+    Ok(update_request(org, &patch))
+}
+
+fn set_request(org: Option<&str>, body: &ForwardingBody) -> Request<ForwardingAnswer> {
+    match org {
+        Some(org) => requests::set_audit_forwarding(org, body),
+        None => requests::set_cluster_audit_forwarding(body),
+    }
+}
+
+fn update_request(org: Option<&str>, patch: &ForwardingPatch) -> Request<ForwardingAnswer> {
+    match org {
+        Some(org) => requests::update_audit_forwarding(org, patch),
+        None => requests::update_cluster_audit_forwarding(patch),
+    }
+}
+
+fn list_request(org: Option<&str>) -> Request<CredentialNames> {
+    org.map_or_else(
+        requests::get_cluster_audit_forwarding_credential_names,
+        requests::get_audit_forwarding_credential_names,
+    )
 }
 
 /// Returns the settings of a destination, which may have no options for documents.

@@ -14,8 +14,9 @@ use super::live::Live;
 use super::normalize::{complete_quotas, delivers_before_pause};
 use super::plan::{Action, Change, Plan, differences, holds_root_of_trust};
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
-use super::write::{Secrets, provider_body, sink_body};
+use super::write::{SecretValues, provider_body, sink_body};
 use super::{Confirmations, rejected, warnings};
+use crate::kept_credentials::explain_earlier_release;
 use crate::{Exit, Failure, exit_of};
 
 /// Returns the problems that make the files invalid for this cluster: references to nothing, and IDs that are taken.
@@ -74,7 +75,7 @@ pub(super) async fn prepare(
     (desired, live): (&Desired, &Live),
     plan: &mut Plan<'_>,
     confirmed: Confirmations,
-) -> Result<Vec<Secrets>, Failure> {
+) -> Result<Vec<SecretValues>, Failure> {
     let session = client.call(requests::get_session()).await?;
     let roles = client.call(requests::list_roles()).await?;
     let of_role = |name: &str| {
@@ -99,7 +100,7 @@ pub(super) async fn prepare(
         own.extend(
             warnings::add_of_setting(change, (desired, live)).filter(|_| !confirmed.delete_history),
         );
-        match Secrets::read(change) {
+        match SecretValues::read(change) {
             Ok(secrets) => {
                 own.extend(ask_gateway(client, change, &secrets, confirmed).await?);
                 all_secrets.push(secrets);
@@ -190,7 +191,7 @@ fn quotas(desired: &Desired, live: &Live, plan: &Plan<'_>) -> Vec<String> {
 async fn ask_gateway(
     client: &Client,
     change: &mut Change<'_>,
-    secrets: &Secrets,
+    secrets: &SecretValues,
     confirmed: Confirmations,
 ) -> Result<Vec<String>, Failure> {
     let checks = async {
@@ -200,7 +201,7 @@ async fn ask_gateway(
         };
         warnings::add(client, change).await.map(|()| problems)
     };
-    match Box::pin(checks).await {
+    match Box::pin(checks).await.map_err(explain_earlier_release) {
         Ok(problems) => Ok(problems),
         Err(error) if exit_of(&error) == Exit::Refused => Ok(vec![error.to_string()]),
         Err(error) => {
@@ -220,17 +221,28 @@ async fn ask_gateway(
 async fn validate(
     client: &Client,
     change: &Change<'_>,
-    secrets: &Secrets,
+    secrets: &SecretValues,
     confirmed: Confirmations,
 ) -> Result<Vec<String>, Error> {
     let Resource { org, spec } = change.resource();
     let org_id = org.as_deref().unwrap_or_default();
     match spec {
         Spec::Sink(sink) => {
-            let keep_destination = !change.touches_destination() && !change.sends_secrets;
-            let body = SinkValidation::new(sink_body(sink, secrets), keep_destination);
-            let stored =
-                client.call(requests::specs::validate_sink(org_id, &body)).await?.sink_type;
+            let keep_destination = !change.touches_destination() && !change.secrets.sends();
+            let check = |keep_destination| {
+                let body = SinkValidation::new(sink_body(sink, secrets), keep_destination);
+                client.call(requests::specs::validate_sink(org_id, &body))
+            };
+            let stored = match check(keep_destination).await {
+                // The sink is validated as a new one, which lacks the credentials that it keeps.
+                Err(error)
+                    if error.code() == Some("invalid_credentials")
+                        && change.secrets.keeps_provided_credential() =>
+                {
+                    check(true).await?.sink_type
+                }
+                result => result?.sink_type,
+            };
             let [written, stored] = [json!(sink.sink_type), json!(stored)].map(flatten);
             // Otherwise the sink would differ from the file after every `apply`.
             let rewritten =
@@ -246,14 +258,15 @@ async fn validate(
         }
         // A provider whose settings no longer work can still be disabled.
         Spec::Provider(_)
-            if !change.sends_secrets && change.fields.iter().all(|one| one.field == "enabled") =>
+            if !change.secrets.sends()
+                && change.fields.iter().all(|one| one.field == "enabled") =>
         {
             Ok(Vec::new())
         }
         Spec::Provider(provider) => {
             let mut body = provider_body(provider, None, secrets);
             // The provider is validated as a new one, which couldn't use the stored key.
-            if provider.client_secret.is_some() && !change.sends_secrets {
+            if !change.secrets.kept.is_empty() {
                 body.settings.remove("client_auth");
             }
             let request = match org {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use serde_saphyr::Spanned;
 use utoipa::{PartialSchema as _, ToSchema};
 
-use super::secret::{CredentialName, SecretRef};
+use super::secret::{References, SecretRef};
 use super::settings::Settings;
 use super::spellings::{self, EXTENSION_PREFIX};
 
@@ -22,7 +22,7 @@ use super::spellings::{self, EXTENSION_PREFIX};
 pub(super) type List<T> = Option<Vec<Spanned<T>>>;
 
 /// A sink with references to its credentials.
-pub(super) type Sink = SinkSpec<BTreeMap<CredentialName, SecretRef>>;
+pub(super) type Sink = SinkSpec<References>;
 
 /// The configuration of a peat-gateway cluster, or a part of it, for `peat-gateway diff` and `peat-gateway apply`.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -153,7 +153,7 @@ pub(super) struct Provider {
     /// The settings for client certificates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) certificate: Option<CertificateSettings>,
-    /// The OpenID Connect client secret.
+    /// The OpenID Connect client secret. If it is omitted, the stored one is kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) client_secret: Option<SecretRef>,
 }
@@ -201,7 +201,7 @@ pub(super) fn schema() -> String {
     definitions["RuleBody"]["required"] = json!(["label"]);
     // These descriptions are about requests, in which omitting a field means something else.
     for (name, description) in [
-        ("Credentials", "References to a sink's credentials."),
+        ("Credentials", "References to a sink's credentials. An omitted one is kept."),
         ("EnrollmentBody", "Settings for certificates and mesh access."),
         ("HistoryRetentionBody", "Limits on document history, beyond which it is deleted."),
         ("QuotasPatch", "An organization's quotas."),

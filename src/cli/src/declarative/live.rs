@@ -18,7 +18,7 @@ use super::files::Desired;
 use super::format::{Organization, Policies, Provider, RoleBinding};
 use super::permissions::partly_hidden;
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
-use super::secret::{CredentialName, SecretRef};
+use super::secret::{SecretRef, exported_credentials};
 use super::setting::Setting;
 use super::settings::{DECLARATIONS, Owner, Shape};
 use crate::names::derived_rule_label;
@@ -252,11 +252,29 @@ impl Live {
                     response => response?,
                 };
                 for setting in Setting::all_stored(declaration, (org, of), response.json()) {
-                    let spec = Spec::Setting(Box::new(setting));
-                    self.add(org.map(str::to_owned), spec, String::new(), None);
+                    self.add_setting(client, org, setting).await?;
                 }
             }
         }
+        Ok(())
+    }
+
+    async fn add_setting(
+        &mut self,
+        client: &Client,
+        org: Option<&str>,
+        mut setting: Setting,
+    ) -> Result<(), Failure> {
+        setting.list_credentials(client, org).await?;
+        if setting.has_unlisted_credentials {
+            let name = setting.name();
+            let owner = org.unwrap_or("the platform");
+            self.hidden.push(format!(
+                "the gateway is an earlier release, which can't list the credentials of {name} of {owner}"
+            ));
+        }
+        let revision = setting.revision;
+        self.add(org.map(str::to_owned), Spec::Setting(Box::new(setting)), String::new(), revision);
         Ok(())
     }
 
@@ -306,6 +324,9 @@ impl Live {
 
     fn add_formation(&mut self, mut view: FormationResource) {
         view.spec.normalize();
+        if view.spec.shared_port.is_none() {
+            view.spec.mesh_port = view.mesh_port;
+        }
         let id = view.app_id().to_owned();
         self.add(Some(view.org_id), Spec::Formation(Box::new(view.spec)), id, Some(view.revision));
     }
@@ -360,12 +381,8 @@ impl Live {
     fn add_sink(&mut self, view: SinkResource, credentials: Vec<String>) -> Result<(), Failure> {
         // `apply` stores a derived name when it next writes the sink.
         let name = sink_name(view.spec.name.as_deref(), &view.sink_id);
-        let reference = |field: String| {
-            let reference = SecretRef::exported(Some(&view.org_id), "sink", &name, &field);
-            (CredentialName(field), reference)
-        };
-        let references =
-            (!credentials.is_empty()).then(|| credentials.into_iter().map(reference).collect());
+        let references = exported_credentials(Some(&view.org_id), "sink", &name, credentials);
+        let references = Some(references).filter(|references| !references.is_empty());
         let mut sink = view.spec.with_credentials(references);
         sink.sink_type = convert(&name, view.sink_type)?;
         sink.name = Some(name);

@@ -20,14 +20,18 @@ mod live;
 mod normalize;
 mod permissions;
 mod plan;
+mod ports;
 mod renames;
 mod report;
 mod resource;
 mod secret;
+mod secret_plan;
 mod setting;
 mod settings;
 pub(crate) mod show;
 mod spellings;
+#[cfg(test)]
+mod tests;
 mod unmanaged;
 mod variables;
 mod warnings;
@@ -46,7 +50,7 @@ use self::live::Live;
 use self::plan::{Change, Options, Plan};
 use self::report::{Outcome, Report};
 use self::resource::{Resource, Spec};
-use self::write::{Secrets, Written};
+use self::write::{SecretValues, Written};
 use crate::confirm::Warnings;
 use crate::output::{self, Format};
 use crate::{Connection, Exit, Failure, exit_of};
@@ -88,7 +92,7 @@ pub struct ApplyArguments {
     /// Show and validate the plan without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Send all secrets again, which is how a changed secret is applied
+    /// Send all secrets that the files refer to again, which is how a changed secret is applied
     #[arg(long)]
     update_secrets: bool,
     #[command(flatten)]
@@ -137,7 +141,11 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), Failure> {
     let options = serde_saphyr::ser_options! { compact_list_indent: false };
     let text = serde_saphyr::to_string_with_options(&document, options)
         .map_err(|error| Failure::new(Exit::Failed, format!("could not write YAML: {error}")))?;
-    let omitted = omitted.map(|what| format!("#   {what}\n")).concat();
+    // Whoever applies the file later hasn't seen the warnings.
+    let omitted = omitted.map(str::to_owned).into_iter().chain(live.warnings());
+    let lines: Vec<String> =
+        omitted.map(|what| format!("#   {}\n", replace_invisible(&what))).collect();
+    let omitted = lines.concat();
     Ok(output::write(&format!("{text}# Not exported:\n{omitted}"))?)
 }
 
@@ -181,9 +189,10 @@ impl DiffArguments {
         let desired = desired.map_err(|problems| rejected(Exit::Refused, &problems))?;
         let context = self.connection.connect(&Process)?;
         let live = Live::read_for(&context.client, &desired).await?;
-        let unexpanded = desired.resources.iter().flat_map(variables::warnings).collect();
+        let unexpanded = desired.resources.iter().flat_map(variables::warnings);
+        let of_files = unexpanded.chain(ports::mismatches(&desired, &live)).collect();
         let unmanaged = Box::pin(unmanaged::find(&context.client, &desired, &live)).await;
-        let report = Report::new(context.format, live.warnings(), unexpanded, unmanaged);
+        let report = Report::new(context.format, live.warnings(), of_files, unmanaged);
         Ok((context.client, desired, live, report))
     }
 }
@@ -202,7 +211,7 @@ fn checked_plan<'s>(
 async fn execute(
     client: &Client,
     plan: &Plan<'_>,
-    secrets: &[Secrets],
+    secrets: &[SecretValues],
     confirmed: Confirmations,
     report: &mut Report,
 ) -> Result<(), Failure> {
@@ -213,7 +222,7 @@ async fn execute(
             continue;
         }
         match write::write(client, change, secrets, confirmed).await {
-            Ok(Written::Applied) => report.result(change, Outcome::Applied, None)?,
+            Ok(Written::Applied(detail)) => report.result(change, Outcome::Applied, detail)?,
             Ok(Written::Pending(next)) => {
                 if let Resource { org: Some(org), spec: Spec::Provider(provider) } =
                     change.resource()

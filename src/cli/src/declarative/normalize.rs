@@ -18,7 +18,9 @@ use peat_gateway_state::record::{
 use serde_json::json;
 
 use super::format::{Organization, Provider, RoleBinding, Sink, everyone};
-use super::resource::{Resource, Spec, has_credential};
+use super::resource::{Resource, Spec};
+use super::secret::SecretRef;
+use super::settings::Secrets;
 
 /// The certificate lifetimes that the gateway accepts, in ms: 10 s to 100 years. History ages have the same minimum.
 const DURATION_MS: RangeInclusive<u64> = 10_000..=100 * 365 * 24 * 3600 * 1000;
@@ -31,6 +33,11 @@ const PRIORITY_DEFAULT: u32 = 100;
 
 /// Validates and normalizes a resource. The error describes the first problem.
 pub(super) fn normalize(resource: &mut Resource) -> Result<(), String> {
+    of_kind(resource)?;
+    secrets(resource)
+}
+
+fn of_kind(resource: &mut Resource) -> Result<(), String> {
     match &mut resource.spec {
         Spec::Organization(spec) => organization(spec),
         Spec::Formation(spec) => formation(spec),
@@ -97,6 +104,10 @@ fn formation(formation: &mut FormationSpec) -> Result<(), String> {
     require(
         formation.shared_port.is_none() || (is_certified && static_peers.is_empty()),
         "a formation on the shared port needs `mesh_access: certified`, and can't have static_peers",
+    )?;
+    require(
+        formation.shared_port.is_none() || formation.mesh_port.is_none(),
+        "a formation on the shared port has no port of its own; remove mesh_port",
     )?;
     require(
         static_peers.len() <= STATIC_PEERS_MAX && static_peers.iter().all(|peer| is_peer(peer)),
@@ -185,15 +196,28 @@ fn sink(sink: &mut Sink) -> Result<(), String> {
         format!(
             "a filter's list can have at most {FILTER_ENTRIES_MAX} entries of 1 to {DOCUMENT_KEY_BYTES_MAX} bytes"
         ),
-    )?;
+    )
+}
+
+fn secrets(resource: &Resource) -> Result<(), String> {
+    let secrets = resource.secrets();
+    let has = |path: &str| secrets.iter().any(|(own, _)| own == path);
+    let has_password = has("credentials.password");
     require(
-        !has_secret_in_url(sink),
+        !resource.destination().is_some_and(|one| has_secret_in_url(one, has_password)),
         "the URL contains a password or token; remove it, and refer to it under `credentials`",
     )?;
     require(
-        has_credential(sink, "signing_secret") || !has_credential(sink, "previous_signing_secret"),
+        has("credentials.signing_secret") || !has("credentials.previous_signing_secret"),
         "credentials.previous_signing_secret requires credentials.signing_secret",
-    )
+    )?;
+    if let Spec::Setting(setting) = &resource.spec
+        && let Secrets::CredentialsForUrl(field) = setting.declaration.secrets
+        && matches!(setting.secret, Some(SecretRef::Remove))
+    {
+        return Err(format!("{field} can't be removed; delete the entry, and apply with --prune"));
+    }
+    Ok(())
 }
 
 /// Returns whether a new sink would deliver existing events in the moment before it is paused.
@@ -203,13 +227,12 @@ pub(super) fn delivers_before_pause(sink: &Sink) -> bool {
 
 /// The gateway would move such a secret to the credentials, so the URL would never compare equal, and the plan would
 /// print it.
-fn has_secret_in_url(sink: &Sink) -> bool {
-    let Some(sink_type) = &sink.sink_type else { return false };
+fn has_secret_in_url(sink_type: &SinkType, has_password: bool) -> bool {
     let (url, allows_user) = match sink_type {
         SinkType::Webhook(webhook) => (&webhook.url, false),
         SinkType::Nats(nats) => (&nats.url, false),
         // Without a separate password, Redis reads `redis://text@host` as a password.
-        SinkType::Redis(redis) => (&redis.url, has_credential(sink, "password")),
+        SinkType::Redis(redis) => (&redis.url, has_password),
         SinkType::Postgres(postgres) if postgres.url.replace(' ', "").contains("password=") => {
             return true;
         }

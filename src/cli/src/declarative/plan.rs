@@ -9,10 +9,11 @@ use serde_json::{Value, json};
 use super::files::{Declared, Desired};
 use super::format::Sink;
 use super::live::{Live, Stored};
-use super::renames;
-use super::resource::{Fields, Key, Kind, Resource, Spec, has_credential};
-use super::secret::SecretRef;
-use super::settings::Shape;
+use super::resource::{Fields, Key, Kind, Resource, Spec};
+use super::secret::{CREDENTIALS_PREFIX, SecretRef};
+use super::secret_plan::SecretPlan;
+use super::{ports, renames};
+use crate::kept_credentials::is_generated;
 
 /// What happens to one resource.
 #[derive(Clone, Copy, Debug)]
@@ -35,8 +36,7 @@ pub(super) struct FieldChange {
 pub(super) struct Change<'s> {
     pub(super) action: Action<'s>,
     pub(super) fields: Vec<FieldChange>,
-    /// Whether the resource's secrets are read and sent.
-    pub(super) sends_secrets: bool,
+    pub(super) secrets: SecretPlan<'s>,
     /// Why the change can't be made in place, and what to do instead.
     pub(super) conflict: Option<String>,
     /// The ways in which the change exposes data, drops events or undoes an operator's decision.
@@ -54,6 +54,8 @@ pub(super) struct Plan<'s> {
     pub(super) undeclared: Vec<&'s Stored>,
     /// The secrets that are set in both, and whose values may differ: the resource, the field and its reference.
     pub(super) uncompared: Vec<(&'s Resource, String, &'s SecretRef)>,
+    /// The stored secrets that the files omit and could remove: the resource and the field.
+    pub(super) omitted_secrets: Vec<(&'s Resource, String)>,
 }
 
 /// The options that determine which changes are planned.
@@ -66,6 +68,7 @@ pub(super) struct Options {
 impl<'s> Plan<'s> {
     pub(super) fn new(desired: &'s Desired, live: &'s Live, options: Options) -> Self {
         let (mut changes, mut uncompared) = (Vec::new(), Vec::new());
+        let mut omitted_secrets = Vec::new();
         let renames = renames::find(desired, live, options.prune);
         for declared in &desired.resources {
             let (resource, key) = (&declared.resource, declared.resource.key());
@@ -75,13 +78,14 @@ impl<'s> Plan<'s> {
                 None => create(declared),
             };
             change.conflict = change.conflict.or_else(|| misordered(declared, desired, live));
-            if !change.sends_secrets {
+            omitted_secrets.extend(change.omitted_secrets().map(|path| (resource, path.clone())));
+            if !change.secrets.sends() {
                 uncompared.extend(
                     resource.secrets().into_iter().map(|(path, from)| (resource, path, from)),
                 );
             }
             let is_equal = matches!(change.action, Action::Update(..)) && change.fields.is_empty();
-            if !is_equal || change.sends_secrets || change.conflict.is_some() {
+            if !is_equal || change.secrets.sends() || change.conflict.is_some() {
                 changes.push(change);
             }
         }
@@ -92,12 +96,11 @@ impl<'s> Plan<'s> {
             .filter(|stored| is_prunable(stored, desired))
             .collect();
         if options.prune {
-            changes.extend(
-                undeclared.drain(..).map(|stored| Change::new(Action::Delete(stored), Vec::new())),
-            );
+            changes.extend(undeclared.drain(..).map(delete));
         }
-        changes.sort_by_key(Change::phase);
-        Self { changes, undeclared, uncompared }
+        changes.sort_by_key(|change| (change.phase(), ports::rank(change)));
+        ports::warn_about_gaps(&mut changes, live);
+        Self { changes, undeclared, uncompared, omitted_secrets }
     }
 }
 
@@ -106,7 +109,7 @@ impl<'s> Change<'s> {
         Self {
             action,
             fields,
-            sends_secrets: false,
+            secrets: SecretPlan::default(),
             conflict: None,
             warnings: Vec::new(),
             backfill_reason: None,
@@ -160,6 +163,19 @@ impl<'s> Change<'s> {
             || options.iter().any(|name| self.touches(&format!("options.{name}")))
     }
 
+    /// Returns the stored secrets that the file omits, except for those that the resource can't do without.
+    fn omitted_secrets(&self) -> impl Iterator<Item = &String> {
+        let resource = self.resource();
+        let named = resource.secrets();
+        let required = resource.required_secret();
+        self.secrets.kept.iter().filter(move |path| {
+            let is_named = named.iter().any(|(own, _)| own == *path);
+            let is_required = required == Some(path.as_str())
+                || path.strip_prefix(CREDENTIALS_PREFIX).is_some_and(is_generated);
+            !is_named && !is_required
+        })
+    }
+
     /// Returns whether the change makes the gateway delete document history that it has kept so far.
     pub(super) fn deletes_history(&self) -> bool {
         match (self.stored().map(|stored| &stored.resource.spec), &self.resource().spec) {
@@ -208,7 +224,7 @@ fn is_prunable(stored: &Stored, desired: &Desired) -> bool {
     let Spec::Setting(setting) = &stored.resource.spec else { return true };
     let is_kept =
         |owner: Key| desired.get(&owner).is_some() || !desired.covered.contains(&owner.scope);
-    setting.declaration.shape != Shape::Patch
+    setting.declaration.is_prunable()
         && setting.owner(stored.resource.org.as_deref()).is_none_or(is_kept)
 }
 
@@ -218,29 +234,33 @@ fn is_initial(spec: &Spec) -> bool {
         Spec::HistoryRetention(limits) => *limits == HistoryRetentionBody::default(),
         Spec::CollectionPolicies(own) => own.policies.is_empty(),
         Spec::TwoPersonRule(enabled) => !enabled,
-        Spec::Setting(setting) => setting.is_default(),
+        Spec::Setting(setting) => setting.is_default() || setting.is_removed(),
         _ => false,
     }
-}
-
-/// Returns whether a setting has credentials, of which the gateway doesn't even return the names.
-fn has_credentials(resource: &Resource) -> bool {
-    matches!(&resource.spec, Spec::Setting(setting) if setting.has_credentials())
 }
 
 fn create(declared: &Declared) -> Change<'_> {
     let resource = &declared.resource;
     let fields = differences(&Fields::new(), &resource.fields());
-    Change {
-        sends_secrets: !resource.secrets().is_empty() || has_credentials(resource),
-        ..Change::new(Action::Create(declared), fields)
-    }
+    let mut change = Change::new(Action::Create(declared), fields);
+    change.secrets = SecretPlan::of_new(resource);
+    change.conflict = change.secrets.conflict.take();
+    change
+}
+
+fn delete(stored: &Stored) -> Change<'_> {
+    let mut change = Change::new(Action::Delete(stored), Vec::new());
+    change.secrets = SecretPlan::of_deleted(&stored.resource);
+    change
 }
 
 fn update<'s>(declared: &'s Declared, stored: &'s Stored, update_secrets: bool) -> Change<'s> {
     let resource = &declared.resource;
     let mut fields = differences(&stored.resource.fields(), &resource.fields());
     fields.retain(|change| !(change.to.is_null() && resource.keeps_omitted(&change.field)));
+    if stored.resource.has_unlisted_credentials() {
+        fields.retain(|change| !change.field.starts_with(CREDENTIALS_PREFIX));
+    }
     // The gateway omits this field if it is false.
     fields.retain(|change| {
         !(change.field == "enrollment.adopts_certificates"
@@ -248,19 +268,30 @@ fn update<'s>(declared: &'s Declared, stored: &'s Stored, update_secrets: bool) 
             && change.to == false)
     });
     let mut change = Change::new(Action::Update(declared, stored), fields);
-    // The gateway never sends a stored secret to a new server, so a new destination needs the secrets again.
-    let moves = change.touches_destination()
-        || ["oidc.issuer_url", "oidc.ca_pem", "oidc.client_auth"]
-            .iter()
-            .any(|one| change.touches(one));
-    change.sends_secrets = change.touches("credentials")
-        || ((update_secrets || moves || change.touches("client_secret"))
-            && !resource.secrets().is_empty())
-        || (has_credentials(resource) && (update_secrets || !change.fields.is_empty()));
-    change.conflict = immutable(&stored.resource.spec, &resource.spec).map(|what| {
+    // Another topic or method often comes with other credentials.
+    let resends =
+        update_secrets || change.touches_destination() || change.touches("oidc.client_auth");
+    let mut secrets = SecretPlan::of_update(&stored.resource, resource, resends);
+    change.fields.retain(|one| !secrets.kept.contains(&one.field));
+    let immutable = immutable(&stored.resource.spec, &resource.spec).map(|what| {
         format!("{what}; restore it in the file, or delete the resource yourself and apply again")
     });
+    change.conflict =
+        immutable.or_else(|| secrets.conflict.take()).or_else(|| omitted_keys(&change));
+    change.secrets = secrets;
     change
+}
+
+/// Reports a SAML provider whose keys would be deleted because the file omits their names. A parsed file doesn't tell
+/// an omitted list from the default one.
+fn omitted_keys(change: &Change<'_>) -> Option<String> {
+    let names =
+        change.fields.iter().find(|one| one.field == "saml.key_names" && one.to.is_null())?;
+    Some(format!(
+        "the default saml.key_names would delete its private keys; write `key_names: {}`, or return to the default \
+         with `idp update`",
+        names.from
+    ))
 }
 
 /// Returns the fields that differ, ordered by path.
@@ -289,11 +320,6 @@ fn immutable(from: &Spec, to: &Spec) -> Option<&'static str> {
         (Spec::Provider(from), Spec::Provider(to)) if from.settings().0 != to.settings().0 => {
             Some("a provider's kind can't be changed")
         }
-        (Spec::Provider(from), Spec::Provider(to))
-            if from.client_secret.is_some() && to.client_secret.is_none() =>
-        {
-            Some("client_secret can't be removed")
-        }
         (Spec::Sink(from), Spec::Sink(to))
             if from.sink_type.as_ref().map(discriminant)
                 != to.sink_type.as_ref().map(discriminant) =>
@@ -302,14 +328,6 @@ fn immutable(from: &Spec, to: &Spec) -> Option<&'static str> {
         }
         (Spec::Sink(from), Spec::Sink(to)) if has_bucket(from) && !has_bucket(to) => {
             Some("without options.s3, the sink would write to the leader's disk")
-        }
-        (Spec::Sink(from), Spec::Sink(to))
-            if to.credentials.is_none()
-                && from.credentials.is_some()
-                && !has_credential(from, "signing_secret")
-                && !has_credential(from, "hash_key") =>
-        {
-            Some("a sink's last credential can't be removed")
         }
         _ => None,
     }

@@ -33,8 +33,8 @@ pub(super) struct Report {
     format: Format,
     /// Why the comparison may be incomplete.
     warnings: Vec<String>,
-    /// The warnings about variables in the files.
-    unexpanded: Vec<String>,
+    /// The warnings about values in the files: variables, and ports that differ.
+    of_files: Vec<String>,
     unmanaged: Vec<Unmanaged>,
     /// The outcomes of the plan's first changes, each with its explanation.
     results: Vec<(Outcome, Option<String>)>,
@@ -44,10 +44,10 @@ impl Report {
     pub(super) fn new(
         format: Format,
         warnings: Vec<String>,
-        unexpanded: Vec<String>,
+        of_files: Vec<String>,
         unmanaged: Vec<Unmanaged>,
     ) -> Self {
-        Self { format, warnings, unexpanded, unmanaged, results: Vec::new() }
+        Self { format, warnings, of_files, unmanaged, results: Vec::new() }
     }
 
     /// Prints a line of the text format. Names and values come from files and tenants, so they are sanitized.
@@ -66,6 +66,11 @@ impl Report {
                 stored.resource
             ))?;
         }
+        for (resource, field) in &plan.omitted_secrets {
+            self.line(&format!(
+                "Kept: {field} of {resource} is not in the files; the value `remove` deletes it."
+            ))?;
+        }
         self.unmanaged_lists()?;
         for (resource, field, reference) in &plan.uncompared {
             self.line(&format!("Not compared: {field} of {resource}, from {reference}"))?;
@@ -76,7 +81,7 @@ impl Report {
                  unnoticed. `apply --update-secrets` sends them.",
             )?;
         }
-        for warning in self.warnings.iter().chain(&self.unexpanded) {
+        for warning in self.warnings.iter().chain(&self.of_files) {
             self.line(&format!("Warning: {warning}"))?;
         }
         let count = |verb| plan.changes.iter().filter(|change| change.verb() == verb).count();
@@ -185,14 +190,17 @@ impl Report {
         });
         let uncompared = (plan.uncompared.iter())
             .map(|(resource, field, _)| json!({ "resource": identify(resource), "field": field }));
+        let kept_secrets = (plan.omitted_secrets.iter())
+            .map(|(resource, field)| json!({ "resource": identify(resource), "field": field }));
         let kept = plan.undeclared.iter().map(|stored| identify(&stored.resource));
         let unmanaged = (self.unmanaged.iter()).map(
             |list| json!({ "kind": list.scope.1, "org_id": list.scope.0, "count": list.count }),
         );
-        let warnings: Vec<&String> = self.warnings.iter().chain(&self.unexpanded).collect();
+        let warnings: Vec<&String> = self.warnings.iter().chain(&self.of_files).collect();
         Ok(output::write(&output::json(&json!({
             "changes": changes.collect::<Value>(),
             "kept": kept.collect::<Value>(),
+            "kept_secrets": kept_secrets.collect::<Value>(),
             "not_compared": uncompared.collect::<Value>(),
             "not_managed": unmanaged.collect::<Value>(),
             "warnings": warnings,
@@ -215,14 +223,15 @@ fn show(value: &Value) -> String {
 /// Returns the consequences of a change that its fields don't show.
 fn remarks(change: &Change<'_>) -> Vec<String> {
     let resource = change.resource();
-    let secrets = resource.secrets().into_iter().filter(|_| change.sends_secrets);
-    let sent = secrets.map(|(field, reference)| format!("sends {field} from {reference}"));
+    let sent = change.secrets.sent.iter();
+    let sent = sent.map(|(field, reference)| format!("sends {field} from {reference}"));
+    let removed = change.secrets.removed.iter().map(|field| format!("removes the secret {field}"));
     let consequence = match (change.action, resource.kind(), &resource.spec) {
         (Action::Delete(_), Kind::Organization, _) => {
             Some("also deletes everything in it, including the roots of trust of its formations")
         }
         (Action::Delete(_), Kind::Formation, _) => Some(
-            "also deletes its root of trust, certificates, documents, tokens, rules and role bindings",
+            "also deletes its root of trust, application key, certificates, documents, tokens, rules and role bindings",
         ),
         (Action::Delete(_), Kind::Provider, _) => {
             Some("also deletes its users' sessions and role bindings, in every organization")
@@ -250,8 +259,25 @@ fn remarks(change: &Change<'_>) -> Vec<String> {
         .backfill_reason
         .iter()
         .map(|reason| format!("{reason}; run `sink backfill` afterward"));
-    sent.chain(consequence.map(str::to_owned))
+    sent.chain(removed)
+        .chain(removed_saml_keys(change))
+        .chain(consequence.map(str::to_owned))
         .chain(backfill)
         .chain(change.conflict.clone())
         .collect()
+}
+
+/// Names the private keys that the gateway generated for a SAML provider, and that a change deletes.
+fn removed_saml_keys(change: &Change<'_>) -> Vec<String> {
+    let saml = |resource: &Resource| match &resource.spec {
+        Spec::Provider(provider) => provider.saml.clone(),
+        _ => None,
+    };
+    let Some(stored) = change.stored().and_then(|stored| saml(&stored.resource)) else {
+        return Vec::new();
+    };
+    let declared = change.declared().and_then(|declared| saml(&declared.resource));
+    let kept = declared.map(|declared| declared.key_names).unwrap_or_default();
+    let removed = stored.keys_in_use().iter().filter(|name| !kept.contains(name));
+    removed.map(|name| format!("removes the SAML key {name}")).collect()
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use peat_gateway_api_types::{
-    FormationSpec, HistoryRetentionBody, ProviderKind, RuleBody, SubjectKind,
+    FormationSpec, HistoryRetentionBody, ProviderKind, RuleBody, SinkType, SubjectKind,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::format::{Organization, Policies, Provider, RoleBinding, Sink};
-use super::secret::SecretRef;
+use super::secret::{CREDENTIALS_PREFIX, References, SecretRef};
 use super::setting::Setting;
 use super::settings::Shape;
 
@@ -121,6 +121,27 @@ pub(super) type Fields = BTreeMap<String, Value>;
 /// Stands for the value of a secret, of which only the presence is known.
 const SECRET: &str = "(secret)";
 
+/// The parts of a resource that concern its secrets.
+#[derive(Default)]
+struct SecretFields<'r> {
+    /// A secret outside of `credentials`, with the name of its field.
+    single: Option<(&'static str, &'r SecretRef)>,
+    credentials: Option<&'r References>,
+    destination: Option<&'r SinkType>,
+    /// The settings besides `destination` that determine who receives the secrets.
+    address: Value,
+}
+
+impl<'r> SecretFields<'r> {
+    fn entries(self) -> impl Iterator<Item = (String, &'r SecretRef)> {
+        let single = self.single.map(|(field, one)| (field.to_owned(), one));
+        let credentials = self.credentials.into_iter().flatten();
+        let credentials =
+            credentials.map(|(name, one)| (format!("{CREDENTIALS_PREFIX}{}", name.0), one));
+        single.into_iter().chain(credentials)
+    }
+}
+
 impl Resource {
     pub(super) fn kind(&self) -> Kind {
         match self.spec {
@@ -174,43 +195,112 @@ impl Resource {
             Spec::TwoPersonRule(enabled) => (json!({ "enabled": enabled }), ""),
         };
         if let Some(fields) = value.as_object_mut() {
-            fields.retain(|name, _| {
-                ![omitted, "renamed_from", "credentials", "client_secret"].contains(&&**name)
-            });
+            let uncompared = [omitted, "renamed_from", "mesh_port", "credentials", "client_secret"];
+            fields.retain(|name, _| !uncompared.contains(&name.as_str()));
         }
         let mut fields = flatten(value);
         fields.extend(self.secrets().into_iter().map(|(path, _)| (path, SECRET.into())));
         fields
     }
 
-    /// Returns whether a field that the file omits keeps its value, instead of being reset.
+    /// Returns whether a field that the file omits keeps its value, instead of being reset. For secrets, see
+    /// [`super::secret_plan`].
     pub(super) fn keeps_omitted(&self, path: &str) -> bool {
         match (&self.spec, path) {
-            (Spec::Organization(_), _)
-            | (Spec::Formation(_), "enrollment.adopts_certificates")
-            | (Spec::Sink(_), "credentials.signing_secret" | "credentials.hash_key") => true,
-            (Spec::Setting(setting), _) => setting.declaration.shape == Shape::Patch,
-            (Spec::Sink(sink), "credentials.previous_signing_secret") => {
-                !has_credential(sink, "signing_secret")
+            (Spec::Organization(_), _) | (Spec::Formation(_), "enrollment.adopts_certificates") => {
+                true
             }
+            (Spec::Setting(setting), _) => setting.declaration.shape == Shape::Patch,
             _ => false,
+        }
+    }
+
+    /// Returns the resource's secret fields, and the settings that determine who receives them. Every rule about
+    /// secrets is derived from this.
+    #[deny(clippy::wildcard_enum_match_arm)]
+    fn secret_fields(&self) -> SecretFields<'_> {
+        match &self.spec {
+            Spec::Provider(provider) => SecretFields {
+                single: provider.client_secret.as_ref().map(|one| ("client_secret", one)),
+                address: json!(provider.oidc.as_ref().map(|oidc| {
+                    let signs = json!(oidc.client_auth) == "private_key_jwt";
+                    json!([oidc.issuer_url, oidc.ca_pem, signs])
+                })),
+                ..SecretFields::default()
+            },
+            Spec::Sink(sink) => {
+                let options = sink.options.clone().unwrap_or_default();
+                let kafka = options.kafka.unwrap_or_default();
+                SecretFields {
+                    credentials: sink.credentials.as_ref(),
+                    destination: sink.sink_type.as_ref(),
+                    address: json!([
+                        options.s3.map(|s3| json!([s3.url, s3.endpoint, s3.region])),
+                        kafka.oauth_token_url,
+                        kafka.msk_iam_region,
+                        options.aws_node_identity,
+                    ]),
+                    ..SecretFields::default()
+                }
+            }
+            // The gateway compares a secret URL, which can't be read.
+            Spec::Setting(setting) => SecretFields {
+                single: setting.declaration.secrets.field().zip(setting.secret.as_ref()),
+                credentials: Some(&setting.credentials),
+                destination: setting.destination.as_ref(),
+                address: Value::Null,
+            },
+            // A formation's root of trust can't be written in a file, and no update changes it.
+            Spec::Formation(_)
+            | Spec::Organization(_)
+            | Spec::CollectionPolicies(_)
+            | Spec::Rule(_)
+            | Spec::RoleBinding(_)
+            | Spec::HistoryRetention(_)
+            | Spec::TwoPersonRule(_) => SecretFields::default(),
         }
     }
 
     /// Returns the references to secrets, with the paths of their fields.
     pub(super) fn secrets(&self) -> Vec<(String, &SecretRef)> {
-        match &self.spec {
-            Spec::Provider(provider) => {
-                provider.client_secret.iter().map(|one| ("client_secret".to_owned(), one)).collect()
-            }
-            Spec::Sink(sink) => (sink.credentials.iter().flatten())
-                .map(|(name, one)| (format!("credentials.{}", name.0), one))
-                .collect(),
-            Spec::Setting(setting) => Vec::from_iter(
-                setting.declaration.secret.map(str::to_owned).zip(setting.secret.as_ref()),
-            ),
-            _ => Vec::new(),
-        }
+        self.secret_fields().entries().filter(|(_, one)| one.has_value()).collect()
+    }
+
+    /// Returns the paths of the secrets that are set to `remove`.
+    pub(super) fn removed_secrets(&self) -> Vec<String> {
+        let removed = self.secret_fields().entries().filter(|(_, one)| !one.has_value());
+        removed.map(|(path, _)| path).collect()
+    }
+
+    /// Returns the secret field that the resource can't exist without.
+    pub(super) fn required_secret(&self) -> Option<&'static str> {
+        let Spec::Setting(setting) = &self.spec else { return None };
+        setting.declaration.secrets.field()
+    }
+
+    /// Returns the destination that the resource's credentials are for, if it can be read.
+    pub(super) fn destination(&self) -> Option<&SinkType> {
+        self.secret_fields().destination
+    }
+
+    /// Returns everything that determines who receives the secrets, and over which kind of connection. The gateway
+    /// enforces the same rule; this finds a violation before the first write.
+    pub(super) fn address(&self) -> Value {
+        let SecretFields { destination, address, .. } = self.secret_fields();
+        let server = destination.map(|destination| match destination {
+            SinkType::Webhook(webhook) => json!(webhook.url),
+            SinkType::Nats(nats) => json!(nats.url),
+            SinkType::Redis(redis) => json!(redis.url),
+            SinkType::Postgres(postgres) => json!(postgres.url),
+            SinkType::Kafka(kafka) => json!([kafka.brokers, kafka.tls, kafka.sasl]),
+            SinkType::File(_) => Value::Null,
+        });
+        json!([server, address])
+    }
+
+    /// Whether the gateway is an earlier release, which can't say which credentials the resource has.
+    pub(super) fn has_unlisted_credentials(&self) -> bool {
+        matches!(&self.spec, Spec::Setting(setting) if setting.has_unlisted_credentials)
     }
 
     /// Returns the formations, sinks and providers that this resource refers to.
@@ -278,5 +368,5 @@ impl Provider {
 }
 
 pub(super) fn has_credential(sink: &Sink, name: &str) -> bool {
-    sink.credentials.iter().flatten().any(|(field, _)| field.0 == name)
+    sink.credentials.iter().flatten().any(|(field, one)| field.0 == name && one.has_value())
 }

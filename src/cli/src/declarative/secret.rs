@@ -14,10 +14,15 @@ use sha2::{Digest as _, Sha256};
 use utoipa::{PartialSchema as _, ToSchema};
 use zeroize::Zeroizing;
 
+use crate::kept_credentials::is_generated;
+
 /// Length of the checksum in an exported variable's name, in bytes.
 const CHECKSUM_BYTES: usize = 4;
 
-/// Where `apply` reads a secret, on the machine that runs it.
+/// The start of the path of each credential's field.
+pub(super) const CREDENTIALS_PREFIX: &str = "credentials.";
+
+/// Where `apply` reads a secret, on the machine that runs it, or `remove`. A stored secret that a file omits is kept.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum SecretRef {
@@ -25,18 +30,23 @@ pub(super) enum SecretRef {
     Env(String),
     /// The path of a file, relative to the configuration file.
     File(String),
+    /// Removes the stored secret.
+    Remove,
 }
 
 impl<'de> Deserialize<'de> for SecretRef {
     // The derived implementation would quote a secret that was written in place of its reference.
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(from)?;
+        if value.as_str().is_some_and(|word| word.eq_ignore_ascii_case("remove")) {
+            return Ok(Self::Remove);
+        }
         let only = value.as_object().filter(|map| map.len() == 1).and_then(|map| map.iter().next());
         match only.map(|(key, value)| (key.as_str(), value.as_str().map(trim))) {
             Some(("env", Some(name))) if is_variable_name(name) => Ok(Self::Env(name.to_owned())),
             Some(("file", Some(path))) if !path.is_empty() => Ok(Self::File(path.to_owned())),
             _ => Err(D::Error::custom(
-                "a secret must be a reference: `{env: VARIABLE_NAME}` or `{file: PATH}`",
+                "a secret must be a reference: `{env: VARIABLE_NAME}` or `{file: PATH}`, or the word `remove`",
             )),
         }
     }
@@ -51,6 +61,7 @@ impl fmt::Display for SecretRef {
         match self {
             Self::Env(name) => write!(f, "the variable {name}"),
             Self::File(path) => write!(f, "the file {path}"),
+            Self::Remove => f.write_str("`remove`"),
         }
     }
 }
@@ -60,6 +71,11 @@ impl SecretRef {
     pub(super) fn exported(org: Option<&str>, noun: &str, name: &str, field: &str) -> Self {
         let owner: Vec<_> = org.into_iter().chain([noun, name]).map(variable_part).collect();
         Self::Env(format!("SECRET__{}__{}", owner.join("__"), field.to_ascii_uppercase()))
+    }
+
+    /// Whether this stands for a value, as opposed to its removal.
+    pub(super) fn has_value(&self) -> bool {
+        !matches!(self, Self::Remove)
     }
 
     /// Reads the secret. `directory` is the base of a relative path.
@@ -75,6 +91,7 @@ impl SecretRef {
                     .read_file(&path)
                     .map_err(|error| format!("could not read {}: {error}", path.display()))?
             }
+            Self::Remove => return Err(format!("{self} has no value")),
         });
         match trim(&text) {
             "" => Err(format!("{self} is empty")),
@@ -114,33 +131,55 @@ impl<'de> Deserialize<'de> for CredentialName {
     }
 }
 
-/// Reads a sink's credentials, or returns one problem for each that can't be read.
-pub(super) fn read_credentials(
-    references: &BTreeMap<CredentialName, SecretRef>,
+/// References to the credentials of a destination.
+pub(super) type References = BTreeMap<CredentialName, SecretRef>;
+
+/// Returns the references that `export` writes for the credentials with these names.
+pub(super) fn exported_credentials(
+    org: Option<&str>,
+    noun: &str,
+    name: &str,
+    fields: Vec<String>,
+) -> References {
+    let reference = |field: String| {
+        let reference = SecretRef::exported(org, noun, name, &field);
+        (CredentialName(field), reference)
+    };
+    fields.into_iter().map(reference).collect()
+}
+
+/// Reads secrets into the fields of a request, or returns one problem for each that can't be read. `is_stored` is
+/// whether their resource exists.
+pub(super) fn read_fields(
+    references: &[(String, &SecretRef)],
     directory: &Path,
-) -> Result<Credentials, Vec<String>> {
-    let (mut fields, mut problems) = (Map::new(), Vec::new());
-    for (CredentialName(name), reference) in references {
-        let value = reference.read(directory).and_then(|text| match name.as_str() {
-            "headers" => headers(&text)
+    is_stored: bool,
+) -> Result<Map<String, Value>, Vec<String>> {
+    let mut fields = Map::new();
+    let mut problems = Vec::new();
+    for (path, reference) in references {
+        let credential = path.strip_prefix(CREDENTIALS_PREFIX);
+        let value = reference.read(directory).and_then(|text| match credential {
+            Some("headers") => headers(&text)
                 .ok_or_else(|| format!("{reference} must contain one `Name: value` per line")),
             _ => Ok(text.as_str().into()),
         });
-        let hint = match name.as_str() {
-            "signing_secret" | "hash_key" => {
-                "; provide it, or remove the field to let the gateway keep or generate it"
-            }
-            _ => "",
+        let hint = if credential.is_some_and(is_generated) {
+            "; provide it, or remove the field to let the gateway keep or generate it"
+        } else if is_stored {
+            "; provide it or, unless the address changes, omit the field to keep what is stored"
+        } else {
+            ""
         };
-        match value {
-            Ok(value) => drop(fields.insert(name.clone(), value)),
-            Err(why) => problems.push(format!("credentials.{name}: {why}{hint}")),
+        match (value, credential) {
+            (Ok(value), Some(name)) => {
+                fields.entry("credentials").or_insert(Value::Null)[name] = value;
+            }
+            (Ok(value), None) => drop(fields.insert(path.clone(), value)),
+            (Err(why), _) => problems.push(format!("{path}: {why}{hint}")),
         }
     }
-    if !problems.is_empty() {
-        return Err(problems);
-    }
-    serde_json::from_value(fields.into()).map_err(|_| vec!["invalid credentials".to_owned()])
+    if problems.is_empty() { Ok(fields) } else { Err(problems) }
 }
 
 /// Parses HTTP headers. They are one secret, because the API doesn't return their names.

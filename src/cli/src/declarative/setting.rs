@@ -1,16 +1,15 @@
 //! One setting of one owner: how it is taken from a file, read from the cluster, written and exported.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-
+use peat_gateway_api_types::SinkType;
 use peat_gateway_client::{Client, Error, Request, requests};
 use reqwest::Method;
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
 use super::resource::{Key, Kind};
-use super::secret::{CredentialName, SecretRef, read_credentials};
-use super::settings::{DECLARATIONS, Declaration, Owner, Settings, Shape};
+use super::secret::{References, SecretRef, exported_credentials};
+use super::settings::{DECLARATIONS, Declaration, Owner, Secrets, Settings, Shape};
+use crate::{Exit, exit_of};
 
 /// The value of a setting.
 #[derive(Clone, Debug)]
@@ -20,8 +19,15 @@ pub(super) struct Setting {
     pub(super) of: Option<String>,
     /// Every readable field.
     pub(super) values: Map<String, Value>,
+    /// The reference in [`Secrets::field`].
     pub(super) secret: Option<SecretRef>,
-    credentials: BTreeMap<CredentialName, SecretRef>,
+    pub(super) credentials: References,
+    /// The parsed `sink_type`, if the setting has one.
+    pub(super) destination: Option<SinkType>,
+    /// Whether the gateway is an earlier release, which can't say which credentials are stored.
+    pub(super) has_unlisted_credentials: bool,
+    /// The revision of a stored setting with credentials, so that one that is added concurrently isn't dropped.
+    pub(super) revision: Option<u64>,
     /// What is wrong with the entry in the file.
     pub(super) problem: Option<String>,
 }
@@ -41,9 +47,11 @@ impl Setting {
                 _ => (None, "an entry without `formation` and `sink`"),
             };
             let values = declaration.values(given);
+            let secret_field = declaration.secrets.field();
+            let credentials_field = declaration.secrets.has_credentials().then_some("credentials");
             let is_known = |name: &&String| {
                 values.contains_key(*name)
-                    || [Some("name"), Some("credentials"), declaration.secret].contains(&Some(name))
+                    || [Some("name"), credentials_field, secret_field].contains(&Some(name))
             };
             let unknown =
                 given.as_object().into_iter().flat_map(Map::keys).find(|name| !is_known(name));
@@ -60,10 +68,11 @@ impl Setting {
             Self {
                 declaration,
                 of: of.flatten().map(|of| of.trim().to_owned()),
-                secret: declaration
-                    .secret
-                    .and_then(|name| SecretRef::deserialize(&given[name]).ok()),
-                credentials: BTreeMap::deserialize(&given["credentials"]).unwrap_or_default(),
+                secret: secret_field.and_then(|name| SecretRef::deserialize(&given[name]).ok()),
+                credentials: References::deserialize(&given["credentials"]).unwrap_or_default(),
+                destination: SinkType::deserialize(&given["sink_type"]).ok(),
+                has_unlisted_credentials: false,
+                revision: None,
                 values,
                 problem,
             }
@@ -96,7 +105,7 @@ impl Setting {
             declaration,
             of: of.map(str::to_owned),
             values: declaration.values(stored),
-            secret: declaration.secret.map(|field| {
+            secret: declaration.secrets.field().map(|field| {
                 let noun = if declaration.owner == Owner::Formation {
                     "formation"
                 } else {
@@ -105,10 +114,37 @@ impl Setting {
                 let field = if noun == declaration.key { field } else { declaration.key };
                 SecretRef::exported(org, noun, of.unwrap_or_default(), field)
             }),
-            credentials: BTreeMap::new(),
+            credentials: References::new(),
+            destination: SinkType::deserialize(&stored["sink_type"]).ok(),
+            has_unlisted_credentials: false,
+            revision: stored["revision"].as_u64().filter(|_| declaration.secrets.has_credentials()),
             problem: None,
         };
         found.into_iter().map(setting).filter(|one| !one.is_default()).collect()
+    }
+
+    /// Adds a reference for each credential that a stored setting has.
+    pub(super) async fn list_credentials(
+        &mut self,
+        client: &Client,
+        org: Option<&str>,
+    ) -> Result<(), Error> {
+        if !self.declaration.secrets.has_credentials() {
+            return Ok(());
+        }
+        let of = self.of.as_deref();
+        match client.call(self.declaration.credential_names(org, of)).await {
+            Ok(names) => {
+                let key = self.declaration.key;
+                // The variables of `audit_forwarding` have AUDIT__FORWARDING where others have a noun and a name.
+                let unnamed = key.split_once('_').unwrap_or((key, key));
+                let (noun, name) = of.map_or(unnamed, |name| (key, name));
+                self.credentials = exported_credentials(org, noun, name, names.fields);
+            }
+            Err(error) if exit_of(&error) == Exit::NotFound => self.has_unlisted_credentials = true,
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     /// Returns the name that identifies the setting among those of its organization. Those of one owner are adjacent.
@@ -138,9 +174,10 @@ impl Setting {
             && self.values == self.declaration.values(&Value::Null)
     }
 
-    /// Whether every change needs the secrets again.
-    pub(super) fn has_credentials(&self) -> bool {
-        !self.credentials.is_empty()
+    /// Whether the file removes the secret that the setting consists of.
+    pub(super) fn is_removed(&self) -> bool {
+        matches!(self.declaration.secrets, Secrets::Only(_))
+            && matches!(self.secret, Some(SecretRef::Remove))
     }
 
     /// Returns the fields that differ from their defaults.
@@ -153,7 +190,12 @@ impl Setting {
     /// Returns the setting as the fields of an entry in a file.
     pub(super) fn entry(&self) -> Map<String, Value> {
         let mut fields = self.changed_values();
-        fields.extend(self.declaration.secret.map(|field| (field.to_owned(), json!(self.secret))));
+        if let Some(field) = self.declaration.secrets.field() {
+            fields.insert(field.to_owned(), json!(self.secret));
+        }
+        if !self.credentials.is_empty() {
+            fields.insert("credentials".to_owned(), json!(self.credentials));
+        }
         let mut entry = Map::new();
         match self.declaration.owner {
             Owner::Formation => entry.insert("formation".to_owned(), json!(self.of)),
@@ -165,43 +207,37 @@ impl Setting {
         entry
     }
 
-    /// Reads the secrets as fields of a request, or returns one problem for each that can't be read.
-    pub(super) fn read_secrets(&self, directory: &Path) -> Result<Map<String, Value>, Vec<String>> {
-        let mut fields = Map::new();
-        if let Some((field, secret)) = self.declaration.secret.zip(self.secret.as_ref()) {
-            let secret = secret.read(directory).map_err(|why| vec![format!("{field}: {why}")])?;
-            fields.insert(field.to_owned(), secret.as_str().into());
-        }
-        if self.has_credentials() {
-            fields.insert(
-                "credentials".to_owned(),
-                json!(read_credentials(&self.credentials, directory)?),
-            );
-        }
-        Ok(fields)
-    }
-
-    /// Writes the setting with these secrets or, without any, resets it.
-    pub(super) async fn write(
+    /// Returns the request that sets the setting or, if it `is_stored`, changes it. `secrets` are further fields.
+    pub(super) async fn write_request(
         &self,
         client: &Client,
         org: Option<&str>,
-        secrets: Option<&Map<String, Value>>,
-    ) -> Result<(), Error> {
-        let Declaration { method, shape, .. } = self.declaration;
-        let body = match (secrets, shape) {
-            (Some(secrets), _) => {
-                Some(self.values.clone().into_iter().chain(secrets.clone()).collect())
-            }
-            (None, Shape::Fields | Shape::Patch) => Some(self.declaration.values(&Value::Null)),
-            (None, Shape::Optional(_) | Shape::Named) => None,
-        };
+        is_stored: bool,
+        secrets: Map<String, Value>,
+    ) -> Result<Request<Value>, Error> {
+        let Declaration { method, update_method, .. } = self.declaration;
+        let method = if is_stored { update_method } else { method };
+        let mut body = self.values.clone();
+        body.extend(secrets);
         let id = self.id(client, org).await?;
-        let request =
-            |method| -> Request<Value> { self.declaration.request(method, org, id.as_deref()) };
-        let request = body
-            .map_or_else(|| request(Method::DELETE), |body| request(method.clone()).body(&body));
-        client.send(request).await.map(drop)
+        Ok(self.declaration.request(method.clone(), org, id.as_deref()).body(&body))
+    }
+
+    /// Returns the request that resets the setting.
+    pub(super) async fn reset_request(
+        &self,
+        client: &Client,
+        org: Option<&str>,
+    ) -> Result<Request<Value>, Error> {
+        let declaration = self.declaration;
+        let id = self.id(client, org).await?;
+        let request = |method| declaration.request(method, org, id.as_deref());
+        Ok(match declaration.shape {
+            Shape::Fields | Shape::Patch => {
+                request(declaration.update_method.clone()).body(&declaration.values(&Value::Null))
+            }
+            Shape::Optional(_) | Shape::Named => request(Method::DELETE),
+        })
     }
 
     /// Returns the ID in the setting's URL. A sink's is generated, perhaps earlier in the same run.

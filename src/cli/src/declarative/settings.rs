@@ -3,11 +3,9 @@
 //! `tests/it/as_code/settings.rs` fails if a `PUT` or `PATCH` of the OpenAPI document sets something that neither an export
 //! has nor [`NOT_EXPORTED`] names.
 
-use std::collections::BTreeMap;
-
 use peat_gateway_api_types::{
-    AuditRetentionBody, FormationSettings, LinkBudget, PresenceUpdate, RenewalGrace, SettingsPatch,
-    SinkDecoding, SinkType,
+    AuditRetentionBody, CredentialNames, FormationSettings, LinkBudget, PresenceUpdate,
+    RenewalGrace, SettingsPatch, SinkDecoding, SinkType,
 };
 use peat_gateway_client::Request;
 use reqwest::Method;
@@ -15,16 +13,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
-use super::secret::{CredentialName, SecretRef};
+use super::secret::{References, SecretRef};
 
 /// What can't be written to a file.
-pub(super) const NOT_EXPORTED: [&str; 6] = [
+pub(super) const NOT_EXPORTED: [&str; 5] = [
     "roots of trust, certificates, enrollment tokens and API tokens",
     "the budgets, intervals, muting and retirement of single devices",
     "the muting of formations",
     "SCIM directories and their trust",
     "imported CRLs",
-    "the credentials of notifiers and of audit forwarding, which you can add as `credentials`",
 ];
 
 /// What a setting belongs to, and is deleted with.
@@ -50,6 +47,37 @@ pub(super) enum Shape {
     Named,
 }
 
+/// The secrets of a setting, which can be written but not read. The rules of [`super::secret_plan`] apply to them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Secrets {
+    None,
+    /// The setting is nothing but the secret in this field, so a file that omits the setting keeps it.
+    Only(&'static str),
+    /// `credentials` for the destination in `sink_type`.
+    Credentials,
+    /// `credentials` for the URL in this field, which is a secret too.
+    CredentialsForUrl(&'static str),
+}
+
+impl Secrets {
+    /// Returns the secret field that the setting can't exist without.
+    pub(super) fn field(self) -> Option<&'static str> {
+        match self {
+            Self::Only(field) | Self::CredentialsForUrl(field) => Some(field),
+            Self::None | Self::Credentials => None,
+        }
+    }
+
+    /// Whether the setting has `credentials`. Its route then lists their names under `/credentials`, and its update
+    /// accepts `keep_credentials`.
+    pub(super) fn has_credentials(self) -> bool {
+        match self {
+            Self::Credentials | Self::CredentialsForUrl(_) => true,
+            Self::None | Self::Only(_) => false,
+        }
+    }
+}
+
 /// One row of the table.
 #[derive(Debug)]
 pub(super) struct Declaration {
@@ -58,10 +86,12 @@ pub(super) struct Declaration {
     pub(super) owner: Owner,
     /// The route, relative to its owner's.
     pub(super) path: &'static str,
+    /// The method that sets it.
     pub(super) method: Method,
+    /// The method that changes it once it is set.
+    pub(super) update_method: Method,
     pub(super) shape: Shape,
-    /// The field that is a secret, and so can't be read.
-    pub(super) secret: Option<&'static str>,
+    pub(super) secrets: Secrets,
     /// The permission to change it: in an organization, and for the platform.
     pub(super) permissions: [&'static str; 2],
     /// Returns an object with each readable field, and the value that resets it.
@@ -71,11 +101,11 @@ pub(super) struct Declaration {
 macro_rules! settings {
     ($(
         $(#[$doc:meta])*
-        $key:ident: $body:ty, of $owner:ident, $method:ident $path:literal, $shape:expr, secret $secret:expr,
-            $permissions:expr, $defaults:expr;
+        $key:ident: $body:ty, of $owner:ident, $method:ident $update_method:ident $path:literal, $shape:expr,
+            $secrets:expr, $permissions:expr, $defaults:expr;
     )*) => {
         /// Settings of the platform, of an organization, or of the formation or sink that the entry names. A setting that
-        /// isn't listed has its default, which `--prune` restores.
+        /// isn't listed has its default, which `--prune` restores, except that an `application_key` is kept.
         #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
         #[serde(deny_unknown_fields)]
         pub(super) struct Settings {
@@ -97,8 +127,9 @@ macro_rules! settings {
             owner: Owner::$owner,
             path: $path,
             method: Method::$method,
+            update_method: Method::$update_method,
             shape: $shape,
-            secret: $secret,
+            secrets: $secrets,
             permissions: $permissions,
             defaults: || json!($defaults),
         },)*];
@@ -107,39 +138,38 @@ macro_rules! settings {
 
 settings! {
     /// The cluster's settings. An omitted one is not managed.
-    cluster: SettingsPatch, of Platform, PATCH "settings", Shape::Patch, secret None, ["settings:update"; 2],
+    cluster: SettingsPatch, of Platform, PATCH PATCH "settings", Shape::Patch, Secrets::None, ["settings:update"; 2],
         json!({ "idempotency_retention_ms": null, "journal_retention_ms": null, "upgrade": null });
     /// Where the audit log is forwarded.
-    audit_forwarding: AuditForwarding, of Either, PUT "audit/forwarding", Shape::Optional("forwarding"), secret None,
-        ["audit:forward"; 2], json!({ "sink_type": null, "checkpoints_only": false, "all_chains": false });
+    audit_forwarding: AuditForwarding, of Either, PUT PATCH "audit/forwarding", Shape::Optional("forwarding"),
+        Secrets::Credentials, ["audit:forward"; 2],
+        json!({ "sink_type": null, "checkpoints_only": false, "all_chains": false });
     /// How long audit entries are kept.
-    audit_retention: AuditRetentionBody, of Either, PUT "audit/retention", Shape::Fields, secret None,
+    audit_retention: AuditRetentionBody, of Either, PUT PUT "audit/retention", Shape::Fields, Secrets::None,
         ["audit:forward"; 2], AuditRetentionBody::default();
     /// A webhook that is told about problems. Use one entry for each.
-    notifier: Notifier, of Either, PUT "notifiers", Shape::Named, secret Some("url"),
+    notifier: Notifier, of Either, PUT PUT "notifiers", Shape::Named, Secrets::CredentialsForUrl("url"),
         ["organization:update", "settings:update"],
         json!({ "format": "json", "delay_ms": 30_000, "heartbeat_interval_ms": null });
     /// The key with which a formation's devices encrypt their documents.
-    application_key: ApplicationKey, of Formation, PUT "application-key", Shape::Optional("configured"),
-        secret Some("key"), ["formation:export-credentials"; 2], json!({});
+    application_key: ApplicationKey, of Formation, PUT PUT "application-key", Shape::Optional("configured"),
+        Secrets::Only("key"), ["formation:export-credentials"; 2], json!({});
     /// How long after its expiration a certificate of a formation can be renewed.
-    renewal_grace: RenewalGrace, of Formation, PUT "renewal-grace", Shape::Fields, secret None,
+    renewal_grace: RenewalGrace, of Formation, PUT PUT "renewal-grace", Shape::Fields, Secrets::None,
         ["formation:update"; 2], RenewalGrace::default();
     /// The budget of each of a formation's devices that has none of its own. `device` isn't allowed.
-    link_budget: LinkBudget, of Formation, PUT "links/budget", Shape::Fields, secret None,
+    link_budget: LinkBudget, of Formation, PUT PUT "links/budget", Shape::Fields, Secrets::None,
         ["formation:update"; 2], LinkBudget::default();
     /// When a formation's devices count as silent. Only `interval_ms` and `heartbeat_collection` are allowed.
-    presence: PresenceUpdate, of Formation, PATCH "presence", Shape::Fields, secret None,
+    presence: PresenceUpdate, of Formation, PATCH PATCH "presence", Shape::Fields, Secrets::None,
         ["formation:update"; 2], json!({ "interval_ms": 0, "heartbeat_collection": "" });
     /// A formation's further settings.
-    options: FormationSettings, of Formation, PATCH "settings", Shape::Fields, secret None,
+    options: FormationSettings, of Formation, PATCH PATCH "settings", Shape::Fields, Secrets::None,
         ["formation:update"; 2], FormationSettings::default();
     /// Which encoded content a sink receives as JSON.
-    decoding: SinkDecoding, of Sink, PUT "decoding", Shape::Fields, secret None,
+    decoding: SinkDecoding, of Sink, PUT PUT "decoding", Shape::Fields, Secrets::None,
         ["sink:update"; 2], SinkDecoding::default();
 }
-
-type References = Option<BTreeMap<CredentialName, SecretRef>>;
 
 /// The forwarding of an audit log.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -153,10 +183,10 @@ struct AuditForwarding {
     /// For the platform: also forwards the logs of all organizations.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     all_chains: bool,
-    /// References to the destination's credentials. They are sent with every change, but never compared.
+    /// References to the destination's credentials. An omitted one is kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<BTreeMap<String, SecretRef>>)]
-    credentials: References,
+    credentials: Option<References>,
 }
 
 /// A webhook that is told about problems.
@@ -165,8 +195,9 @@ struct AuditForwarding {
 struct Notifier {
     /// The notifier's name, which identifies it.
     name: String,
-    /// The webhook's URL.
-    url: SecretRef,
+    /// The webhook's URL. A new notifier needs it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    url: Option<SecretRef>,
     /// `json` (the default) or `slack`.
     #[serde(skip_serializing_if = "Option::is_none")]
     format: Option<String>,
@@ -176,17 +207,17 @@ struct Notifier {
     /// Sends a heartbeat after this many ms without a message.
     #[serde(skip_serializing_if = "Option::is_none")]
     heartbeat_interval_ms: Option<u64>,
-    /// References to the webhook's credentials. They are sent together with the URL, but never compared.
+    /// References to the webhook's credentials. An omitted one is kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<BTreeMap<String, SecretRef>>)]
-    credentials: References,
+    credentials: Option<References>,
 }
 
 /// An application key.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct ApplicationKey {
-    /// 32 bytes in base64, as in peat-node's `PEAT_NODE_ENCRYPTION_KEY`.
+    /// 32 bytes in base64, as in peat-node's `PEAT_NODE_ENCRYPTION_KEY`. Only `remove` deletes it.
     key: SecretRef,
 }
 
@@ -198,14 +229,36 @@ impl Declaration {
         org: Option<&str>,
         id: Option<&str>,
     ) -> Request<Value> {
+        Request::new(method, &self.segments(org, id))
+    }
+
+    /// Returns the request for the names of the setting's credentials.
+    pub(super) fn credential_names(
+        &self,
+        org: Option<&str>,
+        id: Option<&str>,
+    ) -> Request<CredentialNames> {
+        let mut segments = self.segments(org, id);
+        segments.push("credentials");
+        Request::new(Method::GET, &segments)
+    }
+
+    fn segments<'s>(&self, org: Option<&'s str>, id: Option<&'s str>) -> Vec<&'s str> {
         let mut segments = org.map_or_else(|| vec!["cluster"], |org| vec!["orgs", org]);
         match self.owner {
             Owner::Formation => segments.extend(["formations"].into_iter().chain(id)),
             Owner::Sink => segments.extend(["sinks"].into_iter().chain(id)),
             Owner::Platform | Owner::Either => {}
         }
-        segments.extend(self.path.split('/').chain(id.filter(|_| self.shape == Shape::Named)));
-        Request::new(method, &segments)
+        let path: &'s str = self.path;
+        segments.extend(path.split('/').chain(id.filter(|_| self.shape == Shape::Named)));
+        segments
+    }
+
+    /// Whether `--prune` resets the setting if a file's list omits it.
+    pub(super) fn is_prunable(&self) -> bool {
+        // Not every role that can export can see whether a secret is set, and an export of 0.1.1 doesn't say so.
+        self.shape != Shape::Patch && !matches!(self.secrets, Secrets::Only(_))
     }
 
     /// Whether the platform, for `None`, or an organization or its resources can have the setting.

@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::setting::Setting;
-use super::settings::{DECLARATIONS, Owner};
+use super::settings::{DECLARATIONS, Owner, Secrets};
 use crate::output::Format;
 use crate::{Context, Exit, Failure, exit_of};
 
@@ -28,7 +28,8 @@ async fn print(context: &Context, org: &str, (owner, id): (Owner, &str)) -> Resu
     }
     let mut rows = Vec::new();
     // Whether a secret is set needs more than the permission to read its owner.
-    for declaration in DECLARATIONS.iter().filter(|one| one.owner == owner && one.secret.is_none())
+    for declaration in
+        DECLARATIONS.iter().filter(|one| one.owner == owner && one.secrets == Secrets::None)
     {
         let response = match context
             .client

@@ -3,6 +3,7 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
+use peat_gateway_api_types::internal::REMOVE_CLIENT_SECRET;
 use peat_gateway_api_types::{
     self as api, ActApprovalBody, ApprovalAct, BindingBody, Credentials, FormationSpec,
     NewOrganization, OrganizationPatch, ProviderBody, SinkSpec, Spec as _, SpecUsage, Status,
@@ -10,58 +11,48 @@ use peat_gateway_api_types::{
 };
 use peat_gateway_client::requests::{self, specs};
 use peat_gateway_client::{Client, Error, Request};
+use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
-use zeroize::Zeroizing;
 
-use super::Confirmations;
 use super::format::{Organization, Provider, Sink};
 use super::live::Stored;
 use super::plan::{Action, Change};
 use super::resource::{Resource, Spec};
-use super::secret::read_credentials;
+use super::secret::read_fields;
+use super::setting::Setting;
+use super::{Confirmations, ports};
+use crate::kept_credentials::explain_earlier_release;
 
 /// Delay after creating a rule. Rule IDs order rules of equal priority, but are random within one millisecond.
 const RULE_SPACING: Duration = Duration::from_millis(1);
 
-/// The secrets that one change sends.
-#[derive(Default)]
-pub(super) struct Secrets {
-    credentials: Option<Credentials>,
-    client_secret: Option<Zeroizing<String>>,
-    /// Further fields of the request that writes a setting.
-    of_setting: Map<String, Value>,
-}
+/// The secrets that one change sends, as fields of its request.
+pub(super) struct SecretValues(Map<String, Value>);
 
-impl Secrets {
+impl SecretValues {
     /// Reads the secrets of a change, or returns one problem for each that can't be read.
     pub(super) fn read(change: &Change<'_>) -> Result<Self, Vec<String>> {
-        let mut secrets = Self::default();
-        let Some(declared) = change.declared().filter(|_| change.sends_secrets) else {
-            return Ok(secrets);
-        };
-        let directory = declared.source.directory();
-        match &declared.resource.spec {
-            Spec::Sink(sink) => {
-                let references = sink.credentials.clone().unwrap_or_default();
-                secrets.credentials = Some(read_credentials(&references, directory)?);
-            }
-            Spec::Provider(provider) => {
-                let secret = provider.client_secret.as_ref().map(|one| one.read(directory));
-                secrets.client_secret =
-                    secret.transpose().map_err(|why| vec![format!("client_secret: {why}")])?;
-            }
-            Spec::Setting(setting) => secrets.of_setting = setting.read_secrets(directory)?,
-            _ => {}
-        }
-        Ok(secrets)
+        let Some(declared) = change.declared() else { return Ok(Self(Map::new())) };
+        let is_stored = change.stored().is_some();
+        read_fields(&change.secrets.sent, declared.source.directory(), is_stored).map(Self)
+    }
+
+    fn credentials(&self) -> Option<Credentials> {
+        let fields = self.0.get("credentials")?;
+        Some(Credentials::deserialize(fields).expect("the names were validated with the file"))
+    }
+
+    fn client_secret(&self) -> Option<String> {
+        self.0.get("client_secret")?.as_str().map(str::to_owned)
     }
 }
 
 /// The result of a change that didn't fail.
 #[derive(Debug)]
 pub(super) enum Written {
-    Applied,
+    /// The text says how the result differs from the files, if it does.
+    Applied(Option<String>),
     /// The two-person rule blocks the change. The text says what has to happen.
     Pending(String),
 }
@@ -70,7 +61,7 @@ pub(super) enum Written {
 pub(super) async fn write(
     client: &Client,
     change: &Change<'_>,
-    secrets: &Secrets,
+    secrets: &SecretValues,
     confirmed: Confirmations,
 ) -> Result<Written, Error> {
     let (sender, required) = mpsc::sync_channel(1);
@@ -78,12 +69,12 @@ pub(super) async fn write(
     let org = change.resource().org.as_deref().unwrap_or_default();
     let writer = Writer { client, change, org };
     let result = match change.action {
-        Action::Delete(stored) => writer.delete(stored).await,
+        Action::Delete(stored) => writer.delete(stored).await.map(|()| None),
         _ => writer.put(secrets, confirmed).await,
     };
     match required.try_recv() {
         Ok(one) => request_approval(client, &one.org_id, one.act).await.map(Written::Pending),
-        Err(_) => result.map(|()| Written::Applied),
+        Err(_) => result.map(Written::Applied).map_err(explain_earlier_release),
     }
 }
 
@@ -138,7 +129,7 @@ impl Writer<'_> {
             Spec::Rule(_) => self.send(requests::delete_rule(org, id)).await,
             Spec::Sink(_) => self.send(requests::delete_sink(org, id)).await,
             Spec::Setting(setting) => {
-                setting.write(self.client, resource.org.as_deref(), None).await
+                self.send(setting.reset_request(self.client, resource.org.as_deref()).await?).await
             }
             Spec::RoleBinding(_) => self.send(requests::delete_binding(id)).await,
             // These are settings, so no list covers them.
@@ -148,19 +139,22 @@ impl Writer<'_> {
         }
     }
 
-    async fn put(&self, secrets: &Secrets, confirmed: Confirmations) -> Result<(), Error> {
+    /// Creates or updates the resource. Returns how the result differs from the files, if it does.
+    async fn put(
+        &self,
+        secrets: &SecretValues,
+        confirmed: Confirmations,
+    ) -> Result<Option<String>, Error> {
         let (org, resource) = (self.org, self.change.resource());
-        match (&resource.spec, self.change.stored()) {
+        let result = match (&resource.spec, self.change.stored()) {
             (Spec::Organization(organization), _) => self.organization(organization).await,
-            (Spec::Formation(formation), _) => self.formation(formation, confirmed).await,
+            (Spec::Formation(formation), _) => return self.formation(formation, confirmed).await,
             (Spec::CollectionPolicies(own), _) => {
                 self.send(requests::set_policies(org, &own.app_id, &own.body())).await
             }
             (Spec::Provider(provider), _) => self.provider(provider, secrets).await,
             (Spec::Sink(sink), _) => self.sink(sink, secrets).await,
-            (Spec::Setting(setting), _) => {
-                setting.write(self.client, resource.org.as_deref(), Some(&secrets.of_setting)).await
-            }
+            (Spec::Setting(setting), _) => self.setting(setting, secrets).await,
             (Spec::Rule(rule), Some(stored)) => {
                 self.send(requests::replace_rule(org, &stored.id, rule)).await
             }
@@ -188,7 +182,8 @@ impl Writer<'_> {
             (&Spec::TwoPersonRule(enabled), _) => {
                 self.send(requests::set_two_person_rule(org, &TwoPersonRule { enabled })).await
             }
-        }
+        };
+        result.map(|()| None)
     }
 
     /// Returns a value if its field changes. Restating a value could need a permission that the caller lacks.
@@ -217,11 +212,14 @@ impl Writer<'_> {
         &self,
         formation: &FormationSpec,
         confirmed: Confirmations,
-    ) -> Result<(), Error> {
+    ) -> Result<Option<String>, Error> {
         let (app_id, is_new) = (self.change.resource().name(), self.change.stored().is_none());
+        let mut mismatch = None;
         if is_new {
             let body = spec_of(formation.fields_for(SpecUsage::Create));
-            self.send(specs::create_formation(self.org, &body)).await?;
+            let created =
+                Box::pin(self.client.call(specs::create_formation(self.org, &body))).await?;
+            mismatch = ports::mismatch(formation.mesh_port, created.mesh_port);
         } else if self.change.fields.iter().any(|one| one.field != "status") {
             let mut patch = changes(self.change, formation);
             patch.disconnect_devices = confirmed.disconnect_devices.then_some(true);
@@ -234,14 +232,35 @@ impl Writer<'_> {
         let request = match self.changed("status", &formation.status).flatten() {
             Some(Status::Suspended) => specs::suspend_formation(self.org, app_id),
             Some(Status::Active) if !is_new => specs::resume_formation(self.org, app_id),
-            _ => return Ok(()),
+            _ => return Ok(mismatch),
         };
-        self.client.send(request).await.map(drop)
+        self.client.send(request).await.map(|_| mismatch)
     }
 
-    async fn provider(&self, provider: &Provider, secrets: &Secrets) -> Result<(), Error> {
+    async fn setting(&self, setting: &Setting, secrets: &SecretValues) -> Result<(), Error> {
+        let Change { secrets: plan, .. } = self.change;
+        let org = self.change.resource().org.as_deref();
+        if setting.is_removed() {
+            return self.send(setting.reset_request(self.client, org).await?).await;
+        }
+        let stored = self.change.stored();
+        let mut fields = secrets.0.clone();
+        let is_listed = stored.is_some_and(|stored| !stored.resource.has_unlisted_credentials());
+        // Any other update keeps all credentials.
+        let may_drop_one = plan.changes_any() || self.change.touches_destination();
+        if setting.declaration.secrets.has_credentials() && is_listed && may_drop_one {
+            fields.insert("keep_credentials".to_owned(), json!(plan.kept_credentials()));
+        }
+        self.send(setting.write_request(self.client, org, stored.is_some(), fields).await?).await
+    }
+
+    async fn provider(&self, provider: &Provider, secrets: &SecretValues) -> Result<(), Error> {
         let stored = self.change.stored().map(|stored| &stored.resource);
-        let (body, id) = (provider_body(provider, stored, secrets), &provider.idp_id);
+        let id = &provider.idp_id;
+        let mut body = provider_body(provider, stored, secrets);
+        if !self.change.secrets.removed.is_empty() {
+            body.settings.insert(REMOVE_CLIENT_SECRET.to_owned(), true.into());
+        }
         self.send(match (self.org, stored) {
             ("", None) => requests::create_provider_of_platform(&body),
             ("", Some(_)) => requests::update_provider_of_platform(id, &body),
@@ -251,7 +270,7 @@ impl Writer<'_> {
         .await
     }
 
-    async fn sink(&self, sink: &Sink, secrets: &Secrets) -> Result<(), Error> {
+    async fn sink(&self, sink: &Sink, secrets: &SecretValues) -> Result<(), Error> {
         let Some(stored) = self.change.stored() else {
             let request = specs::create_sink(self.org, &sink_body(sink, secrets));
             let id = self.client.call(request).await?.sink_id;
@@ -262,7 +281,7 @@ impl Writer<'_> {
             };
         };
         let mut patch = sink_patch(self.change, sink);
-        patch.credentials = secrets.credentials.clone();
+        patch.credentials = secrets.credentials();
         self.send(specs::update_sink(self.org, &stored.id, &patch)).await
     }
 }
@@ -280,6 +299,12 @@ pub(super) fn sink_patch(change: &Change<'_>, sink: &Sink) -> SinkSpec {
     let mut patch: SinkSpec = changes(change, &sink.clone().with_credentials(None));
     // This also stores a derived name.
     patch.name = sink.name.clone();
+    // An earlier release rejects the field, so it is sent only if the result depends on it.
+    let plan = &change.secrets;
+    let would_drop_one = plan.sends() && plan.keeps_provided_credential();
+    if would_drop_one || !plan.removed.is_empty() {
+        patch.keep_credentials = Some(plan.kept_credentials());
+    }
     patch
 }
 
@@ -288,17 +313,15 @@ fn spec_of<S: DeserializeOwned>(fields: Map<String, Value>) -> S {
 }
 
 /// Returns the request that creates a sink.
-pub(super) fn sink_body(sink: &Sink, secrets: &Secrets) -> SinkSpec {
-    spec_of(
-        sink.clone().with_credentials(secrets.credentials.clone()).fields_for(SpecUsage::Create),
-    )
+pub(super) fn sink_body(sink: &Sink, secrets: &SecretValues) -> SinkSpec {
+    spec_of(sink.clone().with_credentials(secrets.credentials()).fields_for(SpecUsage::Create))
 }
 
 /// Returns the request that creates a provider or, given the stored one, updates it.
 pub(super) fn provider_body(
     provider: &Provider,
     stored: Option<&Resource>,
-    secrets: &Secrets,
+    secrets: &SecretValues,
 ) -> ProviderBody {
     let (kind, mut settings) = provider.settings();
     if let Some(Resource { spec: Spec::Provider(old), .. }) = stored {
@@ -313,7 +336,7 @@ pub(super) fn provider_body(
         display_name: provider.display_name.clone(),
         enabled: Some(provider.enabled),
         used_for: Some(provider.used_for.clone()),
-        client_secret: secrets.client_secret.as_deref().cloned(),
+        client_secret: secrets.client_secret(),
         settings,
     }
 }

@@ -71,7 +71,7 @@ pub(crate) struct Destination {
     #[arg(long)]
     name: Option<String>,
     /// JSON file with the sink's credentials, or a NATS .creds file. Together with the next three options,
-    /// replaces all stored credentials
+    /// replaces all stored credentials; without it, they keep the others
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     credentials_file: Option<PathBuf>,
     /// PEM file with the CA that signed the sink server's certificate
@@ -140,6 +140,11 @@ impl Destination {
             kinds: kinds.collect::<Result<_, _>>()?,
             key_prefixes: trimmed(&self.key_prefixes),
         }))
+    }
+
+    /// Whether the options state all credentials, as opposed to none or only certificates.
+    pub(crate) fn has_all_credentials(&self) -> bool {
+        self.credentials_file.is_some()
     }
 
     fn credentials(&self, environment: &dyn Environment) -> Result<Option<Credentials>, Failure> {

@@ -9,6 +9,7 @@ use peat_gateway_config::Process;
 use super::destination::Destination;
 use super::{Target, coverage, print};
 use crate::confirm::Warnings;
+use crate::kept_credentials::{GivenCredentials, explain_earlier_release};
 use crate::{Context, Exit, Failure, exit_of};
 
 #[derive(Args, Debug)]
@@ -28,8 +29,15 @@ pub(super) struct Update {
 pub(super) async fn run(context: &Context, org: &str, update: Update) -> Result<(), Failure> {
     let Update { target: Target { sink, if_match }, destination, warnings, backfill } = update;
     let stored = context.client.send(requests::get_sink(org, &sink)).await?;
-    let patch = destination.spec(Some(stored.json()), &Process)?;
-    let found = preview(&context.client, (org, &sink), &patch).await?;
+    let is_complete = destination.has_all_credentials();
+    let mut patch = destination.spec(Some(stored.json()), &Process)?;
+    if patch.credentials.is_some() {
+        let given = GivenCredentials { credentials: patch.credentials.as_ref(), is_complete };
+        let list = requests::get_credential_names(org, &sink);
+        patch.keep_credentials = given.to_keep(&context.client, list).await?;
+    }
+    let found =
+        preview(&context.client, (org, &sink), &patch).await.map_err(explain_earlier_release)?;
     let sentences: Vec<String> =
         found.warnings.iter().map(|warning| format!("the update {warning}")).collect();
     warnings.print_and_confirm(&sentences)?;
