@@ -4,6 +4,7 @@ mod approvals;
 mod audit_names;
 mod responses;
 mod revocations;
+mod shared_folder;
 mod updates;
 
 use serde_json::{Value, json};

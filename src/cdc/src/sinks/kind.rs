@@ -96,11 +96,10 @@ impl<'o> OpenContext<'o> {
         credentials: &'o SinkCredentials,
         node: &'o NodeSettings,
     ) -> Self {
-        let (writer, documents) =
-            ("test".to_owned(), Arc::new(|_: &AppId, _: &DocumentKey| Ok(None)));
+        let documents = Arc::new(|_: &AppId, _: &DocumentKey| Ok(None));
         Self {
             org,
-            writer,
+            writer: super::file::authors::TEST.to_owned(),
             credentials,
             epoch: Epoch(0),
             node,

@@ -61,6 +61,9 @@ pub(super) fn update(state: &dyn Reader, update: &UpdateSink) -> Result<Needs, E
         risks.push(REDIRECTS_PLAINTEXT.to_owned());
     }
     risks.extend(earlier_deletion(&old_options, &options));
+    if let Some(new) = sink_type {
+        risks.extend(deletion_by_move(state, &old, new)?);
+    }
 
     let settings = [
         sink_type.as_ref().map(|new| ("destination", destination(new))),
@@ -116,6 +119,40 @@ pub fn earlier_deletion(old: &SinkOptions, new: &SinkOptions) -> Option<String> 
     let retention_ms = |options: &SinkOptions| options.file.as_ref()?.retention_ms;
     let shorter = retention_ms(new).filter(|new| retention_ms(old).is_none_or(|old| *new < old));
     shorter.map(|ms| format!("deletes the sink's files {ms} ms after their last write"))
+}
+
+/// Describes how moving a file sink subjects files to a shorter retention. The nodes keep the files of a sink that has
+/// left, but can only presume who wrote a file if its file system has no extended attributes.
+fn deletion_by_move(state: &dyn Reader, old: &Sink, new: &SinkKind) -> Result<Vec<String>, Error> {
+    let from = local_folder(&old.sink_type);
+    let to = local_folder(new);
+    let mut risks = Vec::new();
+    if from == to {
+        return Ok(risks);
+    }
+    let retention_ms = |kind: &SinkKind| {
+        SinkOptions::of(kind).file.and_then(|file| file.retention_ms).unwrap_or(u64::MAX)
+    };
+    if let Some(to) = to.filter(|_| retention_ms(new) < u64::MAX) {
+        risks.push(format!("applies its retention to the folder '{to}'"));
+    }
+    let Some(from) = from else { return Ok(risks) };
+    let sinks = query::sinks(state, &old.org_id, None, usize::MAX)?;
+    let remaining = sinks.iter().filter(|other| {
+        other.sink_id != old.sink_id && local_folder(&other.sink_type).as_ref() == Some(&from)
+    });
+    let longest = remaining.map(|other| retention_ms(&other.sink_type)).max();
+    if longest.is_some_and(|longest| longest < retention_ms(&old.sink_type)) {
+        risks.push(format!("leaves the folder '{from}' to a sink with a shorter retention"));
+    }
+    Ok(risks)
+}
+
+/// Returns the folder of a sink that writes to the nodes' disks.
+fn local_folder(kind: &SinkKind) -> Option<String> {
+    let is_local = kind.name() == "File" && SinkOptions::of(kind).s3.is_none();
+    let destination = is_local.then(|| destination(kind))?;
+    destination["File"]["name"].as_str().map(str::to_owned)
 }
 
 /// Weakening a redaction needs the same permission as creating an unredacted sink with that destination.

@@ -12,10 +12,13 @@
 //! writing to the same file, even if several nodes share a directory. Readers should consume only complete
 //! lines and deduplicate by `event_id`.
 
+pub(super) mod authors;
 #[cfg(feature = "s3")]
 mod bucket;
 mod config;
 mod directory;
+mod folder;
+mod folders;
 mod partitions;
 pub(crate) mod retention;
 mod sharing;
@@ -23,6 +26,8 @@ mod writer;
 
 #[cfg(test)]
 mod object_tests;
+#[cfg(test)]
+mod retention_tests;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -79,15 +84,17 @@ pub(super) fn open(
     }
     let (directory, file) =
         (context.node.file_sink_root.join(folder), options.file.clone().unwrap_or_default());
+    let author = authors::of_writer(&context.writer);
     if file.partitioned {
-        return Ok(Arc::new(Partitions::new(directory::Directory(directory), sink, options)));
+        let store = directory::Directory { path: directory, author };
+        return Ok(Arc::new(Partitions::new(store, sink, options)));
     }
     // A file expires as a whole, so one that is written indefinitely would never expire.
     let age_ms = [sink.rotate_ms, file.retention_ms.map(|ms| ms / FILES_PER_RETENTION)]
         .into_iter()
         .flatten()
         .min();
-    let writer = Writer::new(directory, context.epoch)
+    let writer = Writer::new(directory, context.epoch, author)
         .with_rotation(sink.rotate_bytes, age_ms.map(Duration::from_millis));
     Ok(Arc::new(FileDestination::new(writer)))
 }

@@ -155,6 +155,24 @@ fn objects(batch: &[Delivery], by_collection: bool) -> io::Result<Vec<(String, V
     folders.into_iter().map(object).collect()
 }
 
+/// Whether an object has such a name.
+pub(super) fn is_object_name(name: &str) -> bool {
+    let parts = name.strip_suffix(SUFFIX).and_then(|stem| stem.split_once('-'));
+    parts.is_some_and(|(sequence, digest)| {
+        sequence.len() == 20 && sequence.parse::<u64>().is_ok() && is_hex_id(digest)
+    })
+}
+
+/// Whether a text is 64 bits in hex.
+pub(super) fn is_hex_id(text: &str) -> bool {
+    text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Whether a folder of the layout has such a name.
+pub(super) fn is_partition(name: &str) -> bool {
+    name.starts_with("collection=") || name.starts_with("date=")
+}
+
 /// Returns the folder of a collection, with its slash.
 fn folder(name: &str) -> String {
     let escape = |text: &str| utf8_percent_encode(text, ESCAPED).to_string();

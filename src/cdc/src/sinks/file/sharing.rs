@@ -1,7 +1,7 @@
 //! Notices that two sinks write to one folder. A reader would take their lines for one stream, although they repeat
-//! events, and may differ in their redaction.
+//! events, and may differ in their redaction. The longer retention also applies to both.
 
-use peat_gateway_api_types::Partitioning;
+use peat_gateway_api_types::{Partitioning, SinkOptions};
 use peat_gateway_state::record::Sink;
 
 use super::config::{bucket, is_partitioned};
@@ -11,15 +11,36 @@ use crate::sinks::{Settings, SinkType, server_url};
 /// break those that exist.
 pub(crate) fn shared_folder_warning(sink: &Sink, sinks: &[Sink]) -> Option<String> {
     let (own, by_collection) = folder(sink)?;
-    let other = sinks.iter().filter(|other| other.sink_id != sink.sink_id).find(|other| {
-        folder(other).is_some_and(|(theirs, also)| {
-            theirs == own && !(by_collection && also && are_apart(sink, other))
-        })
-    })?;
+    let mut mixing = None;
+    for other in sinks.iter().filter(|other| other.sink_id != sink.sink_id) {
+        let Some((_, also)) = folder(other).filter(|(theirs, _)| *theirs == own) else { continue };
+        let is_apart = by_collection && also && are_apart(sink, other);
+        if keeps_longer(other, sink) {
+            let mix = if is_apart { "" } else { "their lines mix, and " };
+            let effect = format!(
+                "{mix}this sink's retention doesn't apply, because that one keeps files longer"
+            );
+            return Some(warning(other, &effect));
+        }
+        if !is_apart {
+            mixing.get_or_insert(other);
+        }
+    }
+    mixing.map(|other| warning(other, "their lines mix"))
+}
+
+fn warning(other: &Sink, effect: &str) -> String {
     let name = other.name.as_deref().unwrap_or(other.sink_id.as_str());
-    Some(format!(
-        "the sink {name} writes to the same folder, so their lines mix; give one of them another with `sink update --file NAME`"
-    ))
+    format!(
+        "the sink {name} writes to the same folder, so {effect}; give one of them another with `sink update --file NAME`"
+    )
+}
+
+fn keeps_longer(one: &Sink, other: &Sink) -> bool {
+    let retention_ms = |sink: &Sink| {
+        SinkOptions::of(&sink.sink_type).file.and_then(|file| file.retention_ms).unwrap_or(u64::MAX)
+    };
+    retention_ms(one) > retention_ms(other)
 }
 
 /// Identifies a sink's folder, and returns whether each collection has its own below that.

@@ -55,7 +55,7 @@ async fn file_sink_honors_the_contract() {
     check_contract("file", async || Files(tempfile::tempdir().unwrap())).await;
 }
 
-fn delivery(sequence: u64) -> Delivery {
+pub(super) fn delivery(sequence: u64) -> Delivery {
     Delivery {
         sequence,
         event_id: Hash32([sequence as u8; 32]),
@@ -70,7 +70,7 @@ fn delivery(sequence: u64) -> Delivery {
 }
 
 fn writer(directory: &TempDir, epoch: u64) -> Writer {
-    Writer::new(directory.path().join("acme/all"), Epoch(epoch))
+    Writer::new(directory.path().join("acme/all"), Epoch(epoch), "sink".to_owned())
 }
 
 fn path(directory: &TempDir, epoch: u64, number: u64) -> PathBuf {

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 use peat_gateway_state::ids::Epoch;
 use thiserror::Error;
 
+use super::authors;
+
 /// Default maximum file size. A file is rotated before it would exceed the limit.
 const FILE_BYTES_MAX: u64 = peat_gateway_api_types::FileSink::DEFAULT_ROTATE_BYTES;
 /// Maximum number of times the same lines are written if each file is moved or removed during the write.
@@ -53,6 +55,8 @@ type Sync = Box<dyn FnMut(&File) -> io::Result<()> + Send>;
 pub(crate) struct Writer {
     directory: PathBuf,
     epoch: Epoch,
+    /// The sink that is recorded in each file's [`authors`].
+    author: String,
     /// Number of the file to write to; `None` until the directory has been scanned.
     number: Option<u64>,
     open: Option<Open>,
@@ -81,10 +85,11 @@ impl Open {
 
 impl Writer {
     /// Builds a writer that opens its file at the first append.
-    pub(crate) fn new(directory: PathBuf, epoch: Epoch) -> Self {
+    pub(crate) fn new(directory: PathBuf, epoch: Epoch, author: String) -> Self {
         Self {
             directory,
             epoch,
+            author,
             number: None,
             open: None,
             file_bytes_max: FILE_BYTES_MAX,
@@ -180,6 +185,7 @@ impl Writer {
         lock(&file, &path)?;
         let bytes = truncate_partial_line(&file)
             .map_err(|e| failed("truncate the partial last line of", &path, e))?;
+        authors::add(&file, &self.author, bytes == 0);
         if is_new {
             sync_directory(&self.directory)?;
         }
@@ -291,6 +297,11 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(Epoch, u64)> {
     let stem = name.strip_suffix(".ndjson")?;
     let (epoch, number) = stem.split_once('-').unwrap_or((stem, "0"));
     Some((Epoch(epoch.parse().ok()?), number.parse().ok()?))
+}
+
+/// Whether this or an earlier release gives a file such a name.
+pub(super) fn is_file_name(name: &str) -> bool {
+    parse_file_name(name).is_some_and(|(epoch, _)| name.starts_with(&format!("{:020}", epoch.0)))
 }
 
 pub(super) fn failed(action: &'static str, path: &Path, reason: io::Error) -> WriteError {
