@@ -2,6 +2,11 @@
 
 pub use crate::alarm_kinds::{alarm_names, is_disabling};
 
+/// Returns the highest log index that this node's disk had at startup, whether or not it was committed.
+pub fn index_at_startup(handle: &crate::Handle) -> u64 {
+    handle.parts.index_at_startup
+}
+
 /// Returns the Unix time in ms by which old data is removed. It stands still while a jump of the clock is unresolved.
 pub fn retention_time(handle: &crate::Handle) -> u64 {
     handle.parts.core.jumps.retention_time(&handle.local_view())

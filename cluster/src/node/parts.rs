@@ -37,6 +37,8 @@ pub(crate) struct Parts {
     pub(crate) credentials: Credentials,
     /// What this node is waiting for before it is ready.
     pub(super) readiness: Readiness,
+    /// The highest index that the log or the state had when the data directory was opened.
+    pub(crate) index_at_startup: u64,
     pub(super) known_version: KnownVersion,
     pub(super) handshakes: HandshakeClient,
     pub(crate) peer_queries: PeerQueries,

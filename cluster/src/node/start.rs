@@ -107,6 +107,7 @@ impl Node {
         );
         let store = opened.store;
         let startup_index = store.last_log_index();
+        let index_at_startup = startup_index.max(store.view().applied_index());
         // A node that has a log reads the membership from it. The configured list of initial peers
         // may be outdated.
         let bootstrap_mode = if startup_index > 0 {
@@ -183,6 +184,7 @@ impl Node {
             forwarded: ProposalStreams::default(),
             credentials: Credentials { certificates, token: token.clone() },
             readiness: Readiness::default(),
+            index_at_startup,
             known_version: KnownVersion::new(),
             handshakes: HandshakeClient { peers: core.peers.clone(), token: token.clone() },
             other_initial_members: other_initial_peers(&config),

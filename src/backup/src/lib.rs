@@ -8,24 +8,30 @@
 //! Every node that has the directory configured saves its own snapshots, whether or not it is the leader or
 //! can reach the others. File names include the cluster, index and node, so nodes can share a directory: each
 //! removes only its own files, and never another cluster's. A failed snapshot is logged, counted and retried,
-//! and never affects the node.
+//! and never affects the node. After a rollback of the node's disk, the snapshots that are ahead of it are kept; see
+//! `timeline`.
 
 #[cfg_attr(not(feature = "s3"), path = "no_bucket.rs")]
 mod bucket;
 mod compat;
 mod fetch;
 mod metrics;
+mod names;
+mod retention;
 mod save;
 mod side_files;
 mod status;
 #[cfg(test)]
 mod tests;
+mod timeline;
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use peat_gateway_cluster::Handle;
+use peat_gateway_cluster::internal::index_at_startup;
 use peat_gateway_config::{BucketUrl, Config};
 use peat_gateway_keys::Keyring;
 use peat_gateway_metrics::{catalog, register};
@@ -34,11 +40,12 @@ use peat_gateway_state::query;
 use prometheus::Registry;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 pub use fetch::{Decrypted, Encrypted};
 use metrics::Metrics;
 pub use peat_gateway_host::private_file::{create, publish};
+use retention::Retention;
 pub use save::WriteSnapshot;
 use save::{Job, Saved, newest};
 pub use status::{BackupControl, BackupFailure, BackupFile, BackupStatus};
@@ -46,6 +53,7 @@ pub use status::{BackupControl, BackupFailure, BackupFile, BackupStatus};
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 pub mod internal {
     pub use super::side_files::SideFiles;
+    pub use super::status::backups_ahead;
 }
 
 /// Why a held cluster saves no snapshots.
@@ -83,7 +91,8 @@ pub fn start_with_keys(
     };
     interval.set(i64::try_from(config.backup.interval_s).unwrap_or(i64::MAX));
     let shutdown = CancellationToken::new();
-    let control = Arc::new(BackupControl::new(directory.clone(), &config.backup));
+    let retention = Retention::new(directory, &config.gateway.data_dir, index_at_startup(handle));
+    let control = Arc::new(BackupControl::new(directory.clone(), &config.backup, retention));
     let schedule = Schedule {
         handle: handle.clone(),
         directory: directory.clone(),
@@ -127,7 +136,9 @@ struct Schedule {
 
 impl Schedule {
     async fn run(self) {
-        let (mut last_saved, mut is_listed) = (None, false);
+        self.note_startup().await;
+        let mut last_saved = None;
+        let mut is_listed = false;
         while let Some(cluster_id) = self.wait_ready().await {
             // Among the real cluster's backups, those of a rehearsal would make a restore ambiguous.
             if matches!(is_held(&self.handle.local_view()), Ok(true)) {
@@ -138,7 +149,7 @@ impl Schedule {
                 continue;
             }
             if !std::mem::replace(&mut is_listed, true) {
-                self.list_bucket(cluster_id).await;
+                self.protect_earlier(cluster_id).await;
             }
             // Read before the view is taken, so that the snapshot contains every entry applied
             // before the request.
@@ -214,14 +225,41 @@ impl Schedule {
         }
     }
 
-    /// Finds the snapshots of earlier runs. If that fails, a snapshot is due, and its attempt reports the reason.
-    async fn list_bucket(&self, cluster_id: [u8; 16]) {
-        let Some(url) = self.bucket.clone() else { return };
+    /// Compares the snapshots of earlier runs with the disk, without waiting for a node that may never become ready.
+    async fn note_startup(&self) {
+        let Some(cluster_id) = self.handle.cluster_id() else { return };
+        let list = self.lister(cluster_id);
+        let retention = Arc::clone(&self.control.retention);
+        let noting = tokio::task::spawn_blocking(move || retention.note_startup(list()));
+        if let Ok(Err(error)) = noting.await {
+            warn!(%error, "failed to record in the data directory that the backups are unchecked");
+        }
+    }
+
+    /// Finds the snapshots of earlier runs, and protects those that are ahead.
+    async fn protect_earlier(&self, cluster_id: [u8; 16]) {
+        let list = self.lister(cluster_id);
+        let control = Arc::clone(&self.control);
+        let is_bucket = self.bucket.is_some();
+        let protecting = tokio::task::spawn_blocking(move || {
+            let snapshots = list()?;
+            control.retention.protect(&snapshots)?;
+            if is_bucket {
+                control.set_uploaded(snapshots);
+            }
+            io::Result::Ok(())
+        });
+        // Every attempt to save a snapshot repeats this, and reports a failure.
+        drop(protecting.await);
+    }
+
+    /// Returns the blocking work of listing this node's snapshots.
+    fn lister(&self, cluster_id: [u8; 16]) -> impl FnOnce() -> io::Result<Vec<BackupFile>> + use<> {
+        let url = self.bucket.clone();
         let job = self.job(cluster_id);
-        if let Ok(Ok(snapshots)) =
-            tokio::task::spawn_blocking(move || bucket::list(&url, &job)).await
-        {
-            self.control.set_uploaded(snapshots);
+        move || match url {
+            Some(url) => bucket::list(&url, &job),
+            None => job.own_files().list(),
         }
     }
 
@@ -251,6 +289,7 @@ impl Schedule {
             index: view.applied_index(),
             settings: query::settings(&view).ok().flatten(),
             keep: self.keep,
+            retention: Arc::clone(&self.control.retention),
             stop: self.shutdown.clone(),
             write: Box::new(move |to| handle.write_snapshot(&view, to)),
         }

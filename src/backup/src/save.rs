@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use peat_gateway_cluster::backup::{self, SnapshotError};
@@ -12,14 +13,15 @@ use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::record::ClusterSettings;
 use tokio_util::sync::CancellationToken;
 
-use super::{create, publish};
+use super::names::OwnFiles;
+use super::retention::Retention;
+use super::{BackupFile, create, publish};
 
 /// Bytes written between two checks for free space and for shutdown.
 const CHECK_BYTES: usize = 8 << 20;
 /// Bytes that a snapshot must leave free on the data directory's disk, so that the node can keep
 /// running.
 const FREE_BYTES_MIN: u64 = 512 << 20;
-const EXTENSION: &str = "snapshot";
 
 /// Writes a snapshot into a stream.
 pub type WriteSnapshot = Box<dyn FnOnce(&mut dyn Write) -> Result<(), SnapshotError> + Send>;
@@ -34,8 +36,9 @@ pub(super) struct Job {
     /// The cluster's settings at that index, which select the key for a bucket.
     #[cfg_attr(not(feature = "s3"), expect(dead_code, reason = "only a bucket needs a key"))]
     pub(super) settings: Option<ClusterSettings>,
-    /// How many of this node's snapshots are kept, including the new one.
+    /// How many of this node's snapshots are kept, including the new one. Those that are ahead don't count.
     pub(super) keep: usize,
+    pub(super) retention: Arc<Retention>,
     /// Cancels the snapshot.
     pub(super) stop: CancellationToken,
     pub(super) write: WriteSnapshot,
@@ -56,10 +59,11 @@ impl Job {
         let directory = self.directory.clone();
         let failed = |error: io::Error| describe_io_error(&directory, &error);
         fs::create_dir_all(&directory).map_err(failed)?;
-        let path = directory.join(self.name());
-        let part = directory.join(format!(".{}.part", self.name()));
-        let own = OwnFiles::of(&self);
-        own.remove_parts()?;
+        let own = self.own_files();
+        own.remove_parts().map_err(failed)?;
+        let name = self.start(&own.list().map_err(failed)?, "").map_err(failed)?;
+        let path = directory.join(&name);
+        let retention = Arc::clone(&self.retention);
         let keep = self.keep;
         if path.exists() {
             // The state hasn't changed since the existing snapshot, so only the file's time is
@@ -67,6 +71,7 @@ impl Job {
             let touched = File::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
             touched.map_err(failed)?;
         } else {
+            let part = own.part(&name);
             let written = self.write_and_check(&part);
             let published = written.and_then(|()| publish(&part, &path).map_err(failed));
             if let Err(reason) = published {
@@ -74,16 +79,27 @@ impl Job {
                 return Err(reason);
             }
         }
-        let bytes = fs::metadata(&path).map_err(failed)?.len();
         // Old snapshots are removed only after the new one is complete.
-        let removed = own.remove_oldest(keep);
-        Ok(Saved { path, bytes, removed })
+        let files = own.list().map_err(failed)?;
+        let saved = files.iter().find(|file| file.name == name);
+        let saved = saved
+            .ok_or_else(|| advise(&directory, "the snapshot that was just written is gone"))?;
+        let expired = retention.timeline().expire(&files, saved, keep);
+        let removed = expired.iter().try_for_each(|old| fs::remove_file(directory.join(&old.name)));
+        let removed = removed.map(|()| expired.len()).map_err(failed);
+        Ok(Saved { path, bytes: saved.bytes, removed })
     }
 
-    /// `peat-<cluster>-<index>-<node>.snapshot`: sorts by index.
-    pub(super) fn name(&self) -> String {
-        let OwnFiles { prefix, suffix, .. } = OwnFiles::of(self);
-        format!("{prefix}{:020}{suffix}", self.index)
+    pub(super) fn own_files(&self) -> OwnFiles {
+        OwnFiles::new(&self.directory, self.cluster_id, self.node_id)
+    }
+
+    /// Protects those of the `existing` snapshots that are ahead, and returns a name that none of those has.
+    pub(super) fn start(&self, existing: &[BackupFile], extension: &str) -> io::Result<String> {
+        self.retention.protect(existing)?;
+        let own = self.own_files();
+        let name_of = |repeat| own.name(self.index, repeat) + extension;
+        Ok(self.retention.timeline().start(self.index, name_of))
     }
 
     fn write_and_check(self, part: &Path) -> Result<(), String> {
@@ -114,82 +130,17 @@ impl Job {
     }
 }
 
-/// Returns when this node's newest snapshot of this cluster was saved.
+/// Returns when this node's newest snapshot of the current history was saved.
 pub(super) fn newest(job: &Job) -> Option<SystemTime> {
-    let newest = OwnFiles::of(job).list().ok()?.pop()?;
-    fs::metadata(newest).ok()?.modified().ok()
+    let files = job.own_files().list().ok()?;
+    let newest = files.iter().rfind(|file| !job.retention.timeline().is_ahead(file))?;
+    fs::metadata(job.directory.join(&newest.name)).ok()?.modified().ok()
 }
 
 /// Converts a time to Unix seconds.
 pub(super) fn unix_seconds(time: SystemTime) -> i64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
-}
-
-/// The files of one node and cluster in a directory that may be shared.
-pub(super) struct OwnFiles {
-    directory: PathBuf,
-    prefix: String,
-    suffix: String,
-}
-
-impl OwnFiles {
-    pub(super) fn of(job: &Job) -> Self {
-        Self::new(&job.directory, job.cluster_id, job.node_id)
-    }
-
-    pub(super) fn new(directory: &Path, cluster_id: [u8; 16], node_id: NodeId) -> Self {
-        let cluster: String = hex::encode(cluster_id).chars().take(8).collect();
-        Self {
-            directory: directory.to_owned(),
-            prefix: format!("peat-{cluster}-"),
-            suffix: format!("-{node_id}.{EXTENSION}"),
-        }
-    }
-
-    /// Returns the log index in a snapshot's name.
-    pub(super) fn index_in(&self, name: &str) -> Option<u64> {
-        name.strip_prefix(&self.prefix)?.strip_suffix(&self.suffix)?.parse().ok()
-    }
-
-    fn names(&self, prefix: &str, suffix: &str) -> io::Result<Vec<PathBuf>> {
-        let mut found = Vec::new();
-        for entry in fs::read_dir(&self.directory)? {
-            let path = entry?.path();
-            let name = path.file_name().and_then(|name| name.to_str());
-            if name.is_some_and(|name| name.starts_with(prefix) && name.ends_with(suffix)) {
-                found.push(path);
-            }
-        }
-        found.sort();
-        Ok(found)
-    }
-
-    /// Returns all snapshots, oldest first.
-    pub(super) fn list(&self) -> io::Result<Vec<PathBuf>> {
-        self.names(&self.prefix, &self.suffix)
-    }
-
-    /// Removes the partial files of interrupted attempts.
-    fn remove_parts(&self) -> Result<(), String> {
-        let failed = |error: io::Error| describe_io_error(&self.directory, &error);
-        let (prefix, suffix) = (format!(".{}", self.prefix), format!("{}.part", self.suffix));
-        for path in self.names(&prefix, &suffix).map_err(failed)? {
-            fs::remove_file(path).map_err(failed)?;
-        }
-        Ok(())
-    }
-
-    /// Removes all but the newest `keep` snapshots, and returns how many were removed.
-    fn remove_oldest(&self, keep: usize) -> Result<usize, String> {
-        let failed = |error: io::Error| describe_io_error(&self.directory, &error);
-        let all = self.list().map_err(failed)?;
-        let old = all.len().saturating_sub(keep);
-        for path in all.iter().take(old) {
-            fs::remove_file(path).map_err(failed)?;
-        }
-        Ok(old)
-    }
 }
 
 /// Whether two paths are on the same device.

@@ -25,9 +25,13 @@ pub enum SideFiles {
 impl SideFiles {
     /// Selects the folder `name` in a directory or at a URL.
     pub fn new(destination: &Path, name: &str) -> Self {
-        let Ok(Some(mut url)) = BucketUrl::parse(destination) else {
-            return Self::Directory(destination.join(name));
-        };
+        match BucketUrl::parse(destination) {
+            Ok(Some(url)) => Self::in_bucket(url, name),
+            _ => Self::Directory(destination.join(name)),
+        }
+    }
+
+    pub(super) fn in_bucket(mut url: BucketUrl, name: &str) -> Self {
         url.path = format!("{}/{name}", url.path).trim_start_matches('/').to_owned();
         Self::Bucket(url)
     }

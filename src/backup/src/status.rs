@@ -1,6 +1,7 @@
 //! A node's backup status, and on-demand snapshot requests.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 pub use peat_gateway_api_types::{BackupFailure, BackupFile, BackupStatus};
@@ -9,7 +10,8 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::NodeId;
 use tokio::sync::watch;
 
-use super::save::{OwnFiles, unix_seconds};
+use super::names::OwnFiles;
+use super::retention::Retention;
 
 /// Maximum number of snapshots that a node lists. Older ones are omitted.
 const LISTED_MAX: usize = 100;
@@ -21,7 +23,7 @@ struct Progress {
     is_writing: bool,
     next_at: Option<u64>,
     failure: Option<BackupFailure>,
-    /// This node's snapshots in a bucket as of its last success, oldest first.
+    /// This node's snapshots in a bucket as of its last success, ordered by index.
     uploaded: Option<Vec<BackupFile>>,
 }
 
@@ -36,13 +38,20 @@ pub struct BackupControl {
     directory: PathBuf,
     interval_ms: u64,
     keep: u64,
+    pub(super) retention: Arc<Retention>,
     progress: watch::Sender<Progress>,
 }
 
 impl BackupControl {
-    pub(super) fn new(directory: PathBuf, config: &config::Backup) -> Self {
+    pub(super) fn new(directory: PathBuf, config: &config::Backup, retention: Retention) -> Self {
         let interval_ms = config.interval_s.saturating_mul(1000);
-        Self { directory, interval_ms, keep: config.keep, progress: watch::Sender::default() }
+        Self {
+            directory,
+            interval_ms,
+            keep: config.keep,
+            retention: Arc::new(retention),
+            progress: watch::Sender::default(),
+        }
     }
 
     /// Requests an immediate snapshot. Requests that arrive during a snapshot are all served by the next one.
@@ -50,23 +59,12 @@ impl BackupControl {
         self.progress.send_modify(|progress| progress.requests += 1);
     }
 
-    /// Returns the schedule's state and this node's files. Blocks while reading the directory.
+    /// Returns the schedule's state and this node's files of the current history. Blocks while reading the directory.
     pub fn status(&self, cluster_id: [u8; 16], node_id: NodeId) -> BackupStatus {
         let progress = self.progress.borrow().clone();
-        let own = OwnFiles::new(&self.directory, cluster_id, node_id);
-        let describe = |path: PathBuf| {
-            let (name, metadata) = (path.file_name()?.to_str()?, path.metadata().ok()?);
-            let saved_at = unix_seconds(metadata.modified().ok()?).saturating_mul(1000);
-            Some(BackupFile {
-                name: name.to_owned(),
-                index: own.index_in(name)?,
-                bytes: metadata.len(),
-                saved_at,
-            })
-        };
-        // If the directory is unreadable, the next attempt fails and reports the reason.
-        let files = || own.list().unwrap_or_default().into_iter().filter_map(describe).collect();
-        let snapshots = progress.uploaded.clone().unwrap_or_else(files);
+        let mut snapshots = self.files(cluster_id, node_id);
+        // Callers take the first for the last backup, and a high index for proof that a write is backed up.
+        snapshots.retain(|file| !self.retention.timeline().is_ahead(file));
         BackupStatus {
             directory: self.directory.display().to_string(),
             interval_ms: self.interval_ms,
@@ -78,12 +76,21 @@ impl BackupControl {
         }
     }
 
+    fn files(&self, cluster_id: [u8; 16], node_id: NodeId) -> Vec<BackupFile> {
+        let uploaded = self.progress.borrow().uploaded.clone();
+        // If the directory is unreadable, the next attempt fails and reports the reason.
+        let own = OwnFiles::new(&self.directory, cluster_id, node_id);
+        uploaded.unwrap_or_else(|| own.list().unwrap_or_default())
+    }
+
     pub(super) fn set_uploaded(&self, snapshots: Vec<BackupFile>) {
         self.progress.send_modify(|progress| progress.uploaded = Some(snapshots));
     }
 
     pub(super) fn last_upload(&self) -> Option<SystemTime> {
-        let saved_at = self.progress.borrow().uploaded.as_ref()?.last()?.saved_at;
+        let uploaded = self.progress.borrow().uploaded.clone()?;
+        let saved_at =
+            uploaded.iter().rfind(|file| !self.retention.timeline().is_ahead(file))?.saved_at;
         SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(saved_at.try_into().ok()?))
     }
 
@@ -117,4 +124,19 @@ impl BackupControl {
                 failure.map(|reason| BackupFailure { at: unix_ms(), reason: reason.clone() });
         });
     }
+}
+
+/// Returns this node's snapshots from a history that the cluster has lost, ordered by index. Blocks while reading the
+/// directory.
+pub fn backups_ahead(
+    control: &BackupControl,
+    cluster_id: [u8; 16],
+    node_id: NodeId,
+) -> Vec<BackupFile> {
+    if !control.retention.is_in_service() {
+        return Vec::new();
+    }
+    let mut files = control.files(cluster_id, node_id);
+    files.retain(|file| control.retention.timeline().is_ahead(file));
+    files
 }

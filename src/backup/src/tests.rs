@@ -1,13 +1,17 @@
 //! Tests scheduled snapshots against a real node's state and real files.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cluster::config::Timing;
-use peat_gateway_cluster::{ClusterConfig, Handle, Leadership, Node, WriteLimits, backup};
+use peat_gateway_cluster::{
+    ClusterConfig, Consistency, Handle, Leadership, Node, WriteLimits, backup,
+};
 use tokio_util::sync::CancellationToken;
 
 use super::WriteSnapshot;
+use super::retention::Retention;
 use super::save::{Job, newest};
 
 /// Starts a single-node cluster that has state to save.
@@ -35,6 +39,11 @@ async fn node(folder: &Path) -> Node {
     node
 }
 
+/// Returns the retention of a process that started at `startup_index`.
+fn retention(folder: &Path, startup_index: u64) -> Arc<Retention> {
+    Arc::new(Retention::new(&folder.join("backups"), &folder.join("data"), startup_index))
+}
+
 fn job(handle: &Handle, folder: &Path, keep: usize) -> Job {
     let view = handle.local_view();
     let index = view.applied_index();
@@ -48,6 +57,7 @@ fn job(handle: &Handle, folder: &Path, keep: usize) -> Job {
         node_id: handle.node_id(),
         index,
         keep,
+        retention: retention(folder, index),
         stop: CancellationToken::new(),
         write,
     }
@@ -76,6 +86,8 @@ async fn saved_snapshot_is_complete_and_only_the_nodes_own_oldest_are_deleted() 
     let others = [
         format!("peat-{cluster}-{:020}-00000000000000aa.snapshot", 1),
         format!("peat-00000000-{:020}{own}", 1),
+        format!("peat-{cluster}-0-renamed{own}"),
+        format!(".peat-{cluster}-{:020}-00000000000000aa.snapshot.part", 1),
         "notes.txt".to_owned(),
     ];
     for name in old.iter().chain(&others) {
@@ -153,5 +165,45 @@ async fn failed_snapshot_keeps_the_old_ones_and_leaves_no_partial_file() {
     let mut nowhere = job(&handle, folder.path(), 1);
     nowhere.directory = folder.path().join("backups").join(&old).join("below-a-file");
     assert!(nowhere.save().unwrap_err().contains("permissions"));
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn snapshots_from_before_a_rollback_outlast_being_overtaken_and_restarts() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = node(folder.path()).await;
+    let handle = node.handle();
+    let backups = folder.path().join("backups");
+    let consistency = Consistency { min_index: 2, ..Consistency::default() };
+    handle.read(consistency, Duration::from_secs(30)).await.unwrap();
+    let mut first = job(&handle, folder.path(), 1);
+    let own = first.own_files();
+    let index = first.index;
+
+    // The node starts from an image at index 0 while the destination is unreachable, and restarts later.
+    retention(folder.path(), 0).note_startup(own.list()).unwrap();
+    first.retention = retention(folder.path(), index);
+    std::fs::create_dir(&backups).unwrap();
+    let shared = own.name(0, 0);
+    let ahead = [index - 1, index, index + 1_000_000].map(|index| own.name(index, 0));
+    for name in ahead.iter().chain([&shared]) {
+        std::fs::write(backups.join(name), "earlier").unwrap();
+    }
+    let saved = first.save().unwrap();
+    assert_eq!(saved.path, backups.join(own.name(index, 1)));
+    assert_eq!(backup::inspect(&saved.path, &mut |_| {}).unwrap().applied_index, index);
+    assert_eq!(saved.removed, Ok(1));
+    assert!(!backups.join(shared).exists());
+
+    let restarted = job(&handle, folder.path(), 1);
+    let retention = Arc::clone(&restarted.retention);
+    assert!(restarted.save().unwrap().path.exists());
+    let mut files = own.list().unwrap();
+    assert_eq!(files.len(), 4);
+    files.retain(|file| retention.timeline().is_ahead(file));
+    assert_eq!(Vec::from_iter(files.into_iter().map(|file| file.name)), ahead);
+    for name in ahead {
+        assert_eq!(std::fs::read(backups.join(name)).unwrap(), b"earlier");
+    }
     node.stop().await;
 }

@@ -384,6 +384,7 @@ components! {
         /// Interval in seconds between snapshots.
         interval_s: u64 = "3600", "PEAT_BACKUP_INTERVAL_S", "backup-interval-s";
         /// Number of snapshots to retain. The oldest is deleted only after a newer one has been read back and verified.
+        /// Snapshots that are ahead of a rolled-back node are kept in addition.
         keep: u64 = "24", "PEAT_BACKUP_KEEP", "backup-keep";
     }
 

@@ -14,5 +14,6 @@ mod replica_key;
 mod responses;
 mod restore_command;
 mod returning;
+mod rolled_back;
 
 use crate::support::site::{Device, Site, TIMEOUT, run};

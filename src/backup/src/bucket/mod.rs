@@ -8,8 +8,9 @@
 
 mod client;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
+use std::sync::Arc;
 
 use object_store::ObjectMeta;
 use peat_gateway_cluster::backup;
@@ -24,13 +25,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::BackupFile;
 use super::fetch::{ENCRYPTED_EXTENSION, decrypt};
-use super::save::{Job, OwnFiles, Saved};
-use super::side_files::Listed;
+use super::names::OwnFiles;
+use super::retention::{MARKS_FOLDER, marked_names};
+use super::save::{Job, Saved};
+use super::side_files::{Listed, SideFiles};
 use client::Client;
 
-/// Returns the job's node's snapshots, oldest first. Blocks.
+/// Returns the job's node's snapshots, ordered by index. Blocks.
 pub(super) fn list(url: &BucketUrl, job: &Job) -> io::Result<Vec<BackupFile>> {
-    own_objects(&Client::new(url, job.stop.clone())?, &OwnFiles::of(job))
+    own_objects(&Client::new(url, job.stop.clone())?, &job.own_files())
 }
 
 fn own_objects(client: &Client, own: &OwnFiles) -> io::Result<Vec<BackupFile>> {
@@ -60,8 +63,12 @@ pub(super) fn save(
              be restored elsewhere; run `peat-gateway keys rotate`"
         )));
     }
-    let (client, own) = (Client::new(url, job.stop.clone())?, OwnFiles::of(&job));
-    let (name, index, keep) = (job.name() + ENCRYPTED_EXTENSION, job.index, job.keep);
+    let client = Client::new(url, job.stop.clone())?;
+    let own = job.own_files();
+    let mut snapshots = own_objects(&client, &own)?;
+    let name = job.start(&snapshots, ENCRYPTED_EXTENSION)?;
+    let retention = Arc::clone(&job.retention);
+    let index = job.index;
     let verify = || {
         let snapshot = decrypt(client.download(&name)?, keyring)?;
         match backup::inspect_stream(snapshot, &mut |_| {}).map_err(io::Error::other)? {
@@ -69,7 +76,6 @@ pub(super) fn save(
             _ => Err(io::Error::other("it has an unexpected index")),
         }
     };
-    let mut snapshots = own_objects(&client, &own)?;
     // If the state hasn't changed, a failed upload must not replace the good one.
     if !(snapshots.iter().any(|one| one.name == name) && verify().is_ok()) {
         let generating = Box::pin(Header::generate(keyring, settings.seal_domain));
@@ -93,13 +99,15 @@ pub(super) fn save(
         io::Error::other("the server doesn't list the snapshot that was just uploaded")
     })?;
     newest.saved_at = unix_ms().cast_signed();
-    let (bytes, removed) = (newest.bytes, snapshots.len().saturating_sub(keep));
-    let mut old = snapshots[..removed].iter().filter(|old| old.name != name);
-    let deleted = old.try_for_each(|old| {
-        client.delete(&old.name).map_err(|error| format!("{} in {url}: {error}", old.name))
+    let saved = newest.clone();
+    let expired = retention.timeline().expire(&snapshots, &saved, job.keep);
+    let deleted = expired.iter().try_for_each(|old| {
+        client.delete(&old.name).map_err(|error| format!("{} in {url}: {error}", old.name))?;
+        snapshots.retain(|one| one.name != old.name);
+        Ok(())
     });
-    let removed = deleted.map(|()| snapshots.drain(..removed).len());
-    Ok((Saved { path: format!("{url}/{name}").into(), bytes, removed }, snapshots))
+    let removed = deleted.map(|()| expired.len());
+    Ok((Saved { path: format!("{url}/{name}").into(), bytes: saved.bytes, removed }, snapshots))
 }
 
 /// Passes `read` the name and content of the backup at a URL, or of the newest one under a prefix. Blocks.
@@ -115,19 +123,24 @@ pub(super) fn open<T>(
     let client = Client::new(&prefix, CancellationToken::new())?;
     let name = match name {
         Some(name) => name,
-        None => newest(&client.list()?)?,
+        None => {
+            let marked = marked_names(&SideFiles::in_bucket(prefix, MARKS_FOLDER))?;
+            newest(&client.list()?, &marked)?
+        }
     };
     read(&name, &mut client.download(&name)?)
 }
 
 /// Chooses by log index, because a node that is cut off keeps uploading an old state. Between clusters, only the operator
-/// can choose: the one that uploaded last may be an empty replacement.
-fn newest(objects: &[ObjectMeta]) -> io::Result<String> {
+/// can choose: the one that uploaded last may be an empty replacement. The same goes for the two sides of a rollback.
+fn newest(objects: &[ObjectMeta], marked: &BTreeSet<String>) -> io::Result<String> {
     let mut newest = BTreeMap::new();
     for object in objects {
         let name = object.location.filename().filter(|name| name.ends_with(ENCRYPTED_EXTENSION));
-        let cluster = name.and_then(|name| name.strip_prefix("peat-")?.split('-').next());
-        newest.extend(cluster.zip(name.map(|name| (name, object))));
+        let Some(name) = name else { continue };
+        if let Some(cluster) = name.strip_prefix("peat-").and_then(|rest| rest.split('-').next()) {
+            newest.insert((cluster, marked.contains(name)), (name, object));
+        }
     }
     match newest.into_values().collect::<Vec<_>>().as_slice() {
         [(name, _)] => Ok((*name).to_owned()),
@@ -136,11 +149,12 @@ fn newest(objects: &[ObjectMeta]) -> io::Result<String> {
         )),
         several => {
             let line = |(name, object): &(&str, &ObjectMeta)| {
-                format!("\n  {name} ({}, {} bytes)", object.last_modified, object.size)
+                let note = if marked.contains(*name) { ", lost in a rollback" } else { "" };
+                format!("\n  {name} ({}, {} bytes{note})", object.last_modified, object.size)
             };
             let lines: String = several.iter().map(line).collect();
             Err(io::Error::other(format!(
-                "the prefix has backups of several clusters; add one of these names to it:{lines}"
+                "the prefix has backups of several clusters or histories; add one of these names to it:{lines}"
             )))
         }
     }

@@ -1,9 +1,10 @@
-//! Publishes the problems of this node that don't degrade `/health`: its backups, its certificates and its readiness.
+//! Publishes the problems of this node's backups, certificates and readiness. Only a rollback degrades `/health`.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use peat_gateway_api::ServerCertificate;
-use peat_gateway_backup::BackupStatus;
+use peat_gateway_backup::internal::backups_ahead;
+use peat_gateway_backup::{BackupFile, BackupStatus};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::internal::{kinds, spawn_blocking};
 use peat_gateway_host::periodic::Periodic;
@@ -61,6 +62,25 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
         problem
     });
     report(ProblemKind::BACKUPS, Vec::from_iter(backup));
+
+    if let Some(backups) = backups
+        && let Some(cluster_id) = handle.cluster_id()
+    {
+        let ahead = backups_ahead(backups, cluster_id, handle.node_id());
+        problems.report(kinds::BACKUPS_AHEAD, describe_ahead(&ahead));
+    }
+}
+
+/// Returns the message for the backups of a history that the cluster has lost, if there are any.
+fn describe_ahead(ahead: &[BackupFile]) -> Option<String> {
+    let newest = ahead.iter().max_by_key(|file| file.index)?;
+    Some(format!(
+        "this node's disk was rolled back, so the cluster may lack changes that are in {} of its backups, up to {}; \
+         restore that one with `peat-gateway snapshot restore`, or accept the loss: move or delete the backups that \
+         .ahead/ in PEAT_BACKUP_DIR names, and run `peat-gateway cluster backups --now`",
+        ahead.len(),
+        newest.name
+    ))
 }
 
 /// Returns the title, the message and the start of a node's problem with its scheduled backups.

@@ -64,7 +64,7 @@ pub fn all_kinds() -> impl Iterator<Item = ProblemKind> {
     ProblemKind::ALL.iter().chain(kinds::ALL).copied()
 }
 
-/// The kinds that only `/problems` and notifiers have, and `/health` doesn't.
+/// The kinds that aren't part of the Rust API. Most of them don't appear in `/health`.
 pub mod kinds {
     use super::{Guide, ProblemKind, Scope};
 
@@ -78,6 +78,9 @@ pub mod kinds {
         /// The node that lists the problems has no `PEAT_BACKUP_DIR`.
         NO_BACKUPS = "no_backups", Cluster, "cluster:read", "/cluster/backups", ["BackupMissing"],
             "No backups are scheduled", "set PEAT_BACKUP_DIR to a bucket or a directory";
+        /// A node's disk was rolled back, and some of its backups are from the history that was lost.
+        BACKUPS_AHEAD = "backups_ahead", Node, "cluster:read", "/cluster/backups", [],
+            "Backups are ahead of the cluster's state", "restore the newest of them, or move or delete them";
         /// An API token or a SCIM token expires soon.
         TOKEN_EXPIRY = "token_expiry", Cluster, "access:read", "/access", ["TokenExpiring"],
             "A token expires soon", "rotate it, or delete it if it is no longer needed";
