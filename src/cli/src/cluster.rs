@@ -1,5 +1,7 @@
 //! `cluster`: manages the gateway's nodes.
 
+use std::path::{Path, PathBuf};
+
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{
@@ -28,6 +30,14 @@ pub struct Arguments {
     verb: Verb,
 }
 
+impl Arguments {
+    /// Returns the snapshot that a recovery reads, and its data directory.
+    pub(crate) fn snapshot_source(&mut self) -> Option<(&mut PathBuf, Option<&Path>)> {
+        let Verb::Recover(arguments) = &mut self.verb else { return None };
+        arguments.snapshot_source()
+    }
+}
+
 #[derive(Subcommand, Debug)]
 enum Verb {
     /// Show the nodes, the leader and what blocks an upgrade; exits with status 6 if there is no leader
@@ -40,7 +50,7 @@ enum Verb {
         #[arg(long)]
         now: bool,
     },
-    /// Create a new cluster from a stopped node's data after permanent quorum loss; runs offline
+    /// Create a new cluster from a stopped node's data after corruption or permanent quorum loss; runs offline
     Recover(recover::Arguments),
     /// Finish an upgrade; older builds can't rejoin afterwards
     Upgrade {

@@ -192,6 +192,7 @@ impl Command {
     pub fn snapshot_source(&mut self) -> Option<(&mut PathBuf, Option<&Path>)> {
         match self {
             Self::Snapshot(arguments) => arguments.source(),
+            Self::Cluster(arguments) => arguments.snapshot_source(),
             _ => None,
         }
     }

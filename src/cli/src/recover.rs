@@ -1,6 +1,6 @@
-//! `cluster recover`: creates a new cluster from one that has permanently lost its quorum.
+//! `cluster recover`: creates a new cluster from one that has permanently lost its quorum, or whose only node is corrupt.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use peat_gateway_cluster::backup::{self, Backup, Inspection, RecoverOptions, RecoveryPreview};
@@ -32,6 +32,14 @@ pub(super) struct Arguments {
     /// Recover and accept the data loss. Takes the state hash prefix shown by a run without this option
     #[arg(long, value_name = "STATE HASH")]
     i_accept_data_loss: Option<String>,
+}
+
+impl Arguments {
+    /// Returns the snapshot to read, and the data directory if it exists, because a recovery never creates one.
+    pub(super) fn snapshot_source(&mut self) -> Option<(&mut PathBuf, Option<&Path>)> {
+        let data_dir = Some(self.data_dir.as_path()).filter(|path| path.is_dir());
+        Some((self.from_snapshot.as_mut()?, data_dir))
+    }
 }
 
 const SURVEY: &[Column] = &[
@@ -86,8 +94,8 @@ pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
         return Err(Failure::new(
             Exit::Refused,
             format!(
-                "nothing was changed. Recover only if a majority of the members is permanently lost and \
-                 no other\nnode has more data: anything missing from this node will be lost. To proceed, \
+                "nothing was changed. Recover only if a majority of the members is permanently lost or \
+                 corrupt, and no other\nnode has more data: anything missing from this node will be lost. To proceed, \
                  confirm with the state hash:\n  --i-accept-data-loss={typed}"
             ),
         ));
@@ -145,7 +153,7 @@ fn losses(survey: &RecoveryPreview) -> String {
     );
     if survey.lost_entries > 0 {
         text.push_str(&format!(
-            "This disk has lost {} that it had acknowledged as durable. Recover another node if possible.\n",
+            "This disk has lost {} that it had acknowledged as durable. Another node or a backup may have more.\n",
             entries(survey.lost_entries)
         ));
     }

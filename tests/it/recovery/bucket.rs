@@ -50,6 +50,10 @@ fn backups_are_encrypted_and_retained_and_only_an_intact_one_restores() {
             by_prefix
         );
 
+        let recovery =
+            site.cli(r#"cluster recover --data-dir . --from-snapshot "$PEAT_BACKUP_DIR""#);
+        assert!(recovery.failed(4).contains("--i-accept-data-loss="));
+
         let mut with_other_key =
             site.operator.shell(r#"peat-gateway snapshot inspect "$PEAT_BACKUP_DIR""#);
         with_other_key.env("PEAT_KEK", "ab".repeat(32));
