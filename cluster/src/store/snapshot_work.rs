@@ -49,15 +49,25 @@ impl Drop for Temporary {
     }
 }
 
-/// Removes the files that unfinished transfers left in the directory.
+/// Removes the files that unfinished transfers left in the directory. Its name invites operators to keep backups
+/// there, so anything else stays.
 pub(super) fn remove_unfinished(directory: &Path) -> Result<(), StoreError> {
     let listed = fs::read_dir(directory).map_err(StoreError::file("list", directory))?;
     for entry in listed {
         let path = entry.map_err(StoreError::file("list", directory))?.path();
+        if !is_temporary(&path) {
+            continue;
+        }
         let removed =
             if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
         removed.map_err(StoreError::file("remove", &path))?;
         step!(StrayFileRemoved);
     }
     Ok(())
+}
+
+/// Whether [`SnapshotWork::temporary_directory`] may have chosen this name.
+fn is_temporary(path: &Path) -> bool {
+    let number = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".tmp"));
+    number.is_some_and(|number| number.parse::<u64>().is_ok())
 }

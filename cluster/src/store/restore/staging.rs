@@ -67,6 +67,13 @@ impl<'d> StagingDirectory<'d> {
         directory: &'d Directory,
         operation: RestoreOperation,
     ) -> Result<Self, StartError> {
+        // The marker outlives the staging directory, so one without a marker is somebody else's.
+        let is_interrupted = directory.read_marker(UNFINISHED)?.is_some();
+        if !is_interrupted && directory.root().join(NEW).exists() {
+            return Err(directory.error(format!(
+                "it contains {NEW}, which is where the new data is built; move that elsewhere"
+            )));
+        }
         directory.write_marker(UNFINISHED, &format!("{}\nbuild\n", operation.as_str()))?;
         directory.check(remove_folder(&directory.root().join(NEW)), "remove an old attempt")?;
         Ok(Self { directory, operation })
@@ -245,6 +252,19 @@ mod tests {
         directory.check_in_service().unwrap();
         directory.check_not_removed().unwrap();
         assert_eq!(markers.map(|marker| text(root.join("retired-1").join(marker))), ["old"; 3]);
+    }
+
+    #[test]
+    fn a_folder_with_the_name_of_the_staging_directory_is_never_deleted() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(NEW).join("thesis.tex");
+        fs::create_dir(folder.path().join(NEW)).unwrap();
+        fs::write(&file, "mine").unwrap();
+        let directory = Directory::create(folder.path()).unwrap();
+        for operation in [RestoreOperation::Restore, RestoreOperation::Recover] {
+            assert!(StagingDirectory::begin(&directory, operation).is_err());
+            assert_eq!(text(file.clone()), "mine");
+        }
     }
 
     #[test]

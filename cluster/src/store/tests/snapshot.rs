@@ -220,20 +220,20 @@ async fn dropping_an_uninstalled_snapshot_deletes_its_rows() {
 async fn a_crash_before_the_switch_leaves_the_old_state() {
     let (directory, store, bytes) = leader(12).await;
     let hash = store.state_hash();
-    // The steps before the switch leave loaded column families, partial SST files and a snapshot file.
+    // The steps before the switch leave loaded column families and partial SST files.
     let _loaded = receive(&store, &bytes).await.unwrap();
     assert!(store.core.database.column(&state_column(Family::Records, 1)).is_ok());
     let snapshots = directory.path().join("snapshots");
     fs::create_dir(snapshots.join("77.tmp")).unwrap();
     fs::write(snapshots.join("77.tmp").join("0.sst"), b"half").unwrap();
-    fs::write(snapshots.join("00000000000000000099-1.snapshot"), &bytes).unwrap();
+    fs::write(snapshots.join("backup.snapshot"), &bytes).unwrap();
     store.core.database.db.flush_wal(true).unwrap();
     let crashed = tempfile::tempdir().unwrap();
     copy(directory.path(), crashed.path());
     let reopened = open(crashed.path());
     assert_eq!(reopened.state_hash(), hash);
     assert!(has_organization(&reopened, 12));
-    assert!(files(crashed.path()).is_empty());
+    assert_eq!(files(crashed.path()), ["backup.snapshot"], "only an operator's file stays");
     assert!(reopened.core.database.column(&state_column(Family::Records, 1)).is_err());
     // The install can be retried.
     install(&reopened, receive(&reopened, &bytes).await.unwrap()).await;
