@@ -226,9 +226,8 @@ pub enum StartError {
     },
     /// A synced record is missing. Continuing would violate what this node acknowledged to other nodes.
     #[error(
-        "the log ends at index {found}, but index {synced} was synced: acknowledged data is missing \
-         from this disk. This node must not vote; remove it from the cluster and join again with an \
-         empty data directory"
+        "{}. Keep its data directory, which may be the only copy, and see docs/operations/recover.md",
+        describe_lost_records(*.found, *.synced)
     )]
     LostSyncedRecords {
         /// The index of the last entry found in the log.
@@ -238,8 +237,8 @@ pub enum StartError {
     },
     /// The node that owned this data directory was removed from its cluster.
     #[error(
-        "{reason}: the data directory {path} cannot be reused. To bring this machine back, start \
-         with an empty data directory and either set PEAT_JOIN or run peat-gateway cluster join"
+        "{reason}: the data directory {path} cannot be reused. To bring this machine back, move \
+         the directory aside, and either set PEAT_JOIN or run peat-gateway cluster join"
     )]
     Removed {
         /// The removed node's data directory.
@@ -265,6 +264,13 @@ pub enum StartError {
     /// Consensus could not start.
     #[error("could not start consensus: {0}")]
     Consensus(String),
+}
+
+pub(crate) fn describe_lost_records(found: u64, synced: u64) -> String {
+    format!(
+        "the log ends at index {found}, but index {synced} was synced: acknowledged data is missing \
+         from this disk, so this node must not vote"
+    )
 }
 
 fn describe_last_contact(age_ms: u64) -> String {

@@ -22,6 +22,7 @@
 //! * [`membership`]: cluster membership.
 //! * [`handle`]: the interface for the rest of the gateway.
 //! * [`health`]: a node's alarms.
+//! * `repair`: advice for the operator of a corrupt node.
 //! * [`listen`]: listening on both IP families.
 //! * [`store`]: the log's files, the RocksDB layout, group commit, recovery, snapshots.
 //! * [`wire`]: our own encodings, on disk and between nodes.
@@ -48,6 +49,7 @@ pub mod listen;
 pub mod membership;
 pub mod node;
 mod raft;
+mod repair;
 mod request;
 #[cfg(test)]
 mod simulation;

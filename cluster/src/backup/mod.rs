@@ -29,6 +29,7 @@ use crate::store::restore::BuildError;
 
 pub use inspect::{carried_move, inspect, inspect_download, inspect_stream};
 pub use recover::{RecoverOptions, preview_recovery, recover};
+pub(crate) use recover::{open_survivor, survey_of};
 pub use restore::{Operator, restore};
 
 #[doc(hidden)]

@@ -14,6 +14,7 @@ use super::{
     PendingEntry, Progress, RecoveryPreview, RestoreOutcome, SnapshotError, directory_error,
     inspect, unix_ms,
 };
+use crate::repair::Copies;
 use crate::store::restore::{Directory, Keep, RestoreOperation, Survivor, complete_switch};
 
 /// Minimum number of hexadecimal digits of the state hash that the operator must type.
@@ -40,7 +41,7 @@ pub fn preview_recovery(
     data_dir: &Path,
     keep_unconfirmed: bool,
 ) -> Result<RecoveryPreview, SnapshotError> {
-    let (directory, survivor) = open(data_dir)?;
+    let (directory, survivor) = open_survivor(data_dir)?;
     survey_of(&directory, &survivor, keep(keep_unconfirmed))
 }
 
@@ -130,7 +131,8 @@ fn existing(data_dir: &Path) -> Result<Directory, SnapshotError> {
     Ok(directory)
 }
 
-fn open(data_dir: &Path) -> Result<(Directory, Survivor), SnapshotError> {
+/// Opens a stopped node's directory for reading.
+pub(crate) fn open_survivor(data_dir: &Path) -> Result<(Directory, Survivor), SnapshotError> {
     let directory_error = |error| directory_error(&error);
     let directory = existing(data_dir)?;
     let lock = directory.lock().map_err(directory_error)?;
@@ -139,7 +141,8 @@ fn open(data_dir: &Path) -> Result<(Directory, Survivor), SnapshotError> {
     Ok((directory, survivor))
 }
 
-fn survey_of(
+/// Verifies all rows and entries that a recovery would keep.
+pub(crate) fn survey_of(
     directory: &Directory,
     survivor: &Survivor,
     keep: Keep,
@@ -152,8 +155,12 @@ fn survey_of(
         directory_error(&directory.error(reason))
     };
     let applied_hash = survivor.verify().map_err(corrupt)?;
-    // A diverged state can be internally consistent, but must not become the state of a new cluster.
-    if directory.check_in_service().is_err() {
+    let membership = survivor.membership().map_err(corrupt)?;
+    // A diverged state can be internally consistent, but must not become the state of a new cluster. The only
+    // member has nobody to diverge from, so its checksums and its hash decide.
+    let may_have_diverged =
+        Copies::of(&membership, Some(survivor.identity.node_id)) != Copies::OnlyThis;
+    if may_have_diverged && directory.check_in_service().is_err() {
         let reason = "its node took itself out of service (see the OUT-OF-SERVICE file); recover from another \
                       node's directory, or from a snapshot: --from-snapshot FILE";
         return Err(directory_error(&directory.error(reason.to_owned())));
@@ -171,7 +178,7 @@ fn survey_of(
     Ok(RecoveryPreview {
         cluster_id: survivor.identity.cluster_id.unwrap_or_default(),
         node_id: NodeId(survivor.identity.node_id),
-        members: members(&survivor.membership().map_err(corrupt)?),
+        members: members(&membership),
         applied_index: survivor.applied.map_or(0, |id| id.index),
         applied_hash,
         committed_index: survivor.committed.map_or(0, |id| id.index),

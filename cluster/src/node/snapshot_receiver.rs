@@ -293,7 +293,7 @@ impl Progress {
         if self.is_too_large {
             return format!(
                 "this node needs the leader's snapshot, but its {} MiB of free space were used up after {done}; enlarge the \
-                 disk, or empty the data directory and let the node join again",
+                 disk, or, if the other members accept writes, move its data to another disk and let it join again",
                 self.free_bytes >> 20
             );
         }

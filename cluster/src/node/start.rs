@@ -40,6 +40,7 @@ use crate::error::StartError;
 use crate::health::Health;
 use crate::identity::Identity;
 use crate::raft::Member;
+use crate::repair::with_advice;
 use crate::status::Leadership;
 use crate::store::{Store, removed};
 use crate::transport::listener;
@@ -94,7 +95,7 @@ impl Node {
             if is_orchestrated {
                 removed::move_aside(&data_dir)?;
             }
-            let opened = Store::open(&data_dir)?;
+            let opened = Store::open(&data_dir).map_err(|error| with_advice(error, &data_dir))?;
             opened.store.peer_acks().map(|acks| (opened, acks))
         };
         let (opened, (acks_file, stored_acks)) =
@@ -147,7 +148,11 @@ impl Node {
         let disk = ConfirmedDisk::default();
         let raft = Raft::build(known.node_id, raft_config, network, store.log(), store.machine())
             .await
-            .map_err(|error| StartError::Consensus(error.to_string()))?;
+            .map_err(|error| {
+                // If the replay of the log found corruption, the store's reason has the advice.
+                let reason = store.failure().borrow().clone();
+                StartError::Consensus(reason.unwrap_or_else(|| error.to_string()))
+            })?;
         let token = TokenKey::new(&config.cluster_token);
         let shutdown = CancellationToken::new();
         let clocks = Arc::new(Clocks::new());

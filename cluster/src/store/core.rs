@@ -12,10 +12,10 @@ use super::flusher::{Counters, Failure, Flusher};
 use super::identity::NodeIdentity;
 use super::layout::{ColumnOptions, Database};
 use super::log_state::Log;
-use super::quarantine::{REPLACE, RESTORE};
 use super::view::{Position, View};
 use crate::causes::chain;
 use crate::raft::LogId;
+use crate::repair::{Copies, Recovery, advice};
 
 /// The state that all handles share. Fields drop in order: the flusher's last sync needs the database.
 pub(super) struct Core {
@@ -23,6 +23,8 @@ pub(super) struct Core {
     pub log: Mutex<Log>,
     pub newest: RwLock<View>,
     pub identity: Mutex<NodeIdentity>,
+    /// The ID in `identity`, for errors that occur while that is locked.
+    pub node_id: u64,
     pub changes: watch::Sender<Changes>,
     pub applied: watch::Sender<u64>,
     pub checkpoints: Checkpoints,
@@ -46,8 +48,12 @@ impl Core {
     /// process exit.
     pub(super) fn check<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(error) = &result {
-            self.handle_corruption(error);
-            self.failure.set(&chain(error));
+            let mut reason = chain(error);
+            if error.is_corruption() {
+                self.handle_corruption(&reason);
+                reason = self.with_repair_advice(&reason);
+            }
+            self.failure.set(&reason);
         }
         result
     }
@@ -78,20 +84,15 @@ impl Core {
     }
 
     pub(super) fn with_repair_advice(&self, what: &str) -> String {
-        let voters = self.view().position().membership.voter_ids().count();
-        format!("{what}; {}", if voters > 1 { REPLACE } else { RESTORE })
+        let copies = Copies::of(&self.view().position().membership, Some(self.node_id));
+        format!("{what}; {}", advice(self.directory.root(), copies, Recovery::Untested))
     }
 
-    /// Takes the data directory out of service if the error indicates corruption, so that the node can't
-    /// start on it again.
-    fn handle_corruption(&self, error: &StoreError) {
-        if !error.is_corruption() {
-            return;
-        }
-        let what = self.with_repair_advice(&chain(error));
-        if let Err(error) = self.directory.take_out_of_service(&what) {
+    /// Takes the data directory out of service, so that the node can't start on it again.
+    fn handle_corruption(&self, what: &str) {
+        if let Err(error) = self.directory.take_out_of_service(what) {
             tracing::error!(%error, "could not write OUT-OF-SERVICE");
         }
-        self.database.corruption.record(chain(error));
+        self.database.corruption.record(what);
     }
 }

@@ -9,7 +9,7 @@
 //!  db/          RocksDB
 //!  ballast      reserved space that is released when the disk is full, see `space`
 //!  OUT-OF-SERVICE  why this directory must never be used again, see `quarantine`
-//!  snapshots/   snapshots in transit between nodes; removed at startup
+//!  snapshots/   snapshots in transit between nodes, as N.tmp; those are removed at startup
 //!  REMOVED      the node was removed from the cluster; its data is never used again
 //!  removed/     the data of a removed node that a new node has replaced, see `removed`
 //!  UNFINISHED   a restore or recovery is in progress or was interrupted; see `restore::staging`
@@ -25,8 +25,9 @@ use peat_gateway_state::VERSION;
 use peat_gateway_state::command::FIRST_VERSION;
 use rustix::fs::FlockOperation;
 
-use super::error::{FREE_SPACE_ADVICE, is_full};
+use super::error::{FREE_SPACE_ADVICE, OpenError, is_full, is_restriction};
 use super::steps::step;
+use super::synced::SyncedFile;
 use crate::error::StartError;
 
 /// How long startup waits for the directory lock. An exiting process, or a child that it has just
@@ -55,6 +56,14 @@ pub(super) const OUT_OF_SERVICE: &str = "OUT-OF-SERVICE";
 /// The marker file that records that the node was removed from its cluster.
 pub(super) const REMOVED: &str = "REMOVED";
 
+/// The state of a directory's `FORMAT` file.
+enum FormatFile {
+    /// This build can read the format that it names.
+    Supported,
+    Missing,
+    Malformed,
+}
+
 /// Paths of a data directory.
 #[derive(Clone, Debug)]
 pub(crate) struct Directory {
@@ -67,9 +76,14 @@ pub(crate) struct DirectoryLock {
 }
 
 impl Directory {
+    /// Returns the paths of a directory, without accessing it.
+    pub(super) fn at(root: &Path) -> Self {
+        Self { root: root.to_owned() }
+    }
+
     /// Creates the directory if it doesn't exist.
     pub(crate) fn create(root: &Path) -> Result<Self, StartError> {
-        let directory = Self { root: root.to_owned() };
+        let directory = Self::at(root);
         directory
             .check(fs::create_dir_all(root), "create it; give the process write access")
             .map(|()| directory)
@@ -154,12 +168,21 @@ impl Directory {
         Err(self.error(format!("{text}; delete it when you no longer need its contents")))
     }
 
-    /// Rejects a directory that isn't a node's data directory, or whose format this build can't read.
+    /// Rejects a directory that isn't a node's data directory, or whose format this build can't read. A node's
+    /// directory passes even if `FORMAT` is corrupt, so that it can be recovered.
     pub(crate) fn check_ours(&self) -> Result<(), StartError> {
-        match self.read_marker("FORMAT")? {
-            Some(text) => self.read_format(&text),
-            None => Err(self.error("it is not a node's data directory".to_owned())),
+        match self.read_format()? {
+            FormatFile::Supported => Ok(()),
+            FormatFile::Missing | FormatFile::Malformed if self.has_lost_format() => Ok(()),
+            FormatFile::Missing | FormatFile::Malformed => {
+                Err(self.error("it is not a node's data directory".to_owned()))
+            }
         }
+    }
+
+    /// Whether a directory without a valid `FORMAT` is a node's. An interrupted recovery removes the file on purpose.
+    fn has_lost_format(&self) -> bool {
+        SyncedFile::open(&self.synced()).is_ok() && !self.root.join(UNFINISHED).exists()
     }
 
     /// Returns the contents of a marker file, or `None` if it doesn't exist.
@@ -183,33 +206,45 @@ impl Directory {
     }
 
     /// Checks that the directory is ours and has a format that this build can read. Marks a new one as ours.
-    pub(super) fn check_format(&self) -> Result<(), StartError> {
-        let path = self.root.join("FORMAT");
-        match fs::read_to_string(&path) {
-            Ok(text) => self.read_format(&text),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                if self.root.join(SINGLE_NODE_STORE).exists() {
-                    return Err(self.error(format!(
-                        "it contains {SINGLE_NODE_STORE}, the store of the single-node gateway, with the root of \
-                         trust of every mesh; keep that file, start with an empty directory, and copy the data \
-                         with `peat-gateway import` (see docs/operations/migrate.md)"
-                    )));
-                }
-                let entries = self.check(fs::read_dir(&self.root), "list it")?;
-                for entry in entries {
-                    let name = self.check(entry, "list it")?.file_name();
-                    if !IGNORED.iter().any(|ignored| name == *ignored) {
-                        return Err(self.error(format!(
-                            "it contains {}, but is not marked as a peat-gateway data \
-                             directory; choose an empty one",
-                            name.display()
-                        )));
-                    }
-                }
-                self.write_format(FIRST_VERSION)
+    pub(super) fn check_format(&self) -> Result<(), OpenError> {
+        match self.read_format()? {
+            FormatFile::Supported => Ok(()),
+            FormatFile::Missing | FormatFile::Malformed if self.has_lost_format() => {
+                Err(OpenError::Corrupt("its FORMAT file is missing or corrupt".to_owned()))
             }
-            Err(error) => Err(self.error(format!("could not read FORMAT: {error}"))),
+            FormatFile::Malformed => {
+                let reason =
+                    "its FORMAT file was not written by peat-gateway; choose another directory";
+                Err(self.error(reason.to_owned()).into())
+            }
+            FormatFile::Missing => {
+                self.check_unused()?;
+                Ok(self.write_format(FIRST_VERSION)?)
+            }
         }
+    }
+
+    /// Rejects a directory that contains another program's files.
+    fn check_unused(&self) -> Result<(), StartError> {
+        if self.root.join(SINGLE_NODE_STORE).exists() {
+            return Err(self.error(format!(
+                "it contains {SINGLE_NODE_STORE}, the store of the single-node gateway, with the root of \
+                 trust of every mesh; keep that file, start with an empty directory, and copy the data \
+                 with `peat-gateway import` (see docs/operations/migrate.md)"
+            )));
+        }
+        let entries = self.check(fs::read_dir(&self.root), "list it")?;
+        for entry in entries {
+            let name = self.check(entry, "list it")?.file_name();
+            if !IGNORED.iter().any(|ignored| name == *ignored) {
+                return Err(self.error(format!(
+                    "it contains {}, but is not marked as a peat-gateway data directory; choose an \
+                     empty one",
+                    name.display()
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Rejects a directory whose node was removed.
@@ -229,7 +264,16 @@ impl Directory {
         self.write_durably(&self.root.join(REMOVED), reason.as_bytes())
     }
 
-    fn read_format(&self, text: &str) -> Result<(), StartError> {
+    /// Reads `FORMAT`, and rejects a format or cluster version that this build doesn't support.
+    fn read_format(&self) -> Result<FormatFile, StartError> {
+        let bytes = match fs::read(self.root.join("FORMAT")) {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Ok(FormatFile::Missing);
+            }
+            Err(error) => return Err(self.error(format!("could not read FORMAT: {error}"))),
+        };
+        let text = String::from_utf8_lossy(&bytes);
         let mut lines = text.lines();
         let title = lines.next();
         let mut number = |name: &str| {
@@ -237,17 +281,18 @@ impl Directory {
         };
         match (title, number("format ")) {
             (Some(TITLE), Some(FORMAT)) => match number("cluster version ") {
-                Some(version) => self.check_version(version),
-                None => Err(self.error("its FORMAT file is missing the cluster version".to_owned())),
+                Some(version) => self.check_version(version).map(|()| FormatFile::Supported),
+                None => Ok(FormatFile::Malformed),
             },
             (Some(TITLE), Some(newer)) if newer > FORMAT => Err(self.error(format!(
                 "its format is {newer}, but this version of peat-gateway reads up to {FORMAT}; start \
                  the newer version that wrote it"
             ))),
-            _ => Err(self.error(
-                "its FORMAT file was not written by peat-gateway; choose another directory"
-                    .to_owned(),
-            )),
+            (Some(TITLE), Some(older)) => Err(self.error(format!(
+                "its format is {older}, but this version of peat-gateway reads only {FORMAT}; start \
+                 the older version that wrote it"
+            ))),
+            _ => Ok(FormatFile::Malformed),
         }
     }
 
@@ -319,6 +364,18 @@ impl Directory {
                 reason
             })
         })
+    }
+
+    /// Classifies a failure to read or rewrite the node's data.
+    pub(super) fn unreadable(&self, reason: String) -> OpenError {
+        if is_full(&reason) {
+            return self.error(format!("{reason}; {FREE_SPACE_ADVICE}")).into();
+        }
+        if is_restriction(&reason) {
+            let advice = "correct the process's permissions or limits, and restart the node";
+            return self.error(format!("{reason}; {advice}")).into();
+        }
+        OpenError::Corrupt(reason)
     }
 
     /// Builds an error that includes the directory's path.

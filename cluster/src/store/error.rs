@@ -7,6 +7,22 @@ use peat_gateway_state::ReadError;
 use peat_gateway_state::apply::ApplyError;
 use thiserror::Error;
 
+use crate::error::StartError;
+
+/// Why a data directory can't be opened.
+#[derive(Debug, Error)]
+pub(crate) enum OpenError {
+    /// The data is corrupt. What to do depends on the other copies, so `repair` adds the advice.
+    #[error("{0}")]
+    Corrupt(String),
+    /// A read never finished, and examining the directory wouldn't either.
+    #[error("{0}")]
+    Unresponsive(String),
+    /// Any other error, with its advice.
+    #[error(transparent)]
+    Other(#[from] StartError),
+}
+
 /// A storage failure. The node must exit on any of these, because continuing could break a guarantee.
 #[derive(Debug, Error)]
 pub(crate) enum StoreError {
@@ -134,6 +150,18 @@ impl From<StoreError> for io::Error {
 /// Returns whether an error message reports a full disk. RocksDB has no error kind for this case.
 pub(super) fn is_full(failure: &str) -> bool {
     failure.contains("No space left on device") || failure.contains("Disk quota exceeded")
+}
+
+/// Returns whether an error message reports a restriction of the process, which says nothing about the data.
+pub(super) fn is_restriction(failure: &str) -> bool {
+    let restrictions = [
+        "Permission denied",
+        "Operation not permitted",
+        "Read-only file system",
+        "Too many open files",
+        "Cannot allocate memory",
+    ];
+    restrictions.iter().any(|restriction| failure.contains(restriction))
 }
 
 /// Operator advice for a full disk.

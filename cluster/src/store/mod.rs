@@ -18,7 +18,7 @@
 //!   handle holds the core and only the component state that it uses.
 //! * `layout`, `directory`, `synced`: the on-disk format.
 //! * `space`, `reclaim`, `stall`: free disk space and sync latency. `checkpoints`, `scrub`, `scrub_disk`, `quarantine`:
-//!   detecting corruption and taking the directory out of service.
+//!   detecting corruption and taking the directory out of service. `remains`: what a corrupt one still reveals.
 //! * `flusher`: group commit. `log`, `reader`, `cache`, `log_files`, `segments`: the log. `machine`, `rows`:
 //!   apply. `persist`: flushing rows so that the log can be purged.
 //! * `flush_stagger`, `compaction_stagger`: keeping the nodes' background work apart.
@@ -50,6 +50,7 @@ mod persist;
 mod quarantine;
 mod reader;
 mod reclaim;
+pub(crate) mod remains;
 pub(crate) mod removed;
 pub(crate) mod restore;
 mod rows;
@@ -89,7 +90,7 @@ use persist::Persistence;
 use snapshot_work::SnapshotWork;
 use steps::step;
 
-pub(crate) use error::StoreError;
+pub(crate) use error::{OpenError, StoreError};
 pub use flusher::StorageCounts;
 pub(crate) use identity::NodeIdentity;
 pub(crate) use log::LogStore;
@@ -124,8 +125,8 @@ impl Store {
     ///
     /// # Errors
     /// The directory is in use, contains unrelated files, was written by a newer version, is corrupt, or has
-    /// lost synced records. Each error message explains what to do.
-    pub(crate) fn open(data_dir: &Path) -> Result<Opened, StartError> {
+    /// lost synced records. `repair` adds the advice for corrupt data.
+    pub(crate) fn open(data_dir: &Path) -> Result<Opened, OpenError> {
         let (core, was_new) = open::open(data_dir)?;
         let store = Self {
             core: Arc::new(core),

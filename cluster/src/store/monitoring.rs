@@ -52,7 +52,7 @@ impl Store {
         self.core.directory.take_out_of_service(reason)
     }
 
-    /// Appends repair advice for the cluster's size to a description of corruption.
+    /// Appends repair advice for this node's membership to a description of corruption.
     pub(crate) fn with_repair_advice(&self, what: &str) -> String {
         self.core.with_repair_advice(what)
     }

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::changes::Changes;
 use super::core::Core;
 use super::directory::{Directory, DirectoryLock};
-use super::error::{FREE_SPACE_ADVICE, StoreError, is_full};
+use super::error::{OpenError, StoreError};
 use super::flusher::{Counters, Failure, Flusher};
 use super::identity::NodeIdentity;
 use super::layout::{
@@ -35,12 +35,9 @@ use crate::wire::stored::{log_id_from_stored, stored_membership_from_stored};
 
 /// Timeout for reading the list of column families, which is only a few kilobytes.
 const LIST_COLUMNS_LIMIT: Duration = Duration::from_secs(20);
-/// Operator advice for a corrupt directory. The other nodes have all the data.
-const REBUILD_ADVICE: &str = "this node must not vote; remove it from the cluster and join again with an \
-                       empty data directory";
 
 /// Opens a data directory, and also returns whether the directory was new.
-pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
+pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), OpenError> {
     let directory = Directory::create(data_dir)?;
     let lock = directory.lock()?;
     step!(DirectoryLocked);
@@ -48,6 +45,7 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
     directory.check_format()?;
     directory.check_not_removed()?;
     directory.check_in_service()?;
+    check_database_exists(&directory)?;
     directory.free_ballast_if_full();
     let snapshots = directory.snapshots();
     directory.check(fs::create_dir_all(&snapshots), "create its snapshots directory")?;
@@ -56,9 +54,7 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
     let (database, names) = open_database(&directory, &columns, lock)?;
     let database = Arc::new(database);
     step!(DatabaseOpened);
-    let corrupt = |error: StoreError| {
-        directory.error(format!("{}; if the disk is healthy, {REBUILD_ADVICE}", chain(&error)))
-    };
+    let corrupt = |error: StoreError| directory.unreadable(chain(&error));
     let (identity, mut synced, was_new) = identify(&directory, &database)?;
     let position = recover_position(&database, &columns, &names).map_err(corrupt)?;
     let log = Log::load(&database, &synced.mark()).map_err(corrupt)?;
@@ -98,6 +94,7 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
         log: Mutex::new(log),
         newest: RwLock::new(view),
         identity: Mutex::new(identity),
+        node_id: identity.node_id,
         changes: watch::Sender::new(changes),
         applied: watch::Sender::new(applied),
         checkpoints: Default::default(),
@@ -110,10 +107,41 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
     Ok((core, was_new))
 }
 
+/// Rejects a used directory whose database has no `CURRENT` file. RocksDB would create a new database there, and
+/// delete the SST files of the old one.
+fn check_database_exists(directory: &Directory) -> Result<(), OpenError> {
+    let path = directory.database();
+    if directory.check(path.join("CURRENT").try_exists(), "access its database")? {
+        return Ok(());
+    }
+    let mut files = fs::read_dir(&path).into_iter().flatten().flatten();
+    if files.any(|file| file.path().extension().is_some_and(|extension| extension == "sst")) {
+        return Err(OpenError::Corrupt("its database has no CURRENT file".to_owned()));
+    }
+    check_nothing_synced(directory)
+}
+
+/// Rejects a directory without an identity whose node has synced entries or a vote.
+fn check_nothing_synced(directory: &Directory) -> Result<(), OpenError> {
+    match SyncedFile::open(&directory.synced()).map(|synced| synced.mark()) {
+        Ok(mark) if mark.log_end > 0 || mark.vote.is_some() => {
+            let synced = mark.log_end.saturating_sub(1);
+            Err(StartError::LostSyncedRecords { found: 0, synced }.into())
+        }
+        Ok(_) => Ok(()),
+        Err(error)
+            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) =>
+        {
+            Ok(())
+        }
+        Err(error) => Err(directory.unreadable(format!("could not read synced: {error}"))),
+    }
+}
+
 /// Reads which column families a database has.
 ///
 /// RocksDB loops indefinitely on some corrupt MANIFEST files, so the read runs on a thread with a timeout.
-fn list_columns(directory: &Directory, path: &Path) -> Result<Vec<String>, StartError> {
+pub(super) fn list_columns(directory: &Directory, path: &Path) -> Result<Vec<String>, OpenError> {
     let (sender, listed) = std::sync::mpsc::sync_channel(1);
     let own_path = path.to_owned();
     let reading = std::thread::Builder::new().name("list-columns".into()).spawn(move || {
@@ -123,10 +151,12 @@ fn list_columns(directory: &Directory, path: &Path) -> Result<Vec<String>, Start
     });
     directory.check(reading, "start the thread that reads its column families")?;
     match listed.recv_timeout(LIST_COLUMNS_LIMIT) {
-        Ok(names) => directory.check(names, "read its column families"),
-        Err(_) => Err(directory.error(format!(
+        Ok(names) => names.map_err(|error| {
+            directory.unreadable(format!("could not read its column families: {error}"))
+        }),
+        Err(_) => Err(OpenError::Unresponsive(format!(
             "could not read its column families within {} s: its MANIFEST is corrupt, or the disk \
-             is not responding; if the disk is healthy, {REBUILD_ADVICE}",
+             is not responding",
             LIST_COLUMNS_LIMIT.as_secs()
         ))),
     }
@@ -136,21 +166,22 @@ pub(super) fn open_database(
     directory: &Directory,
     columns: &ColumnOptions,
     lock: DirectoryLock,
-) -> Result<(Database, Vec<String>), StartError> {
+) -> Result<(Database, Vec<String>), OpenError> {
     let path = directory.database();
     let options = database_options();
     // RocksDB writes CURRENT when a new database is complete.
     let mut names = match path.join("CURRENT").try_exists() {
         Ok(true) => {
-            let corruption = directory.check(manifest::corruption(&path), "read its MANIFEST")?;
+            let corruption = manifest::corruption(&path).map_err(|error| {
+                directory.unreadable(format!("could not read its MANIFEST: {error}"))
+            })?;
             if let Some(corruption) = corruption {
-                return Err(directory
-                    .error(format!("{corruption}; if the disk is healthy, {REBUILD_ADVICE}")));
+                return Err(OpenError::Corrupt(corruption));
             }
             list_columns(directory, &path)?
         }
         Ok(false) => Vec::new(),
-        Err(error) => return Err(directory.error(format!("could not access it: {error}"))),
+        Err(error) => return Err(directory.unreadable(format!("could not access it: {error}"))),
     };
     for name in [DEFAULT, META] {
         if !names.iter().any(|other| other == name) {
@@ -158,18 +189,10 @@ pub(super) fn open_database(
         }
     }
     let descriptors = names.iter().map(|name| ColumnFamilyDescriptor::new(name, columns.of(name)));
-    let db = Db::open_cf_descriptors(&options, &path, descriptors).map_err(|error| {
-        if is_full(error.as_ref()) {
-            return directory
-                .error(format!("could not open its database: {error}; {FREE_SPACE_ADVICE}"));
-        }
-        directory.error(format!(
-            "could not open its database: {error}; if the disk is healthy, {REBUILD_ADVICE}"
-        ))
-    })?;
-    let log = Segments::open(&directory.log()).map_err(|error| {
-        directory.error(format!("{}; if the disk is healthy, {REBUILD_ADVICE}", chain(&error)))
-    })?;
+    let db = Db::open_cf_descriptors(&options, &path, descriptors)
+        .map_err(|error| directory.unreadable(format!("could not open its database: {error}")))?;
+    let log =
+        Segments::open(&directory.log()).map_err(|error| directory.unreadable(chain(&error)))?;
     Ok((Database::new(db, log, lock), names))
 }
 
@@ -177,30 +200,20 @@ pub(super) fn open_database(
 fn identify(
     directory: &Directory,
     database: &Database,
-) -> Result<(NodeIdentity, SyncedFile, bool), StartError> {
-    let unreadable = |error: StoreError| directory.error(chain(&error));
+) -> Result<(NodeIdentity, SyncedFile, bool), OpenError> {
+    let unreadable = |error: StoreError| directory.unreadable(chain(&error));
     let path = directory.synced();
     if let Some(bytes) = database.meta(key::IDENTITY).map_err(unreadable)? {
         let identity = NodeIdentity::from_stored(&bytes).map_err(unreadable)?;
         let synced = SyncedFile::open(&path).map_err(|error| {
-            directory.error(format!(
-                "could not read its `synced` file, which records this node's persisted votes and acks: \
-                 {error}; {REBUILD_ADVICE}"
+            directory.unreadable(format!(
+                "could not read its `synced` file, without which this node must not vote: {error}"
             ))
         })?;
         return Ok((identity, synced, false));
     }
     // Either the directory is new, or the database lost everything.
-    match SyncedFile::open(&path).map(|synced| synced.mark()) {
-        Ok(mark) if mark.log_end > 0 || mark.vote.is_some() => {
-            let synced = mark.log_end.saturating_sub(1);
-            return Err(StartError::LostSyncedRecords { found: 0, synced });
-        }
-        Ok(_) => {}
-        Err(error)
-            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) => {}
-        Err(error) => return Err(directory.error(format!("could not read synced: {error}"))),
-    }
+    check_nothing_synced(directory)?;
     let synced = directory.check(SyncedFile::create(&path), "create its `synced` file")?;
     directory.sync()?;
     step!(MarkCreated);
@@ -293,7 +306,7 @@ fn check_synced(
     database: &Database,
     log: &Log,
     synced: &SyncedFile,
-) -> Result<(), StartError> {
+) -> Result<(), OpenError> {
     #[cfg(any(test, feature = "mutants"))]
     if crate::bugs::is_injected(crate::bugs::Bug::LossIgnored) {
         return Ok(());
@@ -303,11 +316,11 @@ fn check_synced(
         return Err(StartError::LostSyncedRecords {
             found: log.end().saturating_sub(1),
             synced: mark.log_end - 1,
-        });
+        }
+        .into());
     }
     // The mark is a lower bound. Entries after it may belong to a torn tail, but must have no gaps.
-    check_gapless(database, log, mark.log_end)
-        .map_err(|error| directory.error(format!("{}; {REBUILD_ADVICE}", chain(&error))))
+    check_gapless(database, log, mark.log_end).map_err(|error| directory.unreadable(chain(&error)))
 }
 
 fn check_gapless(database: &Database, log: &Log, from: u64) -> Result<(), StoreError> {

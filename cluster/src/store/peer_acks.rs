@@ -54,6 +54,12 @@ impl PeerAcksFile {
     }
 }
 
+/// Returns the records of a stopped node, or none if the file is unreadable.
+pub(super) fn read_acks(path: &Path) -> Vec<proto::Promise> {
+    let bytes = std::fs::read(path).unwrap_or_default();
+    decode(&bytes).map(|stored| stored.promises).unwrap_or_default()
+}
+
 fn decode(bytes: &[u8]) -> Option<proto::Promises> {
     let (checksum, rest) = bytes.split_first_chunk::<CHECKSUM_BYTES>()?;
     let (length, rest) = rest.split_first_chunk::<LENGTH_BYTES>()?;

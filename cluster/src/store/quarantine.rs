@@ -9,14 +9,7 @@ use std::{fs, io};
 use tokio::sync::watch;
 
 use super::directory::Directory;
-use crate::error::StartError;
-
-/// Repair advice for a corrupt node whose cluster has other voters.
-pub(super) const REPLACE: &str = "the other nodes have everything: remove this node from the cluster, empty its \
-                       data directory, and let it join again";
-/// Repair advice for a corrupt node that is the only voter.
-pub(super) const RESTORE: &str = "there is no other node: keep this data directory, and restore the newest snapshot \
-                       into an empty one";
+use super::error::OpenError;
 
 /// Holds the first corruption that any reader of the store detects.
 #[derive(Clone)]
@@ -52,14 +45,14 @@ impl CorruptionSignal {
 
 impl Directory {
     /// Rejects a directory that was taken out of service.
-    pub(crate) fn check_in_service(&self) -> Result<(), StartError> {
+    pub(crate) fn check_in_service(&self) -> Result<(), OpenError> {
         match fs::read_to_string(self.out_of_service()) {
             Ok(reason) => {
                 let reason = reason.trim();
-                Err(self.error(format!("it was taken out of service: {reason}")))
+                Err(OpenError::Corrupt(format!("it was taken out of service: {reason}")))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(self.error(format!("could not read OUT-OF-SERVICE: {error}"))),
+            Err(error) => Err(self.unreadable(format!("could not read OUT-OF-SERVICE: {error}"))),
         }
     }
 

@@ -62,8 +62,8 @@ fn hexadecimal(node: u64) -> MetadataValue<tonic::metadata::Ascii> {
 /// Returns the status that rejects a removed node's call. [`removed_node`] recognizes it.
 pub(crate) fn removed_status(node: u64) -> Status {
     let status = Status::failed_precondition(format!(
-        "node {node:016x} was removed from this cluster and can't rejoin with the same ID; empty its \
-         data directory and join it as a new node: peat-gateway cluster join"
+        "node {node:016x} was removed from this cluster and can't rejoin with the same ID; move its \
+         data directory aside and join it as a new node: peat-gateway cluster join"
     ));
     naming(status, REMOVED, node)
 }
@@ -168,8 +168,8 @@ impl Admission {
                         cluster,
                         own,
                         "rejected a call from a node of another cluster; if that cluster was restored \
-                         or recovered into this one, stop its nodes and join them to this one with \
-                         empty data directories (`peat-gateway cluster join`)"
+                         or recovered into this one, stop its nodes, move their data directories aside, \
+                         and join them to this one (`peat-gateway cluster join`)"
                     );
                 }
                 Err(foreign(&own, cluster))
@@ -184,7 +184,7 @@ impl Admission {
             }
             Some(_) if from == to => Err(Status::failed_precondition(format!(
                 "this is node {to:016x} too: two processes use copies of one data directory; stop \
-                 one, empty its data directory and rejoin it: peat-gateway cluster join"
+                 the one that started later, move its data directory aside and rejoin it: peat-gateway cluster join"
             ))),
             Some(_) => Ok(from),
         }

@@ -140,8 +140,8 @@ impl Follower {
                 acknowledged = had,
                 lacks,
                 "a node is missing log entries that it acknowledged as durable: its disk was rolled back. It receives no \
-                 more entries and doesn't count toward a quorum; remove it from the cluster, empty its data directory, \
-                 and rejoin it"
+                 more entries and doesn't count toward a quorum; that node's alarm in `peat-gateway cluster status` \
+                 explains how to repair it"
             );
         }
         Status::data_loss(format!(

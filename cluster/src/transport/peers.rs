@@ -173,8 +173,8 @@ impl Peer {
                 cluster = theirs,
                 own,
                 "the node at this address belongs to another cluster and rejects this node's calls; if \
-                 this cluster was restored or recovered into that one, stop this node and join it to \
-                 that one with an empty data directory (`peat-gateway cluster join`); otherwise remove that \
+                 this cluster was restored or recovered into that one, stop this node, move its data \
+                 directory aside, and join it to that one (`peat-gateway cluster join`); otherwise remove that \
                  member from this one (`peat-gateway cluster remove`)"
             );
         }

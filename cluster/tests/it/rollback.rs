@@ -71,7 +71,7 @@ impl Prepared {
         })
         .await;
         assert!(reason.contains("rolled back"), "{reason}");
-        assert!(reason.contains("empty its data directory, and let it join again"), "{reason}");
+        assert!(reason.contains("move its data aside, and let it join again"), "{reason}");
         assert!(handle.check_readiness().unwrap_err().to_string().contains("rolled back"));
     }
 

@@ -13,7 +13,7 @@ mod man_pages;
 #[cfg(test)]
 mod tests;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
@@ -24,6 +24,7 @@ use peat_gateway_cli::runtime::{
 };
 use peat_gateway_cli::{examples, output};
 use peat_gateway_cluster::StartError;
+use peat_gateway_cluster::internal::describe_start_error;
 use peat_gateway_config::{Config, Flags, Problems, Process, telemetry};
 use peat_gateway_leader::LeaderWork;
 use tokio::signal::unix::{SignalKind, signal};
@@ -110,6 +111,13 @@ impl From<ServeError> for Failure {
     }
 }
 
+/// Converts a node's error. If data was lost, this examines the directory to advise the operator, and blocks.
+fn node_failure(error: ServeError, data_dir: &Path) -> Failure {
+    let ServeError::Node(start_error) = &error else { return error.into() };
+    let message = describe_start_error(start_error, data_dir);
+    Failure::new(Failure::from(error).exit(), message)
+}
+
 /// Parses the command line, runs the command and returns its exit code.
 pub fn main() -> ExitCode {
     parse_and_run(tool::redirect_help(std::env::args_os().collect()), run)
@@ -192,8 +200,9 @@ where
     let handle = consensus.handle().clone();
     let ended = on_threads(node_threads(), async move {
         let shutdown = serve::shutdown_on_signals()?;
+        let data_dir = config.gateway.data_dir.clone();
         serve::run(config, handle, shutdown, more).await.map_err(|end| {
-            let failure = Failure::from(end);
+            let failure = node_failure(end, &data_dir);
             error!(reason = %failure.message(), code = failure.exit() as u8, "exiting");
             failure
         })

@@ -33,7 +33,7 @@ fn every_setting_is_a_flag_of_serve_and_secrets_only_as_files() {
     else {
         panic!("serve");
     };
-    assert_eq!(flags.config.as_deref(), Some(std::path::Path::new("/f")));
+    assert_eq!(flags.config.as_deref(), Some(Path::new("/f")));
     assert_eq!(flags.values["gateway.bind"], "127.0.0.1:1");
     assert_eq!(flags.values["gateway.insecure_open"], "true");
 }

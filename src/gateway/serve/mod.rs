@@ -90,7 +90,8 @@ pub enum ServeError {
     /// This node's keys can't decrypt the cluster's secrets.
     #[error(
         "this node doesn't have the cluster's encryption key; configure the same keys as on the other \
-         nodes: PEAT_KEK or PEAT_KEK_FILE, PEAT_VAULT_ADDR, PEAT_KMS_KEY_ARN"
+         nodes: PEAT_KEK or PEAT_KEK_FILE, PEAT_VAULT_ADDR, PEAT_KMS_KEY_ARN. If the node generated its key, \
+         restore the file `kek` in its data directory"
     )]
     WrongKey(#[source] KeyError),
     /// The node had a fatal error.

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "s3")]
 mod bucket;
+mod corrupt_node;
 mod device_keys;
 mod lost_device;
 #[cfg(all(feature = "postgres", feature = "s3"))]

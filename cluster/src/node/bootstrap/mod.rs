@@ -25,6 +25,7 @@ use super::readiness::{Readiness, check_readiness};
 use crate::config::ClusterConfig;
 use crate::error::StartError;
 use crate::membership::{InitialMembers, MembershipError, code};
+use crate::repair::Copies;
 use crate::wire::stored::member_to_stored;
 use initial_members::{Bootstrap, BootstrapOutcome, Seeds};
 
@@ -166,7 +167,7 @@ impl Bootstrapper<'_> {
             if own != cluster_id {
                 return Err(StartError::Bootstrap(format!(
                     "this data directory belongs to cluster {}, but the node at {address} belongs to cluster {}; \
-                     empty the directory to join that cluster, or correct PEAT_JOIN",
+                     correct PEAT_JOIN, or move the directory aside to join that cluster as a new node",
                     hex::encode(own),
                     hex::encode(cluster_id)
                 )));
@@ -239,13 +240,19 @@ impl Bootstrapper<'_> {
             return Ok(());
         }
         let cluster = self.core.cluster_id().map(hex::encode).unwrap_or_default();
+        let advice = match Copies::of(&self.core.membership(), Some(self.core.node_id().0)) {
+            Copies::OnlyThis | Copies::Unknown => {
+                "its data directory may be the only copy of that cluster's data, so keep it, and start a \
+                 new node in another directory"
+            }
+            Copies::Quorum | Copies::NoQuorum => {
+                "to move it, remove it from that cluster, move its data directory aside, and restart it"
+            }
+        };
         Err(MembershipError::rejected(
             RejectionKind::Conflict,
             code::ALREADY_IN_A_CLUSTER,
-            format!(
-                "this node belongs to cluster {cluster}; to move it, remove it from that cluster and \
-                 start it with an empty data directory"
-            ),
+            format!("this node belongs to cluster {cluster}; {advice}"),
         ))
     }
 

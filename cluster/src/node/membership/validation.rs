@@ -44,8 +44,8 @@ impl Members<'_> {
                 RejectionKind::Conflict,
                 state_code::NODE_REMOVED,
                 format!(
-                    "node {} was removed and can't rejoin with the same ID; empty its data directory \
-                     and join it as a new node: peat-gateway cluster join",
+                    "node {} was removed and can't rejoin with the same ID; move its data directory \
+                     aside and join it as a new node: peat-gateway cluster join",
                     NodeId(node)
                 ),
             )),
@@ -88,8 +88,8 @@ pub(super) fn check_cluster(
         RejectionKind::Conflict,
         code::FOREIGN_CLUSTER,
         format!(
-            "the node at {} belongs to cluster {}; stop it, empty its data directory, and start it \
-             with PEAT_JOIN",
+            "the node at {} belongs to cluster {}, and may have the only copy of its data; to add the \
+             machine anyway, stop the node, move its data directory aside, and start it with PEAT_JOIN",
             found.address,
             hex::encode(belongs_to)
         ),
@@ -103,7 +103,7 @@ pub(super) fn duplicate(node: u64, address: &str) -> ChangeResult {
         code::DUPLICATE_NODE,
         format!(
             "node {} is already running at {address}: this data directory is a copy. Stop this process, \
-             empty its data directory, and join it as a new node: peat-gateway cluster join",
+             move its data directory aside, and join it as a new node: peat-gateway cluster join",
             NodeId(node)
         ),
     )

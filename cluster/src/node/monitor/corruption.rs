@@ -25,11 +25,11 @@ pub(super) async fn take_out_of_service(core: &SharedCore, what: String) {
     if core.health.has(AlarmCode::Damaged) {
         return;
     }
-    let what = core.store.with_repair_advice(&what);
     // Stop serving first, because marking the directory blocks on the disk.
-    core.health.raise(AlarmCode::Damaged, what.clone());
+    core.health.raise(AlarmCode::Damaged, core.store.with_repair_advice(&what));
     core.update_election_eligibility();
     tokio::spawn(stop_leading(core.clone()));
+    // The marker has no advice, because the next startup can examine the directory and give better advice.
     let store = core.store.clone();
     let marked = blocking(move || store.take_out_of_service(&what)).await;
     if let Ok(Err(error)) = marked {

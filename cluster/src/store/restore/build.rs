@@ -20,7 +20,7 @@ use crate::error::StartError;
 use crate::raft::{Member, StoredMembership, Vote};
 use crate::store::NodeIdentity;
 use crate::store::directory::{Directory, UNFINISHED};
-use crate::store::error::StoreError;
+use crate::store::error::{OpenError, StoreError};
 use crate::store::layout::{ColumnOptions, Database, META, key, state_column};
 use crate::store::open::{self, open_database};
 use crate::store::snapshot::{AddRow, load_rows};
@@ -29,10 +29,19 @@ use crate::store::view::{Position, View, cluster_version, full_key};
 use crate::wire::stored::{log_id, log_id_to_stored, stored_membership_to_stored, vote_to_stored};
 
 /// Entries that don't count as a node's data: the volume's `lost+found`, our marker files, the key of a
-/// single-node cluster, and the output of file sinks. A marker file still has its temporary name if its
+/// single-node cluster, the output of file sinks, and the backup that is being restored. A marker file still has its temporary name if its
 /// writer was killed.
-const NO_DATA: [&str; 8] =
-    ["lost+found", "LOCK", UNFINISHED, "UNFINISHED.tmp", "new", "kek", "sinks", "download"];
+const NO_DATA: [&str; 9] = [
+    "lost+found",
+    "LOCK",
+    UNFINISHED,
+    "UNFINISHED.tmp",
+    "new",
+    "kek",
+    "sinks",
+    "download",
+    "decrypted.tmp",
+];
 
 /// The new cluster and its only node.
 pub(crate) struct Plan {
@@ -107,7 +116,10 @@ pub(crate) fn build(
     let lock = directory.lock()?;
     let columns = ColumnOptions::new();
     columns.allow(plan.version.unwrap_or_default());
-    let (database, _) = open_database(&directory, &columns, lock)?;
+    let (database, _) = open_database(&directory, &columns, lock).map_err(|error| match error {
+        OpenError::Corrupt(reason) | OpenError::Unresponsive(reason) => directory.error(reason),
+        OpenError::Other(error) => error,
+    })?;
     let database = Arc::new(database);
     let tables = target.join("tables");
     fs::create_dir(&tables).map_err(StoreError::file("create", &tables))?;

@@ -7,7 +7,7 @@ use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::apply::restore::each_row;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::{EntryPosition, Envelope, Family, ReadError, Space, codec};
+use peat_gateway_state::{EntryPosition, Envelope, Family, ReadError, Space, codec, query};
 use rocksdb::ColumnFamilyDescriptor;
 
 use crate::causes::chain;
@@ -15,10 +15,10 @@ use crate::error::StartError;
 use crate::raft::{Entry, LogId, StoredMembership, Vote};
 use crate::store::NodeIdentity;
 use crate::store::directory::{Directory, DirectoryLock};
-use crate::store::error::StoreError;
+use crate::store::error::{OpenError, StoreError};
 use crate::store::layout::{ColumnOptions, DEFAULT, Database, Db, META, database_options, key};
 use crate::store::log_state::Log;
-use crate::store::open::{check_state, read_position};
+use crate::store::open::{check_state, list_columns, read_position};
 use crate::store::segments::Segments;
 use crate::store::snapshot::AddRow;
 use crate::store::synced::SyncedFile;
@@ -70,17 +70,21 @@ impl Survivor {
     /// # Errors
     /// The directory is in use, is not a data directory, doesn't belong to a cluster, or can't be read.
     pub(crate) fn open(directory: &Directory, lock: DirectoryLock) -> Result<Self, StartError> {
-        let unreadable = |error: StoreError| {
-            directory.error(format!("{}; recover from a snapshot instead", chain(&error)))
+        let explain = |error: OpenError| {
+            match error {
+            OpenError::Corrupt(reason) | OpenError::Unresponsive(reason) => directory.error(format!(
+                "{reason}; recover from another node's directory, or from a snapshot: --from-snapshot FILE"
+            )),
+            OpenError::Other(error) => error,
+        }
         };
+        let unreadable = |error: StoreError| explain(directory.unreadable(chain(&error)));
         let columns = ColumnOptions::new();
         let path = directory.database();
         let mut options = database_options();
         options.create_if_missing(false);
         options.create_missing_column_families(false);
-        let names = Db::list_cf(&options, &path)
-            .map_err(StoreError::database("read its column families"))
-            .map_err(unreadable)?;
+        let names = list_columns(directory, &path).map_err(explain)?;
         if [DEFAULT, META].iter().any(|name| !names.iter().any(|other| other == name)) {
             return Err(directory.error("it contains no node data".to_owned()));
         }
@@ -88,7 +92,7 @@ impl Survivor {
             names.iter().map(|name| ColumnFamilyDescriptor::new(name, columns.of(name)));
         let db = Db::open_cf_descriptors_read_only(&options, &path, descriptors, false);
         let db = db.map_err(StoreError::database("open its database")).map_err(unreadable)?;
-        let log = Segments::load(&directory.log()).map_err(unreadable)?;
+        let log = Segments::salvage(&directory.log()).map_err(unreadable)?;
         let database = Arc::new(Database::new(db, log, lock));
         let identity = database
             .meta(key::IDENTITY)
@@ -101,8 +105,9 @@ impl Survivor {
         let applied = position.applied;
         let newer = |id: &LogId| applied.is_none_or(|applied| id.index > applied.index);
         let last = log.last_id().filter(newer).or(applied);
-        let (Some(last), Some(_)) = (last, identity.cluster_id) else {
-            return Err(directory.error("the node never belonged to a cluster".to_owned()));
+        let Some(last) = last.filter(|_| identity.cluster_id.is_some()) else {
+            let reason = "the node never belonged to a cluster, or has lost all its data";
+            return Err(explain(OpenError::Corrupt(reason.to_owned())));
         };
         let acknowledged = mark.and_then(|mark| mark.log_end.checked_sub(1));
         let view = View::take(&database, position).map_err(unreadable)?;
@@ -187,6 +192,11 @@ impl Survivor {
         let mut hash = self.view.position().hash.clone();
         self.apply(keep)?.finish(&mut hash);
         Ok(hash.digest())
+    }
+
+    /// Returns whether the kept entries include the cluster's settings, which precede all other data.
+    pub(crate) fn has_settings(&self, keep: Keep) -> bool {
+        self.apply(keep).is_ok_and(|state| matches!(query::settings(&state), Ok(Some(_))))
     }
 
     /// Passes all rows of the state to `add` in storage order, with the kept entries applied.

@@ -19,8 +19,16 @@ use crate::store::log_metadata::LogMetadata;
 /// The extension of segment files.
 const EXTENSION: &str = "segment";
 
+/// What to do with a segment whose header is corrupt.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CorruptHeader {
+    Reject,
+    /// The log ends before that segment.
+    Skip,
+}
+
 /// Reads all segments without modifying them.
-pub(super) fn load(folder: &Path) -> Result<Files, StoreError> {
+pub(super) fn load(folder: &Path, corrupt_header: CorruptHeader) -> Result<Files, StoreError> {
     let mut files = Files { folder: folder.to_owned(), ..Files::default() };
     let mut segments = Vec::new();
     for file in list(folder)? {
@@ -30,6 +38,7 @@ pub(super) fn load(folder: &Path) -> Result<Files, StoreError> {
         match Header::decode(&header) {
             Ok(Some(header)) => segments.push((header, file)),
             Ok(None) => files.unused.push(file),
+            Err(_) if corrupt_header == CorruptHeader::Skip => {}
             Err(reason) => {
                 let reason = format!("{}: {reason}", file.path.display());
                 return Err(StoreError::Decode { what: "log", reason });

@@ -31,6 +31,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use self::files::Files;
+use self::load::CorruptHeader;
 pub(super) use self::rows::{ExpectedSegment, SegmentRows};
 use self::segment::Segment;
 use self::spare::Spares;
@@ -82,7 +83,19 @@ impl Segments {
     /// # Errors
     /// The disk failed, or a file is corrupt.
     pub(super) fn load(folder: &Path) -> Result<Self, StoreError> {
-        let files = Arc::new(Mutex::new(load::load(folder)?));
+        Self::read(folder, CorruptHeader::Reject)
+    }
+
+    /// Like [`Self::load`], but skips segments with a corrupt header. A node must never run on the result.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub(super) fn salvage(folder: &Path) -> Result<Self, StoreError> {
+        Self::read(folder, CorruptHeader::Skip)
+    }
+
+    fn read(folder: &Path, corrupt_header: CorruptHeader) -> Result<Self, StoreError> {
+        let files = Arc::new(Mutex::new(load::load(folder, corrupt_header)?));
         let spares = Spares::new(&files);
         Ok(Self { folder: folder.to_owned(), files, written: Mutex::default(), spares })
     }

@@ -14,6 +14,7 @@ use super::{
     vote,
 };
 use crate::error::StartError;
+use crate::store::OpenError;
 use crate::store::Store;
 use crate::store::flusher::MarkChange;
 use crate::wire::stored::log_id;
@@ -136,7 +137,9 @@ async fn a_directory_that_lost_a_synced_record_is_rejected() {
         corrupt(&crashed);
         for attempt in 0..2 {
             match Store::open(&crashed) {
-                Err(StartError::LostSyncedRecords { found, synced: 20 }) => assert!(found < 20),
+                Err(OpenError::Other(StartError::LostSyncedRecords { found, synced: 20 })) => {
+                    assert!(found < 20)
+                }
                 Err(other) => panic!("{name}, attempt {attempt}: {other}"),
                 Ok(_) => panic!("{name}, attempt {attempt}: opened"),
             }

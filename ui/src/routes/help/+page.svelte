@@ -70,7 +70,7 @@
         On that node, run it again with <code>--i-accept-data-loss=HASH</code>
         and the hash that it printed.
       </li>
-      <li>Start that node, then join the others to it with empty data directories.</li>
+      <li>Start that node. Move the others' data directories aside, and join them to it.</li>
     </ol>
     <Code label="On a stopped node" text="peat-gateway cluster recover --data-dir data" />
   </Part>
