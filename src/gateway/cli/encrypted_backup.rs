@@ -1,4 +1,4 @@
-//! Lets `snapshot inspect` and `snapshot restore` read a backup that is encrypted with the server's keys.
+//! Lets `snapshot inspect`, `snapshot restore` and `cluster recover` read a backup that is encrypted with the server's keys.
 
 use std::fs;
 
@@ -10,8 +10,8 @@ use peat_gateway_config::Flags;
 use crate::serve::keyring;
 
 /// The folder for the decrypted snapshot, which a restore tolerates in a data directory. In a container, nothing else may
-/// be writable.
-const FOLDER: &str = "download";
+/// be writable. Its leftovers are deleted, so the name must be one that no operator would choose.
+const FOLDER: &str = "decrypted.tmp";
 
 /// If the command reads an encrypted backup, makes it read a decrypted file, which exists until the result is dropped.
 pub(super) fn decrypt_source(command: &mut Command) -> Result<Option<Decrypted>, Failure> {

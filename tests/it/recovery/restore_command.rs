@@ -8,7 +8,7 @@ use serde_json::json;
 use super::TIMEOUT;
 use crate::backup::one_node_on;
 use crate::support::cli::{self, run, text};
-use crate::support::cluster::{Cluster, command};
+use crate::support::cluster::{Cluster, KEK, command};
 use crate::support::random::seeded_rng;
 use crate::support::{self, wait_for};
 
@@ -105,5 +105,19 @@ fn the_commands_reject_unusable_input_and_change_nothing() {
         let none = run(&["cluster", "recover", "--data-dir", text(&data)]).failed(4);
         assert!(none.contains("data directory") && none.contains("does not exist"), "{none}");
         assert_eq!(run(&["snapshot", "restore", text(&file)]).code, 2);
+
+        // Folders that have the names of temporary ones used to be emptied.
+        let theirs = [data.join("new/old.snapshot"), data.join("download/old.snapshot")];
+        for path in &theirs {
+            std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+            std::fs::write(path, "mine").expect("a file");
+        }
+        assert!(restore(&file, &data).failed(4).contains("it contains new"));
+        std::fs::write(&corrupt, "PBAK, the start of an encrypted backup").expect("a file");
+        let mut decrypt = command();
+        decrypt.args(["snapshot", "restore", text(&corrupt), "--data-dir", text(&data)]);
+        decrypt.env("PEAT_KEK", KEK);
+        assert!(cli::finish(decrypt).failed(1).contains("could not read the backup"));
+        assert!(theirs.iter().all(|path| path.exists()));
     });
 }
