@@ -35,6 +35,10 @@ fn a_quick_benchmark_measures_every_row_and_meets_no_target_without_its_baseline
     std::fs::write(&readme, "before\n<!-- bench: begin -->\n<!-- bench: end -->\nafter\n")
         .expect("a document");
     let json = directory.path().join("rows.json");
+    // The benchmark used to delete the subdirectories of `--data` that have the names of its sides.
+    let unrelated = directory.path().join("data/peat-gateway");
+    std::fs::create_dir_all(&unrelated).expect("a directory");
+    std::fs::write(unrelated.join("mine"), "").expect("a file");
     let output = command()
         .args(["bench", "--suite", "core", "--quick", "--alone", "--http1", "--commit", "abc123"])
         .args(["--data".as_ref(), directory.path().join("data").as_os_str()])
@@ -44,6 +48,7 @@ fn a_quick_benchmark_measures_every_row_and_meets_no_target_without_its_baseline
     let stderr = String::from_utf8_lossy(&output.stderr);
     println!("{stderr}");
     assert!(output.status.success(), "the benchmark failed: {stderr}");
+    assert!(unrelated.join("mine").exists());
 
     let text = std::fs::read_to_string(&json).expect("the results file");
     let run: Value = serde_json::from_str(&text).expect("JSON");

@@ -136,7 +136,7 @@ struct BenchArguments {
     /// Measure only the gateway, without etcd, NATS and the sync servers
     #[arg(long, conflicts_with_all = ["etcd", "nats_server"])]
     alone: bool,
-    /// Data directory for the servers; defaults to a temporary directory
+    /// Keep the servers' data in DIR/peat-bench-data; defaults to a temporary directory
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// The servers for the `delivery` suite.
@@ -205,10 +205,11 @@ impl BenchArguments {
         }
     }
 
-    /// Returns the directory of the servers' data: `--data`, or a temporary one.
+    /// Returns the directory of the servers' data, whose subdirectories are deleted. It is never `--data` itself,
+    /// which may be a disk with other data, such as a real `etcd`.
     fn data_directory(&self) -> PathBuf {
         let temporary = || std::env::temp_dir().join(format!("peat-bench-{}", std::process::id()));
-        self.data.clone().unwrap_or_else(temporary)
+        self.data.as_ref().map_or_else(temporary, |data| data.join("peat-bench-data"))
     }
 
     fn remove_temporary_data(&self) {
