@@ -75,7 +75,7 @@ pub struct Arguments {
     /// Exit with status 0 if only obsolete records, such as expired tokens, were left out
     #[arg(long)]
     allow_obsolete: bool,
-    /// Also write the report to this file, as JSON
+    /// Also write the report to this file, as JSON; only an earlier report is replaced
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     report: Option<PathBuf>,
     #[command(flatten)]
@@ -88,6 +88,7 @@ pub struct Arguments {
 /// The store can't be read, the cluster can't be used, or something was left out.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.clone().connect(&Process)?;
+    arguments.report.as_deref().map_or(Ok(()), report::check_destination)?;
     let mut report = Report::new(arguments.dry_run);
     // As a container's first process, the command would otherwise ignore these signals.
     let (mut terminate, mut interrupt) =

@@ -1,12 +1,36 @@
 //! The final report: how many records were imported, and everything that was changed or left out.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
 
-use peat_gateway_cli::output;
+use peat_gateway_cli::{Failure, output};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::source::{Store, Table};
+
+/// Rejects a file that a report must not replace, such as the old store or its key.
+///
+/// # Errors
+/// The file has content, and isn't an earlier report.
+pub(crate) fn check_destination(path: &Path) -> Result<(), Failure> {
+    let has_content = path.metadata().is_ok_and(|found| found.is_file() && found.len() > 0);
+    // `/dev/stdout` is a regular file if the output is redirected.
+    if !has_content || path.starts_with("/dev/stdout") || path.starts_with("/dev/stderr") {
+        return Ok(());
+    }
+    let content: Option<Value> =
+        File::open(path).ok().and_then(|file| serde_json::from_reader(BufReader::new(file)).ok());
+    if content.is_some_and(|content| content["findings"].is_array()) {
+        return Ok(());
+    }
+    Err(crate::usage(format!(
+        "could not write the report to {}: the file exists, and isn't an earlier report; choose another name",
+        path.display()
+    )))
+}
 
 /// What a finding means for its record, from the least to the most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -99,6 +99,9 @@ fn a_redb_file_is_imported_with_a_report_of_everything_that_was_changed_or_left_
         }
         assert!(finish(import(&["--rename", "Acme=a"])).failed(2).contains("no such ID"));
 
+        let error = finish(import(&["--dry-run", "--report", text(&file)])).failed(2);
+        assert!(error.contains("isn't an earlier report"), "{error}");
+
         let mut planned = report(import(&["--dry-run"]), LEFT_OUT);
         assert_eq!(api.read("/orgs").await.as_array().map(Vec::len), Some(1));
         let done = report(import(&[]), LEFT_OUT);
@@ -126,6 +129,8 @@ fn a_redb_file_is_imported_with_a_report_of_everything_that_was_changed_or_left_
         let saved: Value =
             serde_json::from_slice(&fs::read(saved).expect("a report")).expect("JSON");
         assert_finding(&saved, "changed organization system", "its ID is now operations");
+        let earlier = cluster.directory().join("report.json");
+        finish(import(&["--dry-run", "--report", text(&earlier)])).failed(LEFT_OUT);
         assert_authority(&api, ("acme-2", "field"), ("ACME", "field")).await;
         assert_authority(&api, ("acme", "main"), ("acme", "peat")).await;
         assert!(fs::read(&file).expect("the file") == original, "the old store is unchanged");
