@@ -244,7 +244,8 @@ fn lost_key_or_ca_is_not_replaced_if_the_volumes_hold_data() {
         assert!(namespace.succeed("--allow-new-ca").contains("gw-api-tls: created"));
 
         namespace.api.put("secrets/gw-kek", json!({ "data": { "KEK": "MQ==" } }));
-        assert!(namespace.run("").failed(78).contains("no value for the key kek"));
+        let error = namespace.run("").failed(78);
+        assert!(error.contains("no value for the key kek") && !error.contains("delete"), "{error}");
         certificates::write(namespace.account.path(), "token", "expired");
         assert!(namespace.run("--retry-secs 0").failed(1).contains("401"));
     });

@@ -176,8 +176,13 @@ fn plan_random(
     let mut data = Vec::new();
     if let Some(secret) = &existing {
         if field(secret, key).is_none() {
+            let advice = if random == Random::Kek {
+                "add it, and keep the other values, which may include the only copy of the key"
+            } else {
+                "add it, or delete the Secret"
+            };
             return Err(format!(
-                "the Secret {name} exists, but has no value for the key {key}; add it, or delete the Secret"
+                "the Secret {name} exists, but has no value for the key {key}; {advice}"
             ));
         }
     } else if random == Random::Kek
