@@ -1,7 +1,8 @@
-import { send } from '$lib/api/client';
-import type { AnswerOf } from '$lib/api/routes';
+import { readOnce, send } from '$lib/api/client';
+import type { AnswerOf, Schemas } from '$lib/api/routes';
 import type { Act } from '$lib/forms/acts.svelte';
-import { type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
+import { type Entered, type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
+import { KEEPS_CREDENTIALS, REMOVE_CREDENTIALS_FIELD, keptCredentials } from '$lib/sinks/credentials';
 import {
   FORWARDING_KIND_FIELD,
   credentialFields,
@@ -49,7 +50,7 @@ export function forwardChain(org_id: string | undefined, stored: Forwarding): Ac
     dialog: {
       title: 'Forward the audit log',
       submit: 'Save',
-      text: "A copy that the gateway can't modify reveals any later tampering.",
+      text: stored ? KEEPS_CREDENTIALS : "A copy that the gateway can't modify reveals any later tampering.",
       values: stored
         ? {
             ...destinationValues(stored.sink_type),
@@ -65,6 +66,7 @@ export function forwardChain(org_id: string | undefined, stored: Forwarding): Ac
         ...settingFields(form.text('kind')).filter(({ name }) => name !== 'Kafka/envelope'),
         ...options,
         ...credentialFields(form.text('kind')),
+        ...(stored ? [REMOVE_CREDENTIALS_FIELD] : []),
       ],
     },
     async run(form) {
@@ -74,12 +76,33 @@ export function forwardChain(org_id: string | undefined, stored: Forwarding): Ac
         checkpoints_only: form.flag('checkpoints_only'),
         all_chains: form.flag('all_chains'),
       };
-      const saved = await (org_id
-        ? send('put', '/orgs/{org_id}/audit/forwarding', { org_id }, { body })
-        : send('put', '/cluster/audit/forwarding', {}, { body }));
+      const saved = await (stored
+        ? updateForwarding(org_id, body, form, stored.revision)
+        : setForwarding(org_id, body));
       return { message: 'Saved.', secret: signingSecret(saved.signing_secret) };
     },
   };
+}
+
+function setForwarding(org_id: string | undefined, body: Schemas['ForwardingBody']) {
+  return org_id
+    ? send('put', '/orgs/{org_id}/audit/forwarding', { org_id }, { body })
+    : send('put', '/cluster/audit/forwarding', {}, { body });
+}
+
+async function updateForwarding(
+  org_id: string | undefined,
+  settings: Schemas['ForwardingBody'],
+  form: Entered,
+  revision: number,
+) {
+  const names = await (org_id
+    ? readOnce('/orgs/{org_id}/audit/forwarding/credentials', { org_id })
+    : readOnce('/cluster/audit/forwarding/credentials', {}));
+  const options = { body: { ...settings, keep_credentials: keptCredentials(form, names) }, revision };
+  return org_id
+    ? send('patch', '/orgs/{org_id}/audit/forwarding', { org_id }, options)
+    : send('patch', '/cluster/audit/forwarding', {}, options);
 }
 
 export function stopForwarding(org_id?: string): Act {

@@ -1,11 +1,12 @@
 // Without an organization, a notifier is the platform's.
 
 import { read } from '$lib/api/cache';
-import { send } from '$lib/api/client';
+import { readOnce, send } from '$lib/api/client';
 import { Problem } from '$lib/api/problem';
 import type { Schemas } from '$lib/api/routes';
 import type { Act } from '$lib/forms/acts.svelte';
 import { type Entered, type FieldSpec, REASON, reasonOption } from '$lib/forms/fields';
+import { KEEPS_CREDENTIALS, REMOVE_CREDENTIALS_FIELD, keptCredentials } from '$lib/sinks/credentials';
 import { credentialFields, credentialsOf, signingSecret } from '$lib/sinks/destination';
 import { commandLine, periodOption } from '$lib/text/shell';
 import { TIME_UNITS, exactQuantity } from '$lib/text/units';
@@ -37,6 +38,12 @@ export function readNotifiers(org_id?: string) {
   return org_id ? read('/orgs/{org_id}/notifiers', { org_id }) : read('/cluster/notifiers', {});
 }
 
+function readCredentialNames(org_id: string | undefined, notifier: string) {
+  return org_id
+    ? readOnce('/orgs/{org_id}/notifiers/{notifier}/credentials', { org_id, notifier })
+    : readOnce('/cluster/notifiers/{notifier}/credentials', { notifier });
+}
+
 export function ownerOption(org_id?: string) {
   return { org: org_id, platform: !org_id };
 }
@@ -48,13 +55,15 @@ function access(org_id?: string) {
 /** Without a stored notifier, creates one. */
 export function setNotifier(org_id: string | undefined, stored?: Notifier): Act {
   const nameOf = (form: Entered) => stored?.name ?? form.text('name');
+  const changesCredentials = (form: Entered) =>
+    [...credentialFields('Webhook'), REMOVE_CREDENTIALS_FIELD].some(({ name }) => form.flag(name));
   const url: FieldSpec = {
     name: 'url',
     label: 'Webhook URL',
     secret: true,
     required: !stored,
     hint: stored
-      ? `Leave empty to keep the URL at ${stored.origin} and its credentials. To change a credential, enter the URL again.`
+      ? `Leave empty to keep the URL at ${stored.origin}. ${KEEPS_CREDENTIALS}`
       : 'Stored as a secret. Only its scheme, host and port are shown again.',
   };
   return {
@@ -71,13 +80,18 @@ export function setNotifier(org_id: string | undefined, stored?: Notifier): Act 
         delay_ms: exactQuantity(stored?.delay_ms, TIME_UNITS),
         heartbeat_interval_ms: exactQuantity(stored?.heartbeat_interval_ms, TIME_UNITS),
       },
-      fields: [...(stored ? [] : [NAME]), url, ...SETTINGS, ...credentialFields('Webhook')],
+      fields: [
+        ...(stored ? [] : [NAME]),
+        url,
+        ...SETTINGS,
+        ...credentialFields('Webhook'),
+        ...(stored ? [REMOVE_CREDENTIALS_FIELD] : []),
+      ],
       command: (form) =>
         commandLine('notifier set', [nameOf(form)], {
           ...ownerOption(org_id),
-          'webhook-file': (!stored || form.flag('url')) && 'webhook.url',
-          'credentials-file':
-            credentialFields('Webhook').some(({ name }) => form.text(name)) && 'credentials.json',
+          'webhook-file': (!stored || form.flag('url') || changesCredentials(form)) && 'webhook.url',
+          'credentials-file': changesCredentials(form) && 'credentials.json',
           format: form.text('format'),
           delay: periodOption(form.text('delay_ms').replace(/^0$/, '0s')) || (stored && '30s'),
           heartbeat:
@@ -89,9 +103,13 @@ export function setNotifier(org_id: string | undefined, stored?: Notifier): Act 
       // The same request would replace an existing notifier.
       if (!stored && readNotifiers(org_id).data?.some(({ name }) => name === notifier.toLowerCase()))
         throw Problem.ofField('name', `A notifier named ${notifier} already exists.`);
+      const replacesSecrets = stored && (form.flag('url') || changesCredentials(form));
       const body = {
         url: form.optional('url'),
         credentials: credentialsOf(form),
+        keep_credentials: replacesSecrets
+          ? keptCredentials(form, await readCredentialNames(org_id, notifier))
+          : undefined,
         format: form.text('format'),
         delay_ms: form.milliseconds('delay_ms'),
         heartbeat_interval_ms: form.milliseconds('heartbeat_interval_ms') || undefined,

@@ -1,5 +1,5 @@
 import { to } from '$lib/address';
-import { send } from '$lib/api/client';
+import { readOnce, send } from '$lib/api/client';
 import type { InOrganization, Schemas } from '$lib/api/routes';
 import type { Act, Finding } from '$lib/forms/acts.svelte';
 import {
@@ -14,6 +14,7 @@ import {
 import { changedFields } from '$lib/forms/merge';
 import { whatGoes } from '$lib/organizations/acts';
 import { backfillSink } from '$lib/sinks/coverage';
+import { KEEPS_CREDENTIALS, REMOVE_CREDENTIALS_FIELD, keptCredentials } from '$lib/sinks/credentials';
 import {
   HASH_KEY_FIELD,
   KIND_FIELD,
@@ -216,15 +217,25 @@ export function changeSink(sink: Sink): Act {
       submit: 'Save',
       values,
       changedBy: sink.changed_by,
-      text: credentials.length
-        ? 'Leave all credentials empty to keep them. To change one, enter all of them again.'
-        : undefined,
-      fields: [NAME, ...destinationFields(values.kind), ...credentials, ...DELIVERY_FIELDS, HASH_KEY_FIELD],
+      text: credentials.length ? KEEPS_CREDENTIALS : undefined,
+      fields: [
+        NAME,
+        ...destinationFields(values.kind),
+        ...credentials,
+        ...(credentials.length ? [REMOVE_CREDENTIALS_FIELD] : []),
+        ...DELIVERY_FIELDS,
+        HASH_KEY_FIELD,
+      ],
       warnings: async (form, base) => (await preview(form, base)).warnings.map((one) => `This ${one}.`),
     },
     async run(form, base) {
       const { backfill_reason } = await preview(form, base);
-      await send('patch', ROUTE, sink, { body: changedFields(patchOf, form, base), revision: sink.revision });
+      const body: Schemas['SinkPatch'] = changedFields(patchOf, form, base);
+      if (body.credentials || form.flag(REMOVE_CREDENTIALS_FIELD.name)) {
+        const names = await readOnce('/orgs/{org_id}/sinks/{sink_id}/credentials', sink);
+        body.keep_credentials = keptCredentials(form, names);
+      }
+      await send('patch', ROUTE, sink, { body, revision: sink.revision });
       return { message: 'Saved.', next: backfill_reason ? backfillSink(sink, backfill_reason) : undefined };
     },
   };
