@@ -80,7 +80,10 @@ impl RecordedCluster {
             json!({ "bearer_token": canary::BEARER, "signing_secret": secret }).to_string(),
         );
         let options = format!("--webhook-file {url} --credentials-file {file} --heartbeat 1m");
-        self.run_ok(&format!("notifier set ops --org acme {options}")).await;
+        for owner in ["--org acme", "--platform"] {
+            self.run_ok(&format!("notifier set ops {owner} {options}")).await;
+        }
+        self.ids.push(("notifier", "ops".to_owned()));
     }
 
     async fn create_sinks(&mut self) {
@@ -220,7 +223,7 @@ impl RecordedCluster {
     }
 
     /// Waits until all secrets are migrated: the genesis, the audit signing key, the credentials of five sinks, two
-    /// providers, audit forwarding and a notifier, and a refresh token if a user has signed in. This takes about 15 seconds.
+    /// providers, audit forwarding and two notifiers, and a refresh token if a user has signed in. This takes about 15 seconds.
     pub async fn finish_migrating_keys(&self) {
         let any = self.cluster.any();
         let rewrap = wait_for("the migration to finish", TIMEOUT, || async {
@@ -229,7 +232,7 @@ impl RecordedCluster {
         })
         .await;
         let has_signed_in = self.canaries.iter().any(|canary| canary.name == "a refresh token");
-        let all = json!(11 + usize::from(has_signed_in));
+        let all = json!(12 + usize::from(has_signed_in));
         assert_eq!((&rewrap["total"], &rewrap["rewrapped"]), (&all, &all), "{rewrap}");
     }
 
