@@ -8,6 +8,7 @@ import json
 import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -17,24 +18,26 @@ Json = Any
 FORMAT_VERSION = 57
 # Each rustdoc process takes up to 1.3 GiB.
 PROCESSES_MAX = 4
-# The same as in .ci/test. With other arguments, Clippy would check every crate again.
-CLIPPY = "clippy --quiet --workspace --all-targets --all-features --locked --message-format json-render-diagnostics -- -D warnings"
+LINT = Path(__file__).resolve().parents[2] / ".ci/lib/lint"
+# The same targets and features as in .ci/lint. With others, Clippy would check every crate again.
+LINT_ARGUMENTS = "--quiet --workspace --all-targets --all-features --message-format json-render-diagnostics"
 
 
 class Workspace:
     def __init__(self, root: Path) -> None:
         self.root = root
-        messages = [json.loads(line) for line in self.cargo(CLIPPY).splitlines()]
+        messages = [json.loads(line) for line in self.output([LINT, *LINT_ARGUMENTS.split()]).splitlines()]
         self.scripts = {one["package_id"]: one for one in messages if one["reason"] == "build-script-executed"}
-        self.libraries = {one["package_id"]: one for one in messages if is_checked_library(one)}
-        metadata = json.loads(self.cargo("metadata --format-version 1 --all-features --locked --filter-platform host-tuple"))
-        self.dependencies = {node["id"]: node["deps"] for node in metadata["resolve"]["nodes"]}
-        members = self.libraries.keys() & metadata["workspace_members"]
-        self.packages = [package for package in metadata["packages"] if package["id"] in members]
-        self.cache = Path(metadata["target_directory"], "compat")
+        self.libraries = {one["package_id"]: one for one in messages if is_library(one)}
+        workspace = json.loads(self.output("cargo metadata --format-version 1 --no-deps --locked".split()))
+        self.packages = [package for package in workspace["packages"] if package["id"] in self.libraries]
+        self.cache = Path(workspace["target_directory"], "compat")
 
-    def cargo(self, arguments: str) -> str:
-        return subprocess.check_output(["cargo", *arguments.split()], cwd=self.root, text=True)
+    def output(self, command: list[str | Path]) -> str:
+        return subprocess.check_output(command, cwd=self.root, text=True)
+
+    def metadata_file(self, package: Json) -> Path:
+        return next(Path(name) for name in self.libraries[package["id"]]["filenames"] if name.endswith(".rmeta"))
 
     def crates(self) -> list[Json]:
         """Returns the JSON of each library, with the names of its Cargo features under `features`."""
@@ -44,8 +47,7 @@ class Workspace:
 
     def cached(self, package: Json) -> Json:
         # A crate's metadata contains the hashes of its sources and of its dependencies.
-        metadata = Path(self.libraries[package["id"]]["filenames"][0])
-        digest = hashlib.sha256(metadata.read_bytes() + Path(__file__).read_bytes()).hexdigest()
+        digest = hashlib.sha256(self.metadata_file(package).read_bytes() + Path(__file__).read_bytes()).hexdigest()
         file = self.cache / f"{package['name']}.{digest}.json"
         if not file.exists():
             for outdated in self.cache.glob(f"{package['name']}.*"):
@@ -56,16 +58,14 @@ class Workspace:
         return json.loads(file.read_text()) | {"features": list(package["features"])}
 
     def document(self, package: Json) -> Json:
-        library, script = self.libraries[package["id"]], self.scripts.get(package["id"], {})
-        target = library["target"]
+        script = self.scripts.get(package["id"], {})
+        target = self.libraries[package["id"]]["target"]
         command = ["rustdoc", target["src_path"], "--crate-name", target["name"], "--edition", target["edition"]]
         command += "--crate-type lib --cap-lints allow -Z unstable-options --document-hidden-items --output-format json -o -".split()
-        command += ["-L", f"dependency={Path(library['filenames'][0]).parent}"]
-        command += [f'--cfg=feature="{feature}"' for feature in library["features"]]
-        command += [f"--cfg={cfg}" for cfg in script.get("cfgs", [])]
-        for dependency in self.dependencies[package["id"]]:
-            if any(kind["kind"] is None for kind in dependency["dep_kinds"]):
-                command += ["--extern", f"{dependency['name']}={self.libraries[dependency['pkg']]['filenames'][0]}"]
+        linted_with = self.metadata_file(package).with_suffix(".arguments").read_text().splitlines()
+        for option, value in pairwise(linted_with):
+            if option in ("--cfg", "--extern", "-L"):
+                command += [option, value]
         environment = os.environ | dict(script.get("env", [])) | {
             "RUSTC_BOOTSTRAP": "1",
             "OUT_DIR": script.get("out_dir", ""),
@@ -83,9 +83,5 @@ class Workspace:
         return crate
 
 
-def is_checked_library(message: Json) -> bool:
-    """Excludes tests, binaries, and the second copy of a library that is compiled for a macro or a build script."""
-    if message["reason"] != "compiler-artifact" or message["profile"]["test"]:
-        return False
-    kinds = set(message["target"]["kind"])
-    return "proc-macro" in kinds or bool(kinds & {"lib", "rlib"}) and all(name.endswith(".rmeta") for name in message["filenames"])
+def is_library(message: Json) -> bool:
+    return message["reason"] == "compiler-artifact" and "lib" in message["target"]["kind"] and not message["profile"]["test"]

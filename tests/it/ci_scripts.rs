@@ -90,6 +90,50 @@ fn clones_that_share_a_target_directory_always_run_their_own_current_code() {
 }
 
 #[test]
+fn the_linter_fails_on_a_warning_in_any_target_and_replaces_no_binary() {
+    let directory = tempfile::tempdir().unwrap();
+    let package = directory.path();
+    let target = package.join("target");
+    for folder in ["src", "tests"] {
+        fs::create_dir(package.join(folder)).unwrap();
+    }
+    symlink(root().join("rust-toolchain.toml"), package.join("rust-toolchain.toml")).unwrap();
+    let manifest = "[package]\nname = 'a-sample'\nedition = '2024'\n[workspace]";
+    fs::write(package.join("Cargo.toml"), manifest).unwrap();
+    let sources = [
+        ("build.rs", "fn main() { BODY }"),
+        ("src/lib.rs", "pub fn run() { BODY }"),
+        ("src/main.rs", "fn main() { a_sample::run(); BODY }"),
+        ("tests/it.rs", r#"#[test] fn runs() { println!(env!("CARGO_BIN_EXE_a-sample")); BODY }"#),
+    ];
+    let write = |file: &str, source: &str, body: &str| {
+        fs::write(package.join(file), source.replace("BODY", body)).unwrap();
+    };
+    let run = |program: &Path, argument: &str| {
+        let mut command = Command::new(program);
+        command.args([argument, "--offline"]).current_dir(package);
+        command.env("CARGO_TARGET_DIR", &target).output().unwrap()
+    };
+    let lint = || run(&root().join(".ci/lib/lint"), "--all-targets");
+    for (file, source) in sources {
+        write(file, source, "");
+    }
+    assert!(run(Path::new(env!("CARGO")), "build").status.success());
+    let clean = lint();
+    assert!(clean.status.success(), "{clean:?}");
+    assert_ne!(fs::metadata(target.join("debug/a-sample")).unwrap().len(), 0);
+
+    for (file, source) in sources {
+        // Only Clippy objects to this.
+        write(file, source, "return;");
+        let output = lint();
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && errors.contains("needless_return"), "{file}: {errors}");
+        write(file, source, "");
+    }
+}
+
+#[test]
 fn every_task_is_listed_and_described() {
     let tasks = |arguments: &[&str]| {
         let output = Command::new(root().join("task")).args(arguments).output().unwrap();
