@@ -43,8 +43,8 @@ pub(super) fn render(message: &Message) -> String {
             "idempotency_retention_ms must be between {} and {}, not {retention_ms}",
             IDEMPOTENCY_RETENTION_MS.start(), IDEMPOTENCY_RETENTION_MS.end();
         NodeRemoved { node } =>
-            "node {node} was removed and can't rejoin with the same ID; empty its data directory \
-             and join it as a new node: peat-gateway cluster join";
+            "node {node} was removed and can't rejoin with the same ID; move its data directory \
+             aside and join it as a new node: peat-gateway cluster join";
 
         // Organizations
         InvalidOrgId { error } => "org_id {error}";
