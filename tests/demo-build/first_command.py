@@ -10,7 +10,7 @@ ROOT = Path(__file__).resolve().parents[2]
 LEFT_OUT = [
     "sink create --org demo --kafka events --brokers 127.0.0.1:1",
     "sink create --org demo --redis redis://127.0.0.1:1 --stream events",
-    "idp create login --org demo --issuer-url https://127.0.0.1:1 --client-id gateway",
+    "idp create login --org demo --issuer-url https://idp.invalid --client-id gateway",
     "bench",
 ]
 
