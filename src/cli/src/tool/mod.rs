@@ -64,7 +64,9 @@ pub fn exec(tool: &str, arguments: &Arguments) -> Failure {
         }
         _ => format!("{} can't be started: {error}", command.get_program().display()),
     };
-    failed(format!("{problem}; build it with `cargo build` or `./task dev --full` in a source checkout"))
+    failed(format!(
+        "{problem}; build it with `cargo build` or `./task dev --full` in a source checkout"
+    ))
 }
 
 /// Returns the command with which a tool starts the gateway, as a child that the kernel kills when the tool exits.
