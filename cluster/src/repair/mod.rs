@@ -60,7 +60,7 @@ impl Copies {
 pub(crate) enum Recovery {
     /// The log up to index `kept`, without the `lost` entries after it.
     Keeps { kept: u64, lost: u64 },
-    /// Nothing.
+    /// The dry run failed, so only a backup can repair the node.
     Impossible,
     /// It wasn't tried, for example because the node is still running.
     Untested,

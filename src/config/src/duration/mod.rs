@@ -18,11 +18,11 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 /// The unit of a number that is typed without one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
-    /// Milliseconds.
+    /// For names with the unit `ms`, and for options such as `device mute --for`.
     Milliseconds,
-    /// Seconds.
+    /// For names with the unit `s` or `secs`, and for the options of `mesh-node`.
     Seconds,
-    /// Days.
+    /// For options that state a validity or an age, such as `--valid-for`.
     Days,
 }
 
