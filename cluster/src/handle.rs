@@ -218,7 +218,8 @@ impl Handle {
     /// Waits until `condition` holds. Unlike [`Self::changes`], this sees every counter, at the cost of
     /// a wakeup for each applied batch. Cancel-safe.
     pub async fn wait_for_changes(&self, condition: impl Fn(&Changes) -> bool) {
-        let (changes, mut applied) = (self.changes(), self.parts.core.store.applied());
+        let changes = self.changes();
+        let mut applied = self.parts.core.store.applied();
         // The store publishes the counters before the index, and lives as long as this handle.
         drop(applied.wait_for(|_| condition(&changes.borrow())).await);
     }

@@ -89,7 +89,8 @@ impl Health {
 
     /// Raises an alarm, or updates its detail.
     pub(crate) fn raise(&self, code: impl Into<AlarmKind>, detail: impl Into<String>) {
-        let (code, detail) = (code.into(), detail.into());
+        let code = code.into();
+        let detail = detail.into();
         self.details.send_if_modified(|alarms| {
             self.raised.fetch_or(code.bit(), Ordering::Release);
             let before = alarms.insert(code, detail.clone());

@@ -152,7 +152,8 @@ pub(crate) fn smoke_schedule(seed: u64) -> Schedule {
     let mut number = 0;
     let mut fault = |class, variant: Option<&str>, at_ms, lasts_ms| {
         number += 1;
-        let (variant, seed) = (variant.map(str::to_owned), random.number());
+        let variant = variant.map(str::to_owned);
+        let seed = random.number();
         PlannedFault { number: number - 1, class, variant, at_ms, lasts_ms, seed }
     };
     Schedule {

@@ -37,7 +37,8 @@ fn the_search_and_porcupine_agree_on_generated_histories() {
     let mut random = Random::seeded(seed);
     let histories: Vec<_> = (0..HISTORIES).map(|_| generate(&mut random)).collect();
     let theirs = run_porcupine(&program, &histories);
-    let (mut good, mut bad) = (0, 0);
+    let mut good = 0;
+    let mut bad = 0;
     for (history, theirs) in histories.iter().zip(theirs) {
         let ours = search(history).decision;
         let same = match &ours {
@@ -90,7 +91,8 @@ fn generate(random: &mut Random) -> Vec<Step> {
             held = after;
         }
         let ended = if outcome == Outcome::Unknown { u64::MAX } else { ended };
-        let (log, revision) = (None, None);
+        let log = None;
+        let revision = None;
         let event = number as u64;
         steps.push(Step { event, began, ended, outcome, action, log, revision, stale: false });
     }

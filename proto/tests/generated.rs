@@ -50,7 +50,8 @@ fn every_field_keeps_its_number_and_type_or_is_reserved() {
     let sources = FILES.map(|file| root().join(file));
     let files =
         tonic_prost_build::Config::new().load_fds(&sources, &[root()]).expect("protoc runs");
-    let (mut current, mut reserved) = (BTreeSet::new(), Vec::new());
+    let mut current = BTreeSet::new();
+    let mut reserved = Vec::new();
     for file in &files.file {
         for message in &file.message_type {
             let name = format!("{}.{}", file.package(), message.name());

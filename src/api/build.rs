@@ -86,7 +86,8 @@ fn copy_sources(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         if from == Path::new(UI) {
             if GENERATED.iter().any(|generated| name == *generated) {
                 continue;

@@ -117,7 +117,8 @@ async fn wait_contains(client: &http2::SendRequest<Empty<Bytes>>, path: &str, ex
 fn operators_and_devices_are_served_over_tls_while_its_certificate_is_replaced() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let (old, new) = (TestCa::new("old"), TestCa::new("new"));
+        let old = TestCa::new("old");
+        let new = TestCa::new("new");
         let mut fixture = Fixture::prepare(&old);
         fixture.cluster.start_all();
         wait_for("an organization over HTTPS", TIMEOUT, || async {

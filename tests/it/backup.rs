@@ -160,8 +160,8 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
         for (path, mut value) in before {
             // Events keep their numbers, and documents continue from a higher one.
             if path.contains("/documents") {
-                let (old, new) =
-                    (take_sequences(&mut value), after.get_mut(&path).and_then(take_sequences));
+                let old = take_sequences(&mut value);
+                let new = after.get_mut(&path).and_then(take_sequences);
                 assert!(old.is_none() || new > Some(RAISED_MIN), "{path}: {new:?}");
             }
             assert_eq!(after.get(&path), Some(&value), "{path}");
@@ -247,7 +247,8 @@ fn a_snapshot_under_load_contains_all_previously_acknowledged_writes() {
         let file = folder.path().join("load.snapshot");
         let floors = load.floors();
         let url: Vec<_> = cluster.nodes.iter().map(|node| node.url()).collect();
-        let (target, urls) = (file.clone(), url.join(","));
+        let target = file.clone();
+        let urls = url.join(",");
         // The writers keep running during the command.
         let saving = tokio::task::spawn_blocking(move || {
             run(&["snapshot", "save", text(&target), "--url", &urls])
@@ -297,7 +298,8 @@ fn the_old_and_the_restored_cluster_reject_each_other_and_log_the_remedy() {
         let old_data = cluster.nodes[2].data.clone();
         cluster.nodes[2].set("PEAT_GATEWAY_DATA_DIR", text(&data));
         cluster.nodes[2].start();
-        let (old, new) = (Api::new(vec![url, cluster.nodes[1].url()]), cluster.api(2));
+        let old = Api::new(vec![url, cluster.nodes[1].url()]);
+        let new = cluster.api(2);
         let logs: Vec<_> = cluster.nodes.iter().map(|node| node.log.clone()).collect();
         let wait_log = |positions: std::ops::Range<usize>, what: &'static str| {
             let logs = logs[positions].to_vec();

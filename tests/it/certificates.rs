@@ -45,7 +45,8 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_enrollment_response
         let patch = json!({ "enrollment": short });
         let api = cluster.any();
         api.patch("/orgs/acme/formations/field", &patch).await;
-        let (key, kept) = (file("drone-1.key"), file("drone-1.json"));
+        let key = file("drone-1.key");
+        let kept = file("drone-1.json");
         let ours = format!("--org acme --formation field --key-file {}", cli::text(&key));
         let response = run(&format!("enrollment request drone-1 {ours}"));
         std::fs::write(&kept, &response.stdout).expect("the response is written");

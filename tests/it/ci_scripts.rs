@@ -196,7 +196,8 @@ events: INCOMPATIBLE
 #[test]
 fn the_default_run_has_a_test_of_every_guarantee() {
     let read = |path| fs::read_to_string(root().join(path)).unwrap();
-    let (settings, guarantees) = (read(".config/nextest.toml"), read("docs/guarantees.md"));
+    let settings = read(".config/nextest.toml");
+    let guarantees = read("docs/guarantees.md");
     let filter = settings.split(r#"""""#).nth(1).unwrap();
     let long: Vec<&str> =
         filter.split("test(").skip(1).filter_map(|rest| rest.split(')').next()).collect();

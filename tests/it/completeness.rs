@@ -198,7 +198,8 @@ fn device_whose_circuit_breaker_is_open_is_reported_until_it_restarts() {
         config.habits = PeerProfile::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
         let device = MeshNode::start(config.clone()).await.expect("the device starts");
         let put = |number: u32| {
-            let (key, fields) = (format!("orders:{number}"), json!({"n": number}));
+            let key = format!("orders:{number}");
+            let fields = json!({"n": number});
             let fields = fields.as_object().expect("an object").clone();
             device.write(&Change::Put { key, fields }).expect("the write succeeds");
         };
@@ -226,13 +227,11 @@ fn device_whose_circuit_breaker_is_open_is_reported_until_it_restarts() {
 
         device.stop().await;
         // The previous endpoint may still hold the port.
-        (config.bind, config.peers) = (
-            SocketAddr::new(bind.ip(), 0),
-            vec![PeerAddress {
-                id: endpoint_id(&[7; 32], "peat-gateway"),
-                sockets: vec![cluster.nodes[0].mesh_address().parse().expect("an address")],
-            }],
-        );
+        config.bind = SocketAddr::new(bind.ip(), 0);
+        config.peers = vec![PeerAddress {
+            id: endpoint_id(&[7; 32], "peat-gateway"),
+            sockets: vec![cluster.nodes[0].mesh_address().parse().expect("an address")],
+        }];
         let _restarted = MeshNode::start(config).await.expect("the device restarts");
         wait_status(&api, "field", "complete", json!({})).await;
         assert_eq!(api.read(FIELD).await["documents"], 10);

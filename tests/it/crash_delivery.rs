@@ -120,7 +120,8 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
             println!("{name}: {} duplicates", events.len() - changes);
         }
         for (server, dropper, _) in &servers {
-            let (name, events) = (server.kind.word(), server.events().await);
+            let name = server.kind.word();
+            let events = server.events().await;
             // A Postgres row is not a byte-for-byte copy of the event.
             let bodies =
                 if server.kind == Kind::Postgres { &mut BTreeMap::new() } else { &mut bodies };

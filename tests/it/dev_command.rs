@@ -76,7 +76,8 @@ impl Dev {
 
     /// Waits until more of a device's writes are in the sink, and checks that they have no gap.
     fn wait_backlog(&mut self, name: &str) {
-        let (sink, key) = (self.data.join("sink"), format!("units:{name}"));
+        let sink = self.data.join("sink");
+        let key = format!("units:{name}");
         let sequences = || -> BTreeSet<u64> {
             let events = events(&sink).into_iter().filter(|line| line.contains(&key));
             let events = events.filter_map(|line| serde_json::from_str::<Value>(&line).ok());

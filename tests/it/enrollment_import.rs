@@ -45,7 +45,9 @@ fn a_spreadsheet_is_imported_once_despite_errors_and_a_lost_response() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start_relaxed(1).await;
-        let (api, url, directory) = (cluster.any(), cluster.nodes[0].url(), cluster.directory());
+        let api = cluster.any();
+        let url = cluster.nodes[0].url();
+        let directory = cluster.directory();
         api.create("/orgs", &json!({"org_id": "acme", "display_name": "Acme"})).await;
         api.create("/orgs/acme/formations", &json!({"app_id": "field"})).await;
         let gateway = async |line: &str| run(directory, &url, line).await;
@@ -153,7 +155,9 @@ fn a_spreadsheet_is_imported_once_despite_errors_and_a_lost_response() {
 fn a_list_that_exceeds_the_device_quota_warns_and_its_last_device_is_told_why() {
     support::runtime().block_on(async {
         let cluster = Cluster::start_relaxed(1).await;
-        let (api, url, directory) = (cluster.any(), cluster.nodes[0].url(), cluster.directory());
+        let api = cluster.any();
+        let url = cluster.nodes[0].url();
+        let directory = cluster.directory();
         let quotas = json!({"max_peers_per_formation": 2});
         let org = json!({"org_id": "acme", "display_name": "Acme", "quotas": quotas});
         api.create("/orgs", &org).await;

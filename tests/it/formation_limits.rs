@@ -98,7 +98,8 @@ fn formations_beyond_the_open_file_limit_are_held_back_until_there_is_room() {
         cluster.nodes[0].start();
         cluster.wait_ready().await;
         wait_running(&api, &by_age[..CAPACITY], CREATED - CAPACITY).await;
-        let (url, next) = (cluster.nodes[0].url(), &by_age[CAPACITY]);
+        let url = cluster.nodes[0].url();
+        let next = &by_age[CAPACITY];
         let formation = |arguments: &[&str]| {
             cli::run(&[&["formation"], arguments, &["--org", "acme", "--url", &url]].concat())
         };
@@ -124,7 +125,8 @@ fn a_formation_beyond_the_exposed_ports_is_reported_and_still_dials_its_devices(
         cluster.set("PEAT_MESH_SERVICE_PORTS", "1");
         cluster.start_all();
         cluster.wait_ready().await;
-        let (api, url) = (cluster.any(), cluster.nodes[0].url());
+        let api = cluster.any();
+        let url = cluster.nodes[0].url();
         api.create("/orgs", &json!({"org_id": "other", "display_name": "Other"})).await;
         let create = |app| {
             cli::run(&["formation", "create", app, "--org", "other", "--url", &url, "-o", "json"])

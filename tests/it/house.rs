@@ -121,7 +121,8 @@ fn dependencies_point_one_way() {
     }
     // Everything that a package depends on through workspace crates, with any features.
     let reachable = |package: &str| {
-        let (mut found, mut pending) = (BTreeSet::new(), vec![format!("peat-gateway-{package}")]);
+        let mut found = BTreeSet::new();
+        let mut pending = vec![format!("peat-gateway-{package}")];
         while let Some(next) = pending.pop() {
             pending.extend(ours(&next).difference(&found).cloned());
             found.extend(normal(&next));

@@ -89,7 +89,8 @@ fn devices_join_at_a_fallback_port_that_every_node_reports_and_keeps() {
         cluster.start_all();
         cluster.wait_ready().await;
         let follower = 1 - cluster.leader().await;
-        let (api, url) = (cluster.api(follower), cluster.nodes[follower].url());
+        let api = cluster.api(follower);
+        let url = cluster.nodes[follower].url();
         let home = tempfile::tempdir().expect("a directory");
         let home = home.path();
 
@@ -143,7 +144,8 @@ async fn enroll_over_http(api: &Api, url: &str, home: &Path) -> Device {
         let response = api.send(Method::POST, "/orgs/acme/tokens", Some(&body), &key).await;
         response.expect("a response").json()
     };
-    let (created, retried) = (create().await, create().await);
+    let created = create().await;
+    let retried = create().await;
     assert!(created["join"].is_string(), "{created}");
     assert_eq!(retried["token_id"], created["token_id"]);
     assert_eq!((retried.get("token"), retried.get("join")), (None, None));

@@ -194,7 +194,8 @@ async fn imported(wrapped_key: &[u8], variables: Vec<(&str, String)>) {
     api.create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
     let file = cluster.directory().join("field.genesis");
     std::fs::write(&file, stored).expect("the file is written");
-    let (file, url) = (support::cli::text(&file), cluster.nodes[0].url());
+    let file = support::cli::text(&file);
+    let url = cluster.nodes[0].url();
     let create = ["formation", "create", "field", "--org", "acme", "--genesis-file", file];
     let created = support::cli::run(&[&create[..], &["--url", &url, "-o", "json"]].concat()).json();
     assert_eq!(created["mesh_id"], genesis.mesh_id());

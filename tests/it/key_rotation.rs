@@ -53,10 +53,12 @@ struct Readers {
 impl Readers {
     /// Starts a reader for each node. A node may be down or leaderless, but a decryption error fails the test.
     fn start(cluster: &Cluster) -> Self {
-        let (stop, opened) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
+        let stop = Arc::<AtomicBool>::default();
+        let opened = Arc::<AtomicUsize>::default();
         let tasks = (0..cluster.nodes.len()).map(|position| {
             let api: Api = cluster.api(position);
-            let (stop, opened) = (stop.clone(), opened.clone());
+            let stop = stop.clone();
+            let opened = opened.clone();
             tokio::spawn(async move {
                 for number in (position..).step_by(7) {
                     if stop.load(Ordering::Relaxed) {

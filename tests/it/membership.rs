@@ -88,7 +88,8 @@ fn restored_cluster_of_one_grows_by_joins_and_every_new_node_has_everything() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
-        let (file, data) = (folder.path().join("a.snapshot"), folder.path().join("restored"));
+        let file = folder.path().join("a.snapshot");
+        let data = folder.path().join("restored");
         {
             let cluster = Cluster::start(1).await;
             let load = Load::start(&cluster.any(), 4).await;

@@ -92,7 +92,8 @@ async fn wait_admitted(
     at: SocketAddr,
 ) {
     let mut config = NodeConfig::new("strict", "field", secret);
-    (config.bind, config.certified) = (at, Some(Arc::new(certified)));
+    config.bind = at;
+    config.certified = Some(Arc::new(certified));
     let strict = MeshNode::start(config).await.expect("a device starts");
     wait_for("a document of the device in the mesh", TIMEOUT, || async {
         let is_present = strict.documents().keys().any(|key| key.contains(device));

@@ -38,7 +38,8 @@ impl Outcomes {
 
 /// Writes to one organization until stopped, pausing briefly after each 429.
 async fn write(api: Api, org: &'static str, running: Arc<AtomicBool>) -> Outcomes {
-    let (path, mut outcomes) = (format!("/orgs/{org}"), Outcomes::default());
+    let path = format!("/orgs/{org}");
+    let mut outcomes = Outcomes::default();
     let mut number = 0;
     while running.load(Ordering::SeqCst) {
         number += 1;

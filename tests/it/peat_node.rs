@@ -202,7 +202,8 @@ fn connected_device_is_disconnected_when_its_certificate_expires() {
 fn first_enrollment_keeps_uncertified_devices_also_after_a_restart() {
     with_gateway(async |mut fixture| {
         fixture.run("formation create field --policy open").json();
-        let (online, offline) = (fixture.device("online").await, fixture.device("offline").await);
+        let online = fixture.device("online").await;
+        let offline = fixture.device("offline").await;
         fixture.wait_affected("?mesh_access=certified", 2).await;
         offline.stop().await;
         fixture.enroll_another_device();
@@ -235,8 +236,10 @@ fn devices_are_listed_before_a_command_disconnects_them() {
     with_gateway(async |fixture| {
         let api = fixture.cluster.any();
         fixture.run("formation create field --mesh-access secret").json();
-        let (named, unnamed) = (fixture.device("named").await, fixture.device("unnamed").await);
-        let (named_id, unnamed_id) = (named.id().to_string(), unnamed.id().to_string());
+        let named = fixture.device("named").await;
+        let unnamed = fixture.device("unnamed").await;
+        let named_id = named.id().to_string();
+        let unnamed_id = unnamed.id().to_string();
         fixture.wait_affected("", 2).await;
         fixture.run("certificate certify named --formation field").json();
 

@@ -156,7 +156,8 @@ fn a_snapshot_is_saved_to_a_pipe_or_an_owner_only_file_and_is_audited() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
-        let (file, copy) = (folder.path().join("a.snapshot"), folder.path().join("copy"));
+        let file = folder.path().join("a.snapshot");
+        let copy = folder.path().join("copy");
         let cluster = Cluster::start(1).await;
         let url = cluster.nodes[0].url();
         assert_eq!(run(&["snapshot", "save", text(&file), "--url", &url]).code, 0);

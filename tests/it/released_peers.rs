@@ -70,7 +70,8 @@ fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_resumes_synci
         let secret = credentials(&cluster, "field").await.formation_secret().clone();
         let mut config = NodeConfig::new("unit", "field", secret);
         let profile = PeatMesh { pushes: true, idle_timeout: IDLE_TIMEOUT, ..PeatMesh::default() };
-        (config.bind, config.habits) = (bind, PeerProfile::PeatMesh(profile));
+        config.bind = bind;
+        config.habits = PeerProfile::PeatMesh(profile);
         let unit = MeshNode::start(config).await.expect("a device starts");
         put(&unit, "reports:before");
         is_delivered(&cluster.sinks, "reports:before").await;
@@ -151,7 +152,8 @@ fn device_that_requires_certificates_learns_the_gateway_s_from_another_device() 
         let secret = credentials(&cluster, "field").await.formation_secret().clone();
         let start = async |name: &str, bind, certified| {
             let mut config = NodeConfig::new(name, "field", secret.clone());
-            (config.bind, config.certified) = (bind, certified);
+            config.bind = bind;
+            config.certified = certified;
             // The port of a device that has just stopped may still be in use.
             wait_for("a device to start", TIMEOUT, || MeshNode::start(config.clone())).await
         };

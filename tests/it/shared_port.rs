@@ -40,7 +40,8 @@ struct Tenant {
 
 impl Tenant {
     async fn create(cluster: &Cluster, org: &'static str, sockets: &[SocketAddr]) -> Self {
-        let (api, leader) = (cluster.any(), cluster.leader().await);
+        let api = cluster.any();
+        let leader = cluster.leader().await;
         api.create("/orgs", &json!({"org_id": org, "display_name": org})).await;
         let sink = json!({"sink_type": {"File": {"name": "events"}}});
         api.create(&format!("/orgs/{org}/sinks"), &sink).await;
@@ -181,7 +182,10 @@ fn formations_of_two_organizations_share_one_port_and_stay_isolated() {
         check_unsupported_settings(&api, &acme).await;
 
         // One organization certifies the key of the other's device before that device enrolls.
-        let (acme_seed, beta_seed, lost_seed, stranger_seed) = ([1; 32], [2; 32], [3; 32], [4; 32]);
+        let acme_seed = [1; 32];
+        let beta_seed = [2; 32];
+        let lost_seed = [3; 32];
+        let stranger_seed = [4; 32];
         let public_key = SecretKey::from_bytes(&acme_seed).public().to_string();
         let claim = json!({"node_id": "claimed", "public_key": public_key, "tier": "Endpoint"});
         api.create(&format!("{}/certificates", beta.path), &claim).await;
@@ -203,7 +207,8 @@ fn formations_of_two_organizations_share_one_port_and_stay_isolated() {
         acme.expect_rejection(lost_seed, &acme_secret).await;
 
         // Deleting a formation closes only its own connections.
-        let (gone, gone_seed) = (Tenant::create(&cluster, "gone", &sockets).await, [5; 32]);
+        let gone = Tenant::create(&cluster, "gone", &sockets).await;
+        let gone_seed = [5; 32];
         let gone_secret = gone.enroll("unit", gone_seed).await;
         let gone_device = gone.start_device("unit", gone_seed, &gone_secret).await;
         gone.deliver(&cluster, &gone_device, "first").await;

@@ -30,7 +30,8 @@ struct Set {
 
 impl Set {
     async fn prepare() -> Self {
-        let (mut cluster, kubernetes) = (Cluster::prepare(5), KubernetesMock::start().await);
+        let mut cluster = Cluster::prepare(5);
+        let kubernetes = KubernetesMock::start().await;
         let account = cluster.directory().to_owned();
         certificates::write(&account, "namespace", NAMESPACE);
         certificates::write(&account, "token", TOKEN);
@@ -279,7 +280,8 @@ fn the_command_line_finds_the_node_of_its_container_by_the_nodes_own_variables()
         let mut cluster = Cluster::prepare(1);
         let files = tempfile::tempdir().expect("a directory");
         TestCa::new("API").sign_for(&["gateway.test".to_owned()], 2100).write(files.path());
-        let (own, other) = (files.path().join(CERT), cluster.directory().join(CERT));
+        let own = files.path().join(CERT);
+        let other = cluster.directory().join(CERT);
         cluster.set("PEAT_TLS_CERT", text(&own));
         cluster.set("PEAT_TLS_KEY", text(&files.path().join(KEY)));
         let bind = format!("0.0.0.0:{}", cluster.nodes[0].http_port);

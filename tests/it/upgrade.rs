@@ -251,7 +251,8 @@ impl Rolling {
     /// Returns the number of formations that have a slot in a node's state.
     fn slots(&self, node: usize) -> u64 {
         let file = self.cluster.directory().join("state.snapshot");
-        let (file, url) = (cli::text(&file), self.cluster.nodes[node].url());
+        let file = cli::text(&file);
+        let url = self.cluster.nodes[node].url();
         let saved = cli::run(&["snapshot", "save", file, "--overwrite", "--url", &url]);
         assert_eq!(saved.code, 0, "{saved:?}");
         let found = cli::run(&["snapshot", "inspect", file, "-o", "json"]).json();
@@ -265,8 +266,8 @@ impl Rolling {
     async fn waits_for(&self, node: usize, old_nodes: &[&str]) {
         let blockers = if previous_version() < VERSION { old_nodes } else { &[] };
         let api = self.cluster.api(node);
-        let (old, new) =
-            (json!([FIRST_VERSION, previous_version()]), json!([FIRST_VERSION, VERSION]));
+        let old = json!([FIRST_VERSION, previous_version()]);
+        let new = json!([FIRST_VERSION, VERSION]);
         wait_for("all nodes to report their supported versions", STEP_TIMEOUT, || async {
             let shown = api.get_json("/cluster").await?;
             assert_eq!(shown["version"], self.from, "{shown}");

@@ -43,7 +43,8 @@ pub fn inspect(
 /// Reads only the first rows.
 pub fn carried_move(path: &Path) -> Option<Relocation> {
     let file = BufReader::new(File::open(path).ok()?);
-    let (reader, mut carried) = (SnapshotReader::read(unwrapped(file).ok()?).ok()?, None);
+    let reader = SnapshotReader::read(unwrapped(file).ok()?).ok()?;
+    let mut carried = None;
     let read = reader.each_row(|_, space, key, value| {
         carried = transit::announced(space, &key[1..], value);
         match space == Space::Cluster && carried.is_none() {
@@ -89,7 +90,8 @@ fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspectio
     progress(seen);
     reader.each_row(|_, space, key, value| {
         let (rows, bytes) = spaces.entry((space, row_kind(space, &key[1..]))).or_default();
-        (*rows, *bytes) = (*rows + 1, *bytes + (key.len() + value.len()) as u64);
+        *rows = *rows + 1;
+        *bytes = *bytes + (key.len() + value.len()) as u64;
         if space == Space::Cluster {
             record(&mut found, &key[1..], value)?;
         }

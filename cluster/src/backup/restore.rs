@@ -124,7 +124,8 @@ pub(super) fn build_directory(
 ) -> Result<NewCluster, SnapshotError> {
     let directory_error = |error| directory_error(&error);
     let node_id = new_node_id(directory).map_err(directory_error)?;
-    let (cluster_id, from_cluster) = (facts.cluster_id, facts.from_cluster);
+    let cluster_id = facts.cluster_id;
+    let from_cluster = facts.from_cluster;
     let from_index = facts.from_index;
     let staging = StagingDirectory::begin(directory, operation).map_err(directory_error)?;
     let built = build(&staging.new_directory(), Plan { facts, node_id, version }, fill);

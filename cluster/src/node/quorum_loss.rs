@@ -49,7 +49,8 @@ pub(super) async fn run(core: &Core) {
 /// Never returns.
 async fn watch_quorum(core: &Core) {
     let lease = core.timing.election_timeout_max;
-    let (mut failed, mut has_paused) = (0, false);
+    let mut failed = 0;
+    let mut has_paused = false;
     loop {
         sleep(lease / 2).await;
         let contact = contact(core, lease + 2 * core.peers.round_trip());
@@ -67,7 +68,8 @@ async fn watch_quorum(core: &Core) {
         core.peers.set_silent(true);
         sleep(lease * PAUSE_LEASES + 8 * core.peers.round_trip()).await;
         core.peers.set_silent(false);
-        (failed, has_paused) = (0, true);
+        failed = 0;
+        has_paused = true;
     }
 }
 

@@ -80,7 +80,8 @@ mod tests {
             name: name.to_owned(),
             learner_only: false,
         };
-        let (two, three) = (member("gw-2"), member("gw-3"));
+        let two = member("gw-2");
+        let three = member("gw-3");
         assert_eq!(describe(&[], 1), None);
         assert_eq!(describe(&[&three], 3), None);
         let missing = describe(&[&two, &three], 3).unwrap();

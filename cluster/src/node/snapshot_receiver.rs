@@ -151,10 +151,12 @@ impl Shared {
                     .map_err(|error| StoreError::Snapshot(error.to_string()))?;
                 incoming.add_rows(&rows).map(|()| incoming)
             };
-            (incoming, is_complete) = (self.store_rows(add).await?, part.is_last);
+            incoming = self.store_rows(add).await?;
+            is_complete = part.is_last;
         }
         if let Some(progress) = &mut *self.progress() {
-            (progress.bytes, progress.updated) = (incoming.bytes(), Instant::now());
+            progress.bytes = incoming.bytes();
+            progress.updated = Instant::now();
             progress.total_bytes = progress.total_bytes.max(part.total_bytes);
         }
         if !is_complete {
@@ -193,7 +195,8 @@ impl Shared {
         header: &SnapshotHeader,
     ) -> Result<Box<IncomingSnapshot>, Status> {
         blocking(move || drop(previous)).await.map_err(internal)?;
-        let (space, now) = (self.space().await?, Instant::now());
+        let space = self.space().await?;
+        let now = Instant::now();
         let failed = self.progress().filter(|progress| progress.is_too_large);
         if failed
             .is_some_and(|failed| space.free_bytes <= failed.free_bytes + failed.free_bytes / 8)

@@ -250,7 +250,8 @@ fn other_initial_peers(config: &ClusterConfig) -> Option<Vec<String>> {
 
 /// Writes this node's name and addresses into the membership on the first start after a restore.
 async fn name_restored_member(store: &Store, member: &Member) -> Result<(), StartError> {
-    let (store, member) = (store.clone(), member.clone());
+    let store = store.clone();
+    let member = member.clone();
     let named = blocking(move || store.name_restored_member(&member)).await;
     let named = named.map_err(|error| StartError::Consensus(error.to_string()))?;
     named.map_err(|error| StartError::Consensus(chain(&error)))

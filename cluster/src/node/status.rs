@@ -79,7 +79,8 @@ pub(crate) async fn members(core: &Core, timeout: Duration) -> Vec<NodeStatus> {
     for node in &mut nodes {
         node.voter = voters.contains(&node.node_id.0);
         if node.role == Role::Leader {
-            (node.matched_index, node.lag) = (Some(node.last_log_index), Some(0));
+            node.matched_index = Some(node.last_log_index);
+            node.lag = Some(0);
         }
         let known = replication.into_iter().flatten().find(|r| r.node_id == node.node_id.0);
         if let Some(known) = known {

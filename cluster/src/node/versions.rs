@@ -83,7 +83,8 @@ impl Versions<'_> {
         if (versions.min..=versions.max).contains(&version) {
             return Ok(());
         }
-        let (min, max) = (versions.min, versions.max);
+        let min = versions.min;
+        let max = versions.max;
         let other = if max < version { "a newer" } else { "an older" };
         Err(format!(
             "the cluster is at version {version}, but the node's build supports {min} to {max}; start \

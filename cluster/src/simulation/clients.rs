@@ -54,7 +54,8 @@ pub(super) fn begin(
         history.borrow_mut().end(number, ClientResponse::NoEffect("no node is running".to_owned()));
         return number;
     };
-    let (handle, history) = (running.handle.clone(), history.clone());
+    let handle = running.handle.clone();
+    let history = history.clone();
     host.run(async move {
         let response = send_request(&handle, registers_count, request).await;
         history.borrow_mut().end(number, response);

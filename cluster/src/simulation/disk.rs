@@ -139,7 +139,8 @@ fn copy(random: &mut Random, has_power: bool, from: &Path, to: &Path) -> io::Res
     let mut entries = fs::read_dir(from)?.collect::<Result<Vec<_>, _>>()?;
     entries.sort_by_key(fs::DirEntry::file_name);
     for entry in entries {
-        let (old, new) = (entry.path(), to.join(entry.file_name()));
+        let old = entry.path();
+        let new = to.join(entry.file_name());
         let name = entry.file_name();
         let name = name.to_string_lossy();
         let mut content = CONTENTS.with_borrow(|contents| contents.get(&old).cloned());

@@ -22,7 +22,8 @@ impl Run<'_> {
         let host_index = self.random_host();
         let other = self.other_host(host_index);
         let duration = self.random.of(50..2_500);
-        let (a, b) = (host::name(host_index), host::name(other));
+        let a = host::name(host_index);
+        let b = host::name(other);
         self.count(&format!("{fault:?}"));
         match fault {
             Fault::Crash => self.crash(&[host_index]),

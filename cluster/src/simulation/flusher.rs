@@ -23,8 +23,9 @@ impl SimulatedThread {
     pub(crate) fn start(step: impl FnMut() + Send + 'static) -> Self {
         let step: Arc<Step> = Arc::new(Mutex::new(Box::new(step)));
         let work = Arc::new(Notify::new());
-        let (thread, wakes, host_index) =
-            (Arc::downgrade(&step), work.clone(), disk::HOST_INDEX.get());
+        let thread = Arc::downgrade(&step);
+        let wakes = work.clone();
+        let host_index = disk::HOST_INDEX.get();
         tokio::spawn(async move {
             loop {
                 tokio::time::timeout(MARK_INTERVAL, wakes.notified()).await.ok();

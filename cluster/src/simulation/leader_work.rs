@@ -120,7 +120,8 @@ impl Worker {
             events: vec![SequencedEvent::Inline(event)],
             sender: None,
         };
-        let (batches, rows) = (vec![batch], RowForm::Shared);
+        let batches = vec![batch];
+        let rows = RowForm::Shared;
         let command = AppendChanges { fence, org_id: org(), batches, rows };
         self.propose(Command::AppendChanges(command), fence).await;
     }

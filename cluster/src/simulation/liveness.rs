@@ -62,7 +62,8 @@ impl Run<'_> {
         for (a, b) in links.iter().copied() {
             let is_within = majority.contains(&a) && majority.contains(&b);
             let is_bridge = BTreeSet::from([a, b]) == BTreeSet::from([leader, majority[0]]);
-            let (a, b) = (host::name(a), host::name(b));
+            let a = host::name(a);
+            let b = host::name(b);
             match fault {
                 Lasting::Distance | Lasting::DistanceAndCrash => {
                     self.sim.set_link_latency(
@@ -127,8 +128,10 @@ impl Run<'_> {
     /// Waits until delivery has advanced, and every node that is ready has served a write and a read.
     fn demand_progress(&mut self, limit_ms: u64) -> Result<(), Violation> {
         let cursor = |run: &Self| run.seen.running().map(|node| node.cursor).max().unwrap_or(0);
-        let (begin, cursor_before) = (self.now_ms(), cursor(self));
-        let (mut sent, mut served) = (Vec::new(), BTreeSet::new());
+        let begin = self.now_ms();
+        let cursor_before = cursor(self);
+        let mut sent = Vec::new();
+        let mut served = BTreeSet::new();
         while self.now_ms() <= begin + limit_ms {
             if (self.now_ms() - begin).is_multiple_of(250) {
                 for host in 0..self.hosts.len() {

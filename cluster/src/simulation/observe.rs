@@ -208,7 +208,8 @@ impl NodeObservation {
         };
         let parts = &running.handle.parts;
         if self.node_id != parts.core.node_id().0 {
-            let (host_index, durable) = (self.host_index, self.durable);
+            let host_index = self.host_index;
+            let durable = self.durable;
             *self = Self { host_index, durable, ..Self::default() };
         }
         if self.starts != host.starts || !self.runs {
@@ -229,7 +230,8 @@ impl NodeObservation {
         if metrics.snapshot.map_or(0, |id| id.index) > self.applied {
             changes.events.installed_snapshots += 1;
         }
-        let (snapshot, metrics_purged) = (metrics.snapshot, metrics.purged);
+        let snapshot = metrics.snapshot;
+        let metrics_purged = metrics.purged;
         let committed = metrics.local_committed;
         let voters = metrics.membership_config.membership().get_joint_config().clone();
         changes.events.joint_memberships += u64::from(voters.len() > 1 && voters != self.voters);

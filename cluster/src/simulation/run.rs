@@ -86,7 +86,8 @@ pub(super) fn run(seed: u64, bug: Option<Bug>, directory: &Path) -> Report {
         .enable_random_order()
         .build();
     for host in &hosts {
-        let (name, host) = (host.borrow().name.clone(), host.clone());
+        let name = host.borrow().name.clone();
+        let host = host.clone();
         sim.host(name, move || host::run_node(host.clone()));
     }
     // The run is never dropped, even in a panic: stopping nodes takes time, and the process exits anyway.
@@ -272,7 +273,8 @@ impl Run<'_> {
             let history = self.history.borrow();
             for number in &history.completed {
                 let operation = &history.operations[number];
-                let (request, response) = (&operation.request, &operation.response);
+                let request = &operation.request;
+                let response = &operation.response;
                 self.trace.record(now, &format!("{number} {request:?} {response:?}"));
             }
         }

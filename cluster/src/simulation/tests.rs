@@ -67,7 +67,8 @@ fn every_invariant_holds_in_every_seed() {
     for (name, count) in outcomes.iter().flat_map(|outcome| &outcome.counts) {
         *counts.entry(name).or_default() += count;
     }
-    let (ran, seconds) = (outcomes.len(), begin.elapsed().as_secs());
+    let ran = outcomes.len();
+    let seconds = begin.elapsed().as_secs();
     eprintln!("{ran} seeds in {seconds} s: {counts:?}");
     let seeds: Vec<u64> = violated.iter().map(|outcome| outcome.seed).collect();
     assert!(seeds.is_empty(), "invariants were violated in seeds {seeds:?}, see above");
@@ -98,7 +99,8 @@ fn every_invariant_holds_in_every_seed() {
 fn same_seed_gives_the_same_run_in_another_process() {
     let _exclusive = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     let seeds = [1, 2, 3, 4, 5, 6];
-    let (first, second) = (run_all(&seeds, None, false), run_all(&seeds, None, false));
+    let first = run_all(&seeds, None, false);
+    let second = run_all(&seeds, None, false);
     for (first, second) in first.iter().zip(&second) {
         assert_eq!(first.trace_hash, second.trace_hash, "seed {}: {}", first.seed, second.output);
         assert!(!first.trace_hash.is_empty(), "{}", first.output);
@@ -230,7 +232,8 @@ fn run_child(seed: u64, bug: Option<Bug>, keep_trace: bool) -> Outcome {
         command.env(CHILD_TRACE, "1");
     }
     let mut child = command.spawn().unwrap();
-    let (stdout, stderr) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
+    let stdout = child.stdout.take().unwrap();
+    let stderr = child.stderr.take().unwrap();
     let readers = [read(stdout), read(stderr)];
     let end = Instant::now() + SEED_TIMEOUT;
     let status = loop {

@@ -92,7 +92,9 @@ impl Applier {
         let mut batch = WriteBatch::with_capacity_bytes(BATCH_BYTES_OF_META + bytes.sum::<usize>());
         let [records, journal, documents] =
             Family::ALL.map(|family| database.column(&state_column(family, position.generation)));
-        let (records, journal, documents) = (records?, journal?, documents?);
+        let records = records?;
+        let journal = journal?;
+        let documents = documents?;
         let mut deleted = Vec::new();
         for (space, key, value) in rows {
             #[cfg(any(test, feature = "mutants"))]

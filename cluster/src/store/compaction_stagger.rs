@@ -36,7 +36,8 @@ impl Store {
     /// # Errors
     /// The disk failed, or a snapshot has just replaced the state.
     pub(crate) fn set_early_compaction(&self, is_on: bool) -> Result<(), StoreError> {
-        let (database, generation) = (&self.core.database, self.view().position().generation);
+        let database = &self.core.database;
+        let generation = self.view().position().generation;
         let files = if is_on { NEW_FILES_DUE } else { NEW_FILES_MERGED }.to_string();
         for family in Family::ALL {
             let column = database.column(&state_column(family, generation))?;

@@ -106,7 +106,8 @@ pub(super) fn largest(
 /// Returns the size at which a node flushes its first memtable, or `None` for the last voter and for
 /// non-voters.
 fn threshold(node_id: u64, membership: &StoredMembership) -> Option<usize> {
-    let (rank, voters) = (rank(node_id, membership)?, membership.voter_ids().count());
+    let rank = rank(node_id, membership)?;
+    let voters = membership.voter_ids().count();
     (rank < voters).then(|| MEMTABLE_BYTES / voters * rank)
 }
 

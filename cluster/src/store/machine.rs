@@ -59,8 +59,9 @@ impl Machine {
     /// Applies on a blocking thread. A cache miss or a write stall would otherwise delay heartbeats.
     async fn apply_batch(&self, batch: Vec<EntryResponder<TypeConfig>>) -> Result<(), StoreError> {
         let (entries, responders): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
-        let (core, applier, persistence) =
-            (self.core.clone(), self.applier.clone(), self.persistence.clone());
+        let core = self.core.clone();
+        let applier = self.applier.clone();
+        let persistence = self.persistence.clone();
         let started_at = peat_gateway_trace::now();
         let applied = blocking(move || applier.apply_entries(&core, &persistence.turns, &entries));
         let results = applied.await.map_err(|_| StoreError::Panicked("the state machine"))??;

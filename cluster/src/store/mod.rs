@@ -151,7 +151,8 @@ impl Store {
         match identity.cluster_id {
             Some(own) if own == cluster_id => return Ok(()),
             Some(own) => {
-                let (own, wanted) = (hex::encode(own), hex::encode(cluster_id));
+                let own = hex::encode(own);
+                let wanted = hex::encode(cluster_id);
                 return Err(StoreError::OtherCluster { own, wanted });
             }
             None => {}

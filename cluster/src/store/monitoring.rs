@@ -88,7 +88,9 @@ impl Store {
     /// Returns pairs of an index and the log's cumulative size up to that index, in ascending order.
     pub(crate) fn measure_log(&self) -> Vec<(u64, u64)> {
         let mut marks = Vec::new();
-        let (mut sum, mut marked, mut last) = (0, 0, None);
+        let mut sum = 0;
+        let mut marked = 0;
+        let mut last = None;
         for (index, bytes) in self.core.database.log.sizes() {
             sum += bytes;
             last = Some(index);

@@ -326,7 +326,8 @@ fn check_synced(
 fn check_gapless(database: &Database, log: &Log, from: u64) -> Result<(), StoreError> {
     let (Some(first), Some(last)) = (log.first, log.last) else { return Ok(()) };
     let purged_end = log.purged.map_or(first, |id| id.index + 1);
-    let (start, end) = (from.max(first), last.index + 1);
+    let start = from.max(first);
+    let end = last.index + 1;
     if purged_end != first {
         return Err(StoreError::MissingEntry { start: purged_end, end, missing: purged_end });
     }
@@ -341,7 +342,8 @@ pub(super) fn check_state(log: &Log, position: &Position) -> Result<(), StoreErr
     match log.purged.filter(|purged| purged.index > applied) {
         None => Ok(()),
         Some(purged) => {
-            let (start, end) = (applied + 1, purged.index + 1);
+            let start = applied + 1;
+            let end = purged.index + 1;
             Err(StoreError::MissingEntry { start, end, missing: start })
         }
     }

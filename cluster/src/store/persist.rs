@@ -73,7 +73,8 @@ pub(super) async fn persisted_up_to(
             || stopping.is_cancelled()
         {
             let _guard = generation.lock().await;
-            let (core, persistence) = (core.clone(), persistence.clone());
+            let core = core.clone();
+            let persistence = persistence.clone();
             let persisted = blocking(move || persist(&core, &persistence, index));
             return persisted.await.map_err(|_| StoreError::Panicked("the memtable flush task"))?;
         }

@@ -83,7 +83,8 @@ impl Store {
         if !has_settled || !is_full && released_bytes < RELEASED_BYTES_MIN {
             return None;
         }
-        (garbage.released_bytes, garbage.seen_bytes) = (0, 0);
+        garbage.released_bytes = 0;
+        garbage.seen_bytes = 0;
         let ranges: BTreeMap<_, _> =
             garbage.ranges.extract_if(.., |_, range| is_full || range.is_released).collect();
         (!ranges.is_empty()).then_some(Garbage { ranges, released_bytes, seen_bytes: 0, sequence })
@@ -100,7 +101,8 @@ impl Store {
     /// # Errors
     /// The disk failed, or has no room for the rows that are still in memory.
     pub(crate) fn reclaim(&self, garbage: Garbage, is_full: bool) -> Result<(), StoreError> {
-        let (database, generation) = (&self.core.database, self.view().position().generation);
+        let database = &self.core.database;
+        let generation = self.view().position().generation;
         if is_full {
             self.make_room_for_flush(generation, garbage.released_bytes)?;
         }
@@ -131,7 +133,8 @@ impl Store {
 
     /// Releases the ballast, and checks that a flush fits: RocksDB can't continue after one that doesn't.
     fn make_room_for_flush(&self, generation: u64, released_bytes: u64) -> Result<(), StoreError> {
-        let (database, directory) = (&self.core.database, &self.core.directory);
+        let database = &self.core.database;
+        let directory = &self.core.directory;
         let mut memtable_bytes = 0;
         for family in Family::ALL {
             let column = database.column(&state_column(family, generation))?;

@@ -118,7 +118,8 @@ impl Store {
             }
             read.map_err(failed)?;
         }
-        let (kept, found) = (view.position().hash.digest(), sums.digest());
+        let kept = view.position().hash.digest();
+        let found = sums.digest();
         if kept != found {
             let index = view.applied_index();
             return Err(ScrubFailure::Corrupt(format!(

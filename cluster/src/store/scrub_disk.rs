@@ -65,7 +65,8 @@ impl Store {
 
     /// Opens all files. They stay readable if a compaction deletes them afterward.
     fn open_secondary(&self, names: &[String], own_files: &Path) -> Result<Db, StoreError> {
-        let (path, primary) = (self.core.directory.database(), &self.core.database.db);
+        let path = self.core.directory.database();
+        let primary = &self.core.database.db;
         let is_direct =
             rustix::fs::open(path.join("CURRENT"), OFlags::DIRECT | OFlags::CLOEXEC, Mode::empty())
                 .is_ok();

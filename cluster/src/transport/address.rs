@@ -64,7 +64,8 @@ impl PeerAddress {
         if is_resolved {
             return Ok(vec![self.text.to_string()]);
         }
-        let (mut state, started) = (self.state.subscribe(), self.start_lookup());
+        let mut state = self.state.subscribe();
+        let started = self.start_lookup();
         let deadline = match state.borrow().found.is_empty() {
             true => Instant::now() + FIRST_LOOKUP_TIMEOUT,
             false => started + FRESH_LOOKUP_TIMEOUT,
@@ -81,13 +82,15 @@ impl PeerAddress {
     /// Starts a lookup unless one is in flight, and returns when it started. It outlives its callers, so that a slow
     /// result still serves the next connection.
     fn start_lookup(&self) -> Instant {
-        let (mut started, mut is_new) = (Instant::now(), false);
+        let mut started = Instant::now();
+        let mut is_new = false;
         self.state.send_modify(|state| {
             is_new = state.started.is_none();
             started = *state.started.get_or_insert(started);
         });
         if is_new {
-            let (lookup, state) = ((self.lookup)(self.text.to_string()), self.state.clone());
+            let lookup = (self.lookup)(self.text.to_string());
+            let state = self.state.clone();
             tokio::spawn(async move {
                 let result = lookup.await;
                 state.send_modify(|state| {

@@ -79,8 +79,9 @@ async fn accept(
                 continue;
             }
         };
-        let (certificates, accepted_sender, shutdown) =
-            (certificates.clone(), accepted_sender.clone(), shutdown.clone());
+        let certificates = certificates.clone();
+        let accepted_sender = accepted_sender.clone();
+        let shutdown = shutdown.clone();
         tokio::spawn(async move {
             let _permit = permit;
             let stream = match certificates {

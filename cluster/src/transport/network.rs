@@ -107,7 +107,8 @@ impl PeerClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let in_flight = Arc::new(AtomicU64::new(0));
-        let (sent, sent_commit) = (in_flight.clone(), self.sent_commit.clone());
+        let sent = in_flight.clone();
+        let sent_commit = self.sent_commit.clone();
         let follower = self.follower.clone();
         #[cfg(any(test, feature = "mutants"))]
         let (taken, all_taken) = tokio::sync::mpsc::channel(SENT_MAX);

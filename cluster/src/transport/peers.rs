@@ -290,7 +290,8 @@ fn channel(
         .initial_connection_window_size(WINDOW_BYTES);
     let address = address.clone();
     let connector = tower::service_fn(move |_: Uri| {
-        let (address, certificates) = (address.clone(), certificates.clone());
+        let address = address.clone();
+        let certificates = certificates.clone();
         async move { connect(&address, certificates).await.map(TokioIo::new) }
     });
     Ok(endpoint.connect_with_connector_lazy(connector))

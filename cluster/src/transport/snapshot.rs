@@ -60,7 +60,8 @@ pub(crate) async fn send(
     };
     // Each retry for a node that is down would otherwise delay log purging.
     peer.check_reachable().await?;
-    let (_kept_log, began) = (snapshot.keep_log(), Instant::now());
+    let _kept_log = snapshot.keep_log();
+    let began = Instant::now();
     let mut transfer = Transfer {
         peer,
         snapshot,
@@ -126,15 +127,17 @@ impl Transfer<'_> {
     async fn send_next(&mut self) -> Result<proto::SnapshotPartResponse, Status> {
         let give_up_at = Instant::now() + self.part_timeout * STALLED_TIMEOUTS_MAX;
         loop {
-            let (snapshot, mut part, bytes) =
-                (self.snapshot.clone(), self.part.clone(), self.part_bytes);
+            let snapshot = self.snapshot.clone();
+            let mut part = self.part.clone();
+            let bytes = self.part_bytes;
             let part = blocking(move || {
                 let rows = snapshot.rows_after(&part.after_key, bytes).map_err(internal)?;
-                (part.rows, part.is_last) =
-                    (compress(&rows.encoded).map_err(internal)?, rows.is_last);
+                part.rows = compress(&rows.encoded).map_err(internal)?;
+                part.is_last = rows.is_last;
                 Ok(part)
             });
-            let (part, began) = (part.await?, Instant::now());
+            let part = part.await?;
+            let began = Instant::now();
             let result = self.call(part).await;
             let elapsed = began.elapsed();
             if result.is_ok() {
@@ -158,7 +161,8 @@ impl Transfer<'_> {
     }
 
     async fn call(&self, part: proto::SnapshotPart) -> Result<proto::SnapshotPartResponse, Status> {
-        let (mut client, call) = (self.peer.snapshots()?, self.peer.request(part)?);
+        let mut client = self.peer.snapshots()?;
+        let call = self.peer.request(part)?;
         let Ok(response) = timeout(self.part_timeout, client.send_snapshot_part(call)).await else {
             self.peer.reconnect(Lane::Snapshot);
             return Err(Status::deadline_exceeded("a snapshot transfer has stalled"));

@@ -50,7 +50,8 @@ pub(super) async fn send(
     snapshot: OutgoingSnapshot,
     stall: Duration,
 ) -> Result<SnapshotResponse<TypeConfig>, Status> {
-    let (header, measured) = (snapshot.header().map_err(internal)?, snapshot.clone());
+    let header = snapshot.header().map_err(internal)?;
+    let measured = snapshot.clone();
     let size = blocking(move || {
         let mut size = 0;
         let count = |bytes: &[u8]| {
@@ -60,9 +61,11 @@ pub(super) async fn send(
         measured.measure().and_then(|_| measured.write(&mut Chunks(count))).map_err(internal)?;
         Ok(size)
     });
-    let (size, sent_bytes) = (size.await?, Arc::new(AtomicU64::new(0)));
+    let size = size.await?;
+    let sent_bytes = Arc::new(AtomicU64::new(0));
     tracing::info!(node = peer.node_id(), bytes = size, "sending a snapshot");
-    let ((sender, chunks), counter) = (mpsc::channel(CHUNKS_MAX), sent_bytes.clone());
+    let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
+    let counter = sent_bytes.clone();
     tokio::spawn(blocking(move || {
         let send = |bytes: &[u8]| {
             counter.fetch_add(bytes.len() as u64, Ordering::Relaxed);
@@ -83,7 +86,8 @@ pub(super) async fn send(
     let call = client.install_snapshot(
         peer.request(parts.map(|part| proto::SnapshotChunk { part: Some(part) }))?,
     );
-    let (mut call, mut seen_bytes) = (std::pin::pin!(call), 0);
+    let mut call = std::pin::pin!(call);
+    let mut seen_bytes = 0;
     loop {
         if let Ok(response) = tokio::time::timeout(stall, &mut call).await {
             return rpc::required_vote(response?.get_ref().vote.as_ref())

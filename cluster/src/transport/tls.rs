@@ -209,7 +209,8 @@ impl Contents {
             .map_err(|error| unusable(&files.key, error))?;
         let client = client_config(roots, provider, chain, key)
             .map_err(|error| unusable(&files.key, error))?;
-        let (server, client) = (Arc::new(server), Arc::new(client));
+        let server = Arc::new(server);
+        let client = Arc::new(client);
         Ok((Loaded { server, client, expires, content: self.hash() }, checker))
     }
 }
@@ -362,7 +363,8 @@ mod tests {
 
     #[tokio::test]
     async fn every_handshake_succeeds_during_stepwise_ca_rotation() {
-        let (old, new) = (Authority::new(), Authority::new());
+        let old = Authority::new();
+        let new = Authority::new();
         let files = [Files::new(), Files::new()];
         for node in &files {
             node.write(&old.pem, &old.sign("127.0.0.1", 2100));
@@ -425,7 +427,8 @@ mod tests {
 
     #[tokio::test]
     async fn reload_rejects_files_that_peers_would_reject_and_keeps_the_old_ones() {
-        let (authority, other) = (Authority::new(), Authority::new());
+        let authority = Authority::new();
+        let other = Authority::new();
         let files = Files::new();
         files.write(&authority.pem, &authority.sign("127.0.0.1", 2100));
         let node = files.load();

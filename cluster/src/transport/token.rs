@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn proof_is_valid_only_for_the_same_token() {
-        let (ours, theirs) = (TokenKey::new("secret"), TokenKey::new("Secret"));
+        let ours = TokenKey::new("secret");
+        let theirs = TokenKey::new("Secret");
         let proof = ours.identify(b"challenge");
         assert!(proves(&TokenKey::new("secret").identify(b"challenge"), proof.as_bytes()));
         assert!(!proves(&theirs.identify(b"challenge"), proof.as_bytes()));

@@ -128,7 +128,8 @@ fn initiator(cluster: &Cluster) -> usize {
 async fn initiator_that_lost_its_disk_does_not_create_a_second_cluster() {
     let mut cluster = Cluster::of_three().await;
     let first = initiator(&cluster);
-    let (id, old) = (cluster.handle(first).cluster_id(), cluster.handle(first).node_id());
+    let id = cluster.handle(first).cluster_id();
+    let old = cluster.handle(first).node_id();
     cluster.kill(first);
     cluster.wipe(first);
     cluster.start(first).await;

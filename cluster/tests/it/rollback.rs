@@ -26,7 +26,8 @@ struct Prepared {
 async fn prepared() -> Prepared {
     let mut cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
-    let (rolled_back, away) = ((leader + 1) % 3, (leader + 2) % 3);
+    let rolled_back = (leader + 1) % 3;
+    let away = (leader + 2) % 3;
     write(&cluster.handle(leader), "early").await.unwrap();
     cluster.stop(rolled_back).await;
     let data_dir = cluster.configs[rolled_back].data_dir.clone();

@@ -39,7 +39,9 @@ impl Proposers {
             .enumerate()
             .flat_map(|(node, handle)| (0..PROPOSERS).map(move |number| (node, handle, number)))
             .map(|(node, handle, number)| {
-                let (running, done, handle) = (running.clone(), done.clone(), handle.clone());
+                let running = running.clone();
+                let done = done.clone();
+                let handle = handle.clone();
                 let name = format!("{name}-{node}-{number}");
                 tokio::spawn(async move {
                     let mut created = Vec::new();

@@ -33,7 +33,8 @@ async fn record_mesh_auth(handle: &Handle) -> Result<Outcome, ProposeError> {
         link: None,
         uncertified: None,
     };
-    let (org_id, app_id) = (acme(), AppId::from_trusted("alpha"));
+    let org_id = acme();
+    let app_id = AppId::from_trusted("alpha");
     let command = RecordPeers { fence, org_id, app_id, peers: vec![peer] };
     let envelope = Envelope::new(actor(), Command::RememberPeers(command));
     Ok(handle.propose(&envelope, TIMEOUT).await?.outcome)

@@ -51,7 +51,8 @@ pub(super) fn check(events: &[Event]) -> Finding {
                 .get(delivery.document.as_str())
                 .is_some_and(|written| !is_written(delivery, written))
             {
-                let (kind, document) = (&delivery.kind, &delivery.document);
+                let kind = &delivery.kind;
+                let document = &delivery.document;
                 finding.violation(
                     format!("{sink}: no mesh node wrote this {kind} of {document}"),
                     &[*event],
@@ -139,7 +140,8 @@ fn order<'h>(
                 .extend((delivery.kind == "change").then_some((Some(&*delivery.change), *event)));
         }
         seen.insert(&delivery.event);
-        (*newest, *before) = (number, *event);
+        *newest = number;
+        *before = *event;
     }
     for (delivery, event) in early.into_iter().filter(|_| drained) {
         let Delivery { document, document_sequence: number, .. } = delivery;

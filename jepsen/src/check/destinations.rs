@@ -16,7 +16,9 @@ pub(crate) fn check(events: &[Event]) -> Finding {
     let mut logs: HashMap<&str, Logs<'_>> = HashMap::new();
     let mut tables = Vec::new();
     let mut rolled_back = BTreeSet::new();
-    let (mut rollbacks, mut repairs, mut by_snapshot) = (0, 0, 0);
+    let mut rollbacks = 0;
+    let mut repairs = 0;
+    let mut by_snapshot = 0;
     for event in events {
         match &event.what {
             Payload::Document(seen) => drop(documents.insert(&seen.document, seen)),
@@ -36,7 +38,8 @@ pub(crate) fn check(events: &[Event]) -> Finding {
                 if !rolled_back.contains(repair.sink.as_str())
                     && !had_late_duplicate(repair, events)
                 {
-                    let (sink, reason) = (&repair.sink, &repair.reason);
+                    let sink = &repair.sink;
+                    let reason = &repair.reason;
                     let message = format!("{sink}: repaired without a rollback: {reason}");
                     finding.violation(message, &[event.index]);
                 }

@@ -12,7 +12,8 @@ const REQUIRED: [&str; 6] = ["erase", "revoke", "rotate", "backfill", "move", "b
 /// Returns `None` for a run without this workload.
 pub(super) fn check(events: &[Event]) -> Option<Finding> {
     let mut finding = Finding::new("lifecycle", "observations");
-    let (mut ended, mut counts) = (BTreeMap::new(), BTreeMap::<&str, u64>::new());
+    let mut ended = BTreeMap::new();
+    let mut counts = BTreeMap::<&str, u64>::new();
     for event in events {
         match &event.what {
             Payload::Extension(Extension::Done(done)) => {

@@ -198,7 +198,8 @@ impl Search {
     }
 
     fn unlink(&mut self, at: usize) {
-        let (before, after) = (self.previous[at], self.next[at]);
+        let before = self.previous[at];
+        let after = self.next[at];
         if before == END {
             self.head = after;
         } else {
@@ -211,7 +212,8 @@ impl Search {
 
     /// Undoes the most recent [`Self::unlink`] that is still in effect.
     fn relink(&mut self, at: usize) {
-        let (before, after) = (self.previous[at], self.next[at]);
+        let before = self.previous[at];
+        let after = self.next[at];
         if before == END {
             self.head = at;
         } else {

@@ -25,7 +25,10 @@ pub(super) fn check(events: &[Event]) -> Option<Finding> {
 }
 
 fn problem(seen: &RelayedSeen, trusts_clocks: bool) -> Option<String> {
-    let (mut newest, mut updated_at, mut expired, mut deleted_at) = (0, 0, None, None);
+    let mut newest = 0;
+    let mut updated_at = 0;
+    let mut expired = None;
+    let mut deleted_at = None;
     for shown in &seen.shown {
         match shown.version {
             _ if shown.is_diverged => {
@@ -63,7 +66,10 @@ fn problem(seen: &RelayedSeen, trusts_clocks: bool) -> Option<String> {
             Some(version) if Some(version) <= deleted_at => {
                 return Some(format!("version {version} returned after it was deleted"));
             }
-            Some(version) => (newest, updated_at) = (version, shown.at),
+            Some(version) => {
+                newest = version;
+                updated_at = shown.at;
+            }
         }
     }
     (!seen.is_final()).then(|| "the sink lacks its final state".to_owned())

@@ -42,7 +42,8 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
         }
     }
     for (id, token) in &tokens {
-        let (admitted, uses_max) = (token.admitted.len(), token.uses_max);
+        let admitted = token.admitted.len();
+        let uses_max = token.uses_max;
         if admitted > uses_max {
             let message = format!("token {id} allows {uses_max} devices but admitted {admitted}");
             finding.violation(message, &[token.last]);

@@ -88,7 +88,8 @@ fn register(key: &str, steps: &[Step], finding: &mut Finding) {
     let mut note = |at: u64, value, event, finding: &mut Finding| {
         let known = changes.entry(at).or_insert(ObservedChange { value, event });
         if known.value != value {
-            let (one, other) = (display(known.value), display(value));
+            let one = display(known.value);
+            let other = display(value);
             let message = format!("{key}: {one} and {other} both at index {at}");
             finding.violation(message, &[known.event, event]);
         }

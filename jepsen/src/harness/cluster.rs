@@ -104,13 +104,15 @@ impl Cluster {
         let names = (0..plan.places).map(|host| names::of(&network, host));
         files::certificates(&secrets, &hosts.iter().cloned().chain(names).collect::<Vec<_>>())?;
         let key = if plan.seals { ("PEAT_KEK", KEK) } else { ("PEAT_KEY_PROVIDER", "plaintext") };
-        let (mut members, mut disks) = (Vec::new(), Vec::new());
+        let mut members = Vec::new();
+        let mut disks = Vec::new();
         for (index, host) in hosts.iter().enumerate() {
             let name = network.name(index);
             let disk = Disk::create(name).with_context(|| format!("create the disk of {name}"))?;
             let data = disk.mount.join("data");
             let mut member = harness::Member::new(name, host, HTTP_PORT, PEER_PORT, data);
-            (member.mesh_port, member.is_initial) = (MESH_PORT, index < plan.first);
+            member.mesh_port = MESH_PORT;
+            member.is_initial = index < plan.first;
             members.push(member);
             disks.push(disk);
         }

@@ -89,7 +89,8 @@ impl Disk {
     /// The file system can't be unmounted, copied or mounted again.
     pub fn keep_copy(&mut self) -> Result<()> {
         self.unmount()?;
-        let (image, copy) = (self.image.display().to_string(), self.copy().display().to_string());
+        let image = self.image.display().to_string();
+        let copy = self.copy().display().to_string();
         run("cp", &["--sparse=always", &image, &copy])?;
         self.mount()
     }

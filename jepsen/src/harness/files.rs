@@ -33,7 +33,8 @@ pub fn collect(root: &Path, sink: &str, recorder: &Recorder) -> Result<usize> {
 
 /// Returns the lines that a file sink has written, each with the epoch of its file.
 pub(crate) fn lines(root: &Path) -> Result<Vec<(Option<u64>, Vec<u8>)>> {
-    let (mut files, mut lines) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut lines = Vec::new();
     list(root, &mut files)?;
     files.sort();
     for path in files {

@@ -88,7 +88,8 @@ impl Nats {
             let name = name.as_str().unwrap_or_default();
             let info = connection.request(&format!("$JS.API.STREAM.INFO.{name}"), &json!({}))?;
             let number = |field: &str| info["state"][field].as_u64().unwrap_or_default();
-            let (mut next, last) = (number("first_seq").max(1), number("last_seq"));
+            let mut next = number("first_seq").max(1);
+            let last = number("last_seq");
             while next <= last {
                 let end = (next + PIPELINE_DEPTH).min(last + 1);
                 for sequence in next..end {

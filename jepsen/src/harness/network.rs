@@ -84,7 +84,8 @@ impl Network {
             address(host)
         );
         for other in (0..self.names.len()).filter(|other| *other != host) {
-            let (address, hardware) = (address(other), hardware(other));
+            let address = address(other);
+            let hardware = hardware(other);
             writeln!(batch, "neigh add {address} lladdr {hardware} dev eth0 nud permanent")?;
         }
         feed("ip", &["-netns", self.name(host), "-batch", "-"], &batch)?;

@@ -45,7 +45,8 @@ impl Recorder {
     pub fn record(&self, process: &str, kind: Kind, what: Payload) {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         // The timestamp is taken under the lock, so that the history is in chronological order.
-        let (index, time) = (inner.events.len() as u64, self.now());
+        let index = inner.events.len() as u64;
+        let time = self.now();
         let event = Event { index, time, kind, process: process.to_owned(), what };
         // An event that can't be written to the file is still checked from memory.
         if let Ok(mut line) = serde_json::to_vec(&event) {

@@ -114,11 +114,17 @@ impl Search {
         let mut file =
             std::fs::File::open(path).with_context(|| format!("open {}", path.display()))?;
         let mut found = BTreeSet::new();
-        let (mut buffer, mut kept, mut at, mut total) = (vec![0; CHUNK_BYTES], 0, 0, 0);
+        let mut buffer = vec![0; CHUNK_BYTES];
+        let mut kept = 0;
+        let mut at = 0;
+        let mut total = 0;
         loop {
             // Skips the holes that make up most of a disk image. `NXIO` means that no data follows.
             match rustix::fs::seek(&file, SeekFrom::Data(at)) {
-                Ok(data) if data > at => (at, kept) = (data, 0),
+                Ok(data) if data > at => {
+                    at = data;
+                    kept = 0;
+                }
                 Err(rustix::io::Errno::NXIO) => return Ok((found, total)),
                 _ => {}
             }

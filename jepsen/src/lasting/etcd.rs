@@ -70,9 +70,11 @@ impl Etcd {
         let members =
             hosts.clone().map(|host| format!("{}={}", network.name(host), peer_url(host)));
         let members = members.collect::<Vec<_>>().join(",");
-        let (mut processes, mut disks) = (Vec::new(), Vec::new());
+        let mut processes = Vec::new();
+        let mut disks = Vec::new();
         for host in hosts.clone() {
-            let (name, enter) = (network.name(host), network.enter(host));
+            let name = network.name(host);
+            let enter = network.enter(host);
             let disk = Disk::create(name)?;
             let mut command = Command::new(&enter[0]);
             command.args(&enter[1..]).arg(binary).args([

@@ -89,7 +89,8 @@ impl LastingFault {
 
     /// Installs the fault, and returns the nodes that must keep serving.
     pub(super) fn install(self, system: &impl System) -> Result<Vec<HostIndex>> {
-        let (network, leader) = (system.network(), system.leader()?);
+        let network = system.network();
+        let leader = system.leader()?;
         let all: Vec<_> = (0..network.nodes()).collect();
         let followers: Vec<_> = all.iter().copied().filter(|host| *host != leader).collect();
         let without = |host| all.iter().copied().filter(|other| *other != host).collect();

@@ -84,7 +84,8 @@ impl System for Gateway<'_> {
     }
 
     fn write(&self, host: HostIndex) -> bool {
-        let (path, body) = (format!("/orgs/{ORG}"), json!({ "display_name": host.to_string() }));
+        let path = format!("/orgs/{ORG}");
+        let body = json!({ "display_name": host.to_string() });
         let request = Request { method: "PATCH", path: &path, headers: &[], body: Some(&body) };
         let mut client = Client::new(Cluster::address(host), ADMIN_TOKEN, probe::TIMEOUT);
         client.send(&request).is_ok_and(|response| response.status == 200)

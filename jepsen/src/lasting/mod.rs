@@ -85,7 +85,8 @@ pub(crate) fn run(
         let [writes, deliveries, baseline] =
             [measured.map(|gaps| gaps.0), measured.map(|gaps| gaps.1), baseline]
                 .map(|gap_ms| cell(gap_ms, duration));
-        let (name, verdict) = (fault.description(), word(results.verdict));
+        let name = fault.description();
+        let verdict = word(results.verdict);
         print_line(&format!("| {name} | {writes} | {deliveries} | {baseline} | {verdict} |"))?;
         findings.extend(results.findings);
     }

@@ -30,7 +30,8 @@ struct Sample {
 }
 
 pub(super) fn measure(system: &impl System, majority: &[HostIndex], duration: Duration) -> Gaps {
-    let (began, nodes) = (Instant::now(), system.network().nodes());
+    let began = Instant::now();
+    let nodes = system.network().nodes();
     let samples: Vec<Sample> = std::thread::scope(|scope| {
         let mut probes = Vec::new();
         while began.elapsed() < duration {

@@ -49,10 +49,15 @@ impl Bursts {
     ) -> Result<Self> {
         let site = Site::create(cluster, ("outpost", "radio"), &[DEVICE], program)?;
         let mut device = site.start(DEVICE, &["--like", "peat-node", "--failures", "1000000"])?;
-        let (written, notes) = (Arc::new(AtomicU64::new(0)), recorder.clone());
-        let (total, is_writing) = (Arc::clone(&written), Arc::clone(&writers.running));
-        let (node_count, mut turn, mut written_at) = (cluster.node_count(), 0, None::<Instant>);
-        let (log, mut pushed_before) = (site.log(DEVICE.0), None);
+        let written = Arc::new(AtomicU64::new(0));
+        let notes = recorder.clone();
+        let total = Arc::clone(&written);
+        let is_writing = Arc::clone(&writers.running);
+        let node_count = cluster.node_count();
+        let mut turn = 0;
+        let mut written_at = None::<Instant>;
+        let log = site.log(DEVICE.0);
+        let mut pushed_before = None;
         let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
         watchers.add("completeness", move || {
             std::thread::sleep(SAMPLE_PAUSE);
@@ -68,7 +73,8 @@ impl Bursts {
                 && written_at.is_none_or(|at| at.elapsed() > BURST_PAUSE)
             {
                 total.fetch_add(BURST_DOCUMENTS, Ordering::Relaxed);
-                (written_at, pushed_before) = (Some(Instant::now()), pushed);
+                written_at = Some(Instant::now());
+                pushed_before = pushed;
                 let line = |number| {
                     format!(
                         "{}\n",

@@ -56,8 +56,8 @@ impl Site {
             credentials: Path::new(isolation::MOUNT_ROOT).join(format!("{org}-credentials")),
             logs: logs.to_owned(),
         };
-        let (formations, peers) =
-            (format!("/orgs/{org}/formations"), dialed.iter().map(|one| site.peer(*one)));
+        let formations = format!("/orgs/{org}/formations");
+        let peers = dialed.iter().map(|one| site.peer(*one));
         let formation = json!({ "app_id": app, "static_peers": peers.collect::<Vec<_>>() });
         cluster.request(
             "POST",

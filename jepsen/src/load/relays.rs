@@ -88,10 +88,12 @@ impl Relays {
             is_finished: Arc::default(),
             files: cluster.sinks.join(ORG),
         };
-        let (written, is_finished) = (Arc::clone(&this.written), Arc::clone(&this.is_finished));
+        let written = Arc::clone(&this.written);
+        let is_finished = Arc::clone(&this.is_finished);
         let deleted = Arc::clone(&this.deleted);
-        let (is_writing, mut courier, mut step) =
-            (Arc::clone(&writers.running), None::<Device>, 0_u64);
+        let is_writing = Arc::clone(&writers.running);
+        let mut courier = None::<Device>;
+        let mut step = 0_u64;
         watchers.add("relays", move || {
             let _running = &relays;
             std::thread::sleep(STEP);

@@ -48,7 +48,8 @@ pub fn add(
     workers.add("tenants", move || writer.run_lifecycle())?;
     for number in 0..READERS {
         let name = format!("looker-{number}");
-        let (recorder, records) = (recorder.clone(), Arc::clone(&records));
+        let recorder = recorder.clone();
+        let records = Arc::clone(&records);
         let mut random = Random::seeded(random.number());
         let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
         workers.add(&name.clone(), move || {

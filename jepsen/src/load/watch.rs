@@ -32,7 +32,8 @@ pub fn add(
     recorder: &Recorder,
 ) -> Result<()> {
     let node_count = cluster.node_count();
-    let (watched, notes) = (Arc::clone(cluster), recorder.clone());
+    let watched = Arc::clone(cluster);
+    let notes = recorder.clone();
     let mut turn = 0;
     workers.add("members", move || {
         turn += 1;

@@ -232,15 +232,17 @@ fn synced_log_byte(world: &World, host: HostIndex) -> Result<(PathBuf, u64)> {
         })?;
         world.cluster.node(host).disk.read_all("segment")
     };
-    let (first, second, third) =
-        (read_after_progress()?, read_after_progress()?, read_after_progress()?);
+    let first = read_after_progress()?;
+    let second = read_after_progress()?;
+    let third = read_after_progress()?;
     let change = |before: &Vec<u8>, after: &Vec<u8>| {
         let common = before.iter().zip(after).take_while(|(old, new)| old == new).count();
         // A change in the header means that the file was reused.
         (SEGMENT_HEADER_BYTES..after.len()).contains(&common).then_some(common as u64)
     };
     let found = second.iter().find_map(|(path, bytes)| {
-        let (offset, later) = (change(first.get(path)?, bytes)?, change(bytes, third.get(path)?)?);
+        let offset = change(first.get(path)?, bytes)?;
+        let later = change(bytes, third.get(path)?)?;
         (offset < later).then(|| (path.clone(), offset))
     });
     found.context("no log segment kept growing")

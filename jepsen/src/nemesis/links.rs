@@ -50,7 +50,8 @@ pub(super) fn partition(world: &World, random: &mut Random) -> Attempt {
             cut(world, detail, between(left, right))
         }
         "bridge" => {
-            let (bridge, rest) = (nodes[0], &nodes[1..]);
+            let bridge = nodes[0];
+            let rest = &nodes[1..];
             let (left, right) = rest.split_at(rest.len() / 2);
             let detail = format!(
                 "{} | {} bridged by {}",
@@ -225,11 +226,15 @@ const RADIO_RATES: [u64; 4] = [9_600, 64_000, 256_000, 1_000_000];
 fn radio(world: &World, random: &mut Random) -> Attempt {
     let nodes: Vec<_> = (0..world.cluster.node_count()).collect();
     let pairs = between(&nodes, &[world.cluster.network.mesh()]);
-    let (bits, delay_ms, loss) =
-        (*random.one(&RADIO_RATES), random.between(20, 300), random.between(0, 50));
-    let (ended, period) = (pairs.clone(), Duration::from_millis(random.between(1_000, 8_000)));
+    let bits = *random.one(&RADIO_RATES);
+    let delay_ms = random.between(20, 300);
+    let loss = random.between(0, 50);
+    let ended = pairs.clone();
+    let period = Duration::from_millis(random.between(1_000, 8_000));
     world.cluster.network.change(&pairs, |link| {
-        (link.rate, link.delay_us, link.loss) = (bits / 8, delay_ms * 1_000, loss);
+        link.rate = bits / 8;
+        link.delay_us = delay_ms * 1_000;
+        link.loss = loss;
     });
     let detail = format!(
         "devices: {bits} bit/s, {delay_ms} ms delay, {} % lost, up and down every {} ms",
@@ -247,7 +252,10 @@ fn radio(world: &World, random: &mut Random) -> Attempt {
         },
         move |world| {
             world.cluster.network.change(&ended, |link| {
-                (link.rate, link.delay_us, link.loss, link.cut) = (0, 0, 0, false);
+                link.rate = 0;
+                link.delay_us = 0;
+                link.loss = 0;
+                link.cut = false;
             });
             Ok(())
         },
@@ -265,7 +273,9 @@ pub(super) fn slow(world: &World, random: &mut Random) -> Attempt {
         _ => (0, 0, random.between(100, 1_000) * 1_000),
     };
     world.cluster.network.change(&pairs, |link| {
-        (link.delay_us, link.jitter_us, link.rate) = (delay * 1_000, jitter * 1_000, rate);
+        link.delay_us = delay * 1_000;
+        link.jitter_us = jitter * 1_000;
+        link.rate = rate;
     });
     let detail = match rate {
         0 => format!("{links}: {delay} ms delay and up to {jitter} ms jitter"),
@@ -273,7 +283,9 @@ pub(super) fn slow(world: &World, random: &mut Random) -> Attempt {
     };
     installed(detail, move |world| {
         world.cluster.network.change(&pairs, |link| {
-            (link.delay_us, link.jitter_us, link.rate) = (0, 0, 0);
+            link.delay_us = 0;
+            link.jitter_us = 0;
+            link.rate = 0;
         });
         Ok(())
     })
@@ -289,7 +301,9 @@ pub(super) fn bad(world: &World, random: &mut Random) -> Attempt {
         _ => (random.between(5, 50), random.between(5, 50), random.between(1, 10), 2),
     };
     world.cluster.network.change(&pairs, |link| {
-        (link.loss, link.duplicate, link.corrupt) = (loss, duplicate, corrupt);
+        link.loss = loss;
+        link.duplicate = duplicate;
+        link.corrupt = corrupt;
         // Random delays reorder the frames.
         link.jitter_us = link.jitter_us.max(shuffle * 1_000);
     });
@@ -302,7 +316,10 @@ pub(super) fn bad(world: &World, random: &mut Random) -> Attempt {
     );
     installed(detail, move |world| {
         world.cluster.network.change(&pairs, |link| {
-            (link.loss, link.duplicate, link.corrupt, link.jitter_us) = (0, 0, 0, 0);
+            link.loss = 0;
+            link.duplicate = 0;
+            link.corrupt = 0;
+            link.jitter_us = 0;
         });
         Ok(())
     })

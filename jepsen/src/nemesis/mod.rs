@@ -197,7 +197,8 @@ pub fn run(world: &World, lane: &[PlannedFault], began: Instant, length: Duratio
 }
 
 fn note(world: &World, planned: &PlannedFault, kind: Kind, step: &str, detail: String) {
-    let (class, step) = (planned.class.name(), step.to_owned());
+    let class = planned.class.name();
+    let step = step.to_owned();
     let seen = FaultSeen { number: planned.number, class, detail, step };
     world.recorder.record(&format!("fault-{}", planned.number), kind, Payload::Fault(seen));
 }

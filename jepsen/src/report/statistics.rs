@@ -146,7 +146,8 @@ impl Statistics {
                 let place = (latencies.len() - 1) * percent / 100;
                 (latencies[place] / 1_000) as f64 / 1_000.0
             };
-            (self.seconds[at].p50_ms, self.seconds[at].p99_ms) = (of(50), of(99));
+            self.seconds[at].p50_ms = of(50);
+            self.seconds[at].p99_ms = of(99);
         }
     }
 

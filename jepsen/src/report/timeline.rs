@@ -73,7 +73,8 @@ impl Picture<'_> {
     }
 
     fn bar(&mut self, class: &str, (from, to): (f64, f64), label: &str, more: &str) {
-        let (x, y) = (self.x(from), self.y);
+        let x = self.x(from);
+        let y = self.y;
         let width = (self.x(to) - x).max(2.0);
         let fits = width > label.len() as f64 * LABEL;
         let beside = x + width + 4.0;
@@ -147,7 +148,8 @@ impl Picture<'_> {
 
     fn plot(&mut self, title: &str, unit: &str, top: &str) {
         self.title(title);
-        let (y, bottom) = (self.y, self.y + PLOT);
+        let y = self.y;
+        let bottom = self.y + PLOT;
         self.out.push_str(&format!("<text class=\"unit\" x=\"0\" y=\"{:.1}\">{unit}</text><text class=\"top\" x=\"{:.1}\" y=\"{:.1}\">{top}</text>\
              <line class=\"base\" x1=\"{LEFT}\" x2=\"{:.1}\" y1=\"{bottom:.1}\" y2=\"{bottom:.1}\"/>",
             y + 25.0,

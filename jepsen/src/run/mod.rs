@@ -118,7 +118,8 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
 }
 
 fn chaos(world: &World, settings: &Settings) {
-    let (began, length) = (Instant::now(), Duration::from_secs(settings.chaos_s));
+    let began = Instant::now();
+    let length = Duration::from_secs(settings.chaos_s);
     std::thread::scope(|scope| {
         scope.spawn(|| nemesis::run(world, &settings.schedule.nodes, began, length));
         scope.spawn(|| nemesis::run(world, &settings.schedule.around, began, length));

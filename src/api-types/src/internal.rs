@@ -56,8 +56,8 @@ pub fn check_ranges<T: PartialSchema>(fields: &Map<String, Value>) -> Result<(),
     let schema = json!(T::schema());
     fields.iter().try_for_each(|(field, value)| {
         let bound = |name| schema["properties"][field][name].as_u64();
-        let (minimum, maximum) =
-            (bound("minimum").unwrap_or(0), bound("maximum").unwrap_or(u64::MAX));
+        let minimum = bound("minimum").unwrap_or(0);
+        let maximum = bound("maximum").unwrap_or(u64::MAX);
         match value.as_u64().is_none_or(|number| (minimum..=maximum).contains(&number)) {
             true => Ok(()),
             false => Err(OutOfRange { field: field.clone(), minimum, maximum }),

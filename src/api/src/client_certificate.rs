@@ -94,7 +94,8 @@ fn envoy(header: &str) -> Result<Vec<String>, &'static str> {
 }
 
 fn split_outside_quotes(text: &str, separator: char) -> Result<Vec<&str>, &'static str> {
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let is_separator = |character: char| {
         is_quoted ^= character == '"' && !is_escaped;
         is_escaped = character == '\\' && !is_escaped;
@@ -125,7 +126,8 @@ mod tests {
     #[test]
     fn each_proxys_format_is_read_and_an_ambiguous_header_is_rejected() {
         const ENVOY: &str = "x-forwarded-client-cert";
-        let (leaf, ca) = (pem("a+/A"), pem("caca"));
+        let leaf = pem("a+/A");
+        let ca = pem("caca");
         let sidecar = r#"By=spiffe://a;Hash=00;Subject="CN=\"x\";Cert=y,O=z";URI=spiffe://b"#;
         for headers in [
             [("x-amzn-mtls-clientcert", format!("{leaf}{ca}")), ("client-cert", ":caca:".into())],

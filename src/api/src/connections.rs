@@ -253,7 +253,8 @@ struct IdleTracker {
 
 impl IdleTracker {
     fn new(limits: Limits) -> Self {
-        let (in_flight, last_ms) = (AtomicUsize::new(0), AtomicU64::new(0));
+        let in_flight = AtomicUsize::new(0);
+        let last_ms = AtomicU64::new(0);
         Self { limits, opened_at: Instant::now(), in_flight, last_ms }
     }
 

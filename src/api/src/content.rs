@@ -59,7 +59,8 @@ async fn set_policies(
     Ids((org, app)): Ids<(String, String)>,
     request: WriteRequest<Body<PoliciesBody>>,
 ) -> HandlerResult<PoliciesView> {
-    let (call, revision) = (&request.call, request.expected_revision);
+    let call = &request.call;
+    let revision = request.expected_revision;
     Ok(tagged(
         api.service.documents.set_policies(call, (&org, &app), revision, &request.body.0).await?,
     ))
@@ -121,7 +122,8 @@ async fn erase_document(
     Ids((org, app, key)): Ids<(String, String, String)>,
     WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, ErasureQuery>,
 ) -> HandlerResult<DocumentStatus> {
-    let (document, allows_unknown) = (((&*org, &*app), &*key), query.unknown == Some(true));
+    let document = ((&*org, &*app), &*key);
+    let allows_unknown = query.unknown == Some(true);
     Ok(accepted(
         internal::erase_document(&api.service, &request.call, document, allows_unknown).await?,
     ))

@@ -19,7 +19,9 @@ pub(super) async fn delete(
     deletion: Deletion,
 ) -> HandlerResult<DeletionPreview> {
     let WriteRequestWithQuery(request, DryRunQuery { dry_run }) = deletion;
-    let (service, call, revision) = (&api.service, &request.call, request.expected_revision);
+    let service = &api.service;
+    let call = &request.call;
+    let revision = request.expected_revision;
     if dry_run == Some(true) {
         return Ok(ApiResponse::of(
             service.deletions.preview(call, org, part, revision).await?,

@@ -59,7 +59,8 @@ async fn list_documents(
         list.sort.get_or_insert_with(|| "-last_modified".to_owned());
     }
     if let Some(rows) = RowSelection::parse(list, cursor.as_deref(), limit)? {
-        let (documents, start) = (&api.service.documents, Position::ByKey(None));
+        let documents = &api.service.documents;
+        let start = Position::ByKey(None);
         let all =
             documents.list(&request.call, (&org, &app), selection(filter), start, ROWS_MAX).await?;
         return rows.respond(&uri, all, |summary| summary).await;

@@ -71,7 +71,8 @@ impl Api {
     /// Returns the node's metrics in the Prometheus text format.
     pub(super) fn render_metrics(&self, scraper: Scraper) -> Result<Vec<u8>, prometheus::Error> {
         let status = &self.service.status;
-        let (version, ready) = (status.cluster_version(), self.ready().is_ok());
+        let version = status.cluster_version();
+        let ready = self.ready().is_ok();
         self.metrics.render(&status.local(), &status.health(), version, ready, scraper)
     }
 

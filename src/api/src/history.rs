@@ -46,7 +46,8 @@ async fn set_history_retention(
     request: WriteRequest<Body<HistoryRetentionBody>>,
 ) -> HandlerResult<HistoryView> {
     let Body(retention) = request.body;
-    let (call, revision) = (&request.call, request.expected_revision);
+    let call = &request.call;
+    let revision = request.expected_revision;
     let reply =
         api.service.history.set_retention(call, &org, revision, Some(retention.into())).await?;
     Ok(ApiResponse::of(reply, |history| history))
@@ -64,7 +65,8 @@ async fn delete_history_retention(
     Ids(org): Ids<String>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    let (call, revision) = (&request.call, request.expected_revision);
+    let call = &request.call;
+    let revision = request.expected_revision;
     let reply = api.service.history.set_retention(call, &org, revision, None).await?;
     Ok(ApiResponse::no_content(reply.map(drop)))
 }

@@ -54,7 +54,8 @@ async fn list_all_enrollments(
     let (scope, EnrollmentStateQuery { state }, page, list) = request.parameters;
     let page = Paging::try_from(page)?;
     if let Some(selection) = Selection::parse(list, page.cursor.as_deref(), page.limit)? {
-        let (scope, start) = (parse_scope(scope), PageCursor::read(None));
+        let scope = parse_scope(scope);
+        let start = PageCursor::read(None);
         let all = api.service.inbox.list(&request.call, scope, state, start, ROWS_MAX).await?;
         return selection.respond(&uri, all, InboxEntry::from).await;
     }
@@ -134,7 +135,10 @@ fn part_of(call: &Call, number: usize) -> Call {
 /// Applies a decision. Returns its log index (0 on failure) and the result.
 async fn decide(api: &Api, call: Call, one: DeviceDecision) -> (u64, DecisionResult) {
     let DeviceDecision { org_id, app_id, public_key, decision } = one;
-    let (service, org, app, key) = (&api.service, &org_id, &app_id, &public_key);
+    let service = &api.service;
+    let org = &org_id;
+    let app = &app_id;
+    let key = &public_key;
     let deciding = async {
         Ok::<_, Error>(match decision {
             ApprovalOrDenial::Approve(body) => {

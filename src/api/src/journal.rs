@@ -46,7 +46,8 @@ async fn get_journal(
     request: ReadRequest<JournalQuery>,
 ) -> HandlerResult<Vec<NamedEvent>> {
     let JournalQuery { after, limit } = request.parameters;
-    let (after, limit) = (after.unwrap_or_default(), page_limit(limit)?);
+    let after = after.unwrap_or_default();
+    let limit = page_limit(limit)?;
     let reply = api.service.journal.read(&request.call, &org, after, limit).await?;
     let head = reply.value.head;
     let last = reply.value.events.last().map(|event| event.sequence);

@@ -63,7 +63,8 @@ pub(super) async fn middleware(State(api): State<Api>, request: Request, next: N
 async fn respond(api: Api, mut request: Request, next: Next) -> Response {
     let start = Instant::now();
     let method = request.method().clone();
-    let (version, uri) = (request.version(), request.uri().clone());
+    let version = request.version();
+    let uri = request.uri().clone();
     let options = ResponseOptions::of(&request);
     let route = request.extensions().get::<MatchedPath>().cloned();
     let origin = Origin::of(&request, &api.trusted_proxies.current());

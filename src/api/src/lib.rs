@@ -231,9 +231,11 @@ impl Server {
 
     /// See [`serve`].
     pub async fn serve(self, listener: TcpListener) {
-        let (service, shutdown) = (self.api.service.clone(), self.api.shutdown.clone());
+        let service = self.api.service.clone();
+        let shutdown = self.api.shutdown.clone();
         let recorder = tokio::spawn(service.rejections.clone().run(shutdown.clone()));
-        let (certificate, router) = (self.certificate.clone(), self.into_router());
+        let certificate = self.certificate.clone();
+        let router = self.into_router();
         let drained = CancellationToken::new();
         let serving = async {
             connections::serve(listener, certificate, router, Limits::default(), shutdown).await;

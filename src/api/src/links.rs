@@ -40,7 +40,8 @@ async fn list_links(
     request: ReadRequest<(PeersQuery, ListQuery)>,
 ) -> HandlerResult<Vec<LinkView>> {
     let (page, list) = request.parameters;
-    let (links, (cursor, limit)) = (&api.service.links, peer_paging(page)?);
+    let links = &api.service.links;
+    let (cursor, limit) = peer_paging(page)?;
     if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
         let all = links.list(&request.call, (&org, &app), None, ROWS_MAX).await?;
         return selection.respond(&uri, all, |link| link).await;
@@ -79,7 +80,8 @@ async fn set_link_budget(
     request: WriteRequest<Body<LinkBudget>>,
 ) -> HandlerResult<LinkBudget> {
     let Body(budget) = request.body;
-    let (device, change) = (budget.device.as_deref(), LinkChange::SetBudget(budget.hourly_bytes));
+    let device = budget.device.as_deref();
+    let change = LinkChange::SetBudget(budget.hourly_bytes);
     let reply = api.service.links.change(&request.call, (&org, &app), device, change).await?;
     Ok(ApiResponse::of(reply, |()| budget))
 }
@@ -98,7 +100,8 @@ async fn check_links(
     Ids((org, app)): Ids<(String, String)>,
     request: WriteRequest<OptionalBody<LinkSelection>>,
 ) -> HandlerResult<()> {
-    let (call, device) = (&request.call, request.body.0.device.as_deref());
+    let call = &request.call;
+    let device = request.body.0.device.as_deref();
     let reply = api.service.links.change(call, (&org, &app), device, LinkChange::Check).await?;
     Ok(ApiResponse::no_content(reply))
 }
@@ -117,7 +120,8 @@ async fn dismiss_outstanding(
     Ids((org, app)): Ids<(String, String)>,
     request: WriteRequest<OptionalBody<LinkSelection>>,
 ) -> HandlerResult<()> {
-    let (call, device) = (&request.call, request.body.0.device.as_deref());
+    let call = &request.call;
+    let device = request.body.0.device.as_deref();
     let reply = api.service.links.change(call, (&org, &app), device, LinkChange::Dismiss).await?;
     Ok(ApiResponse::no_content(reply))
 }

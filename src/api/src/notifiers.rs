@@ -72,7 +72,8 @@ async fn set_notifier(
     Ids(path): Ids<NotifierPath>,
     request: WriteRequest<Body<NotifierBody>>,
 ) -> HandlerResult<NotifierView> {
-    let (notifiers, id) = (&api.service.notifiers, (path.org_id.as_deref(), &*path.notifier));
+    let notifiers = &api.service.notifiers;
+    let id = (path.org_id.as_deref(), &*path.notifier);
     let reply = notifiers.set(&request.call, id, request.body.0, request.expected_revision).await?;
     Ok(ApiResponse::of(reply, |notifier| notifier).secret())
 }

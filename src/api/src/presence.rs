@@ -73,7 +73,8 @@ async fn list_all_certificates(
     let filter =
         DeviceFilter { name: name.unwrap_or_default().trim_start().to_owned(), expiring_within_ms };
     if let Some(selection) = Selection::parse(list, page.cursor.as_deref(), page.limit)? {
-        let (scope, start) = (parse_scope(scope), PageCursor::read(None));
+        let scope = parse_scope(scope);
+        let start = PageCursor::read(None);
         let all = api
             .service
             .presence

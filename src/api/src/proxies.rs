@@ -55,7 +55,8 @@ impl TrustedProxies {
         }
         let fixed = self.current();
         let refresh = async move || {
-            let (mut networks, mut problem) = (fixed.to_vec(), None);
+            let mut networks = fixed.to_vec();
+            let mut problem = None;
             for found in join_all(names.iter().map(|name| resolve(name))).await {
                 match found {
                     Ok(addresses) => networks.extend(addresses),

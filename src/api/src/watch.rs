@@ -90,7 +90,8 @@ fn topic(topic: query::Topic) -> Topic {
 }
 
 async fn hello(api: &Api, index: u64) -> Result<WatchHello, Error> {
-    let (node, ui) = (api.service.status.local(), api.ui.clone());
+    let node = api.service.status.local();
+    let ui = api.ui.clone();
     Ok(WatchHello {
         cluster: api.service.status.cluster_id().map(hex::encode),
         node: node.name,

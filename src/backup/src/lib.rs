@@ -265,8 +265,9 @@ impl Schedule {
 
     /// Returns the blocking work of saving a snapshot.
     fn saver(&self, job: Job) -> impl FnOnce() -> Result<Saved, String> + use<> {
-        let (url, keyring, control) =
-            (self.bucket.clone(), self.keyring.clone(), self.control.clone());
+        let url = self.bucket.clone();
+        let keyring = self.keyring.clone();
+        let control = self.control.clone();
         move || {
             let Some(url) = url else { return job.save() };
             let keyring = keyring.ok_or("a bucket requires a configured key")?;

@@ -111,8 +111,10 @@ impl BackupControl {
     }
 
     pub(super) fn began(&self) {
-        self.progress
-            .send_modify(|progress| (progress.is_writing, progress.next_at) = (true, None));
+        self.progress.send_modify(|progress| {
+            progress.is_writing = true;
+            progress.next_at = None;
+        });
     }
 
     /// Records the end of an attempt. `requests` is the request count at the time the attempt started.

@@ -36,7 +36,8 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::start`].
     pub(super) async fn wait_ready(&mut self, node: usize) -> anyhow::Result<()> {
-        let (host, protocol) = (self.hosts[node].clone(), self.protocol);
+        let host = self.hosts[node].clone();
+        let protocol = self.protocol;
         wait_until(&mut self.servers, "a node to be ready", || is_ready(&host, protocol)).await
     }
 
@@ -65,7 +66,8 @@ impl Cluster {
     /// # Errors
     /// No leader is elected in time.
     pub(super) async fn leader(&mut self) -> anyhow::Result<usize> {
-        let (hosts, protocol) = (self.hosts.clone(), self.protocol);
+        let hosts = self.hosts.clone();
+        let protocol = self.protocol;
         wait_until(&mut self.servers, "a leader", || find_leader(&hosts, protocol)).await
     }
 
@@ -74,7 +76,8 @@ impl Cluster {
     /// # Errors
     /// No other node becomes leader in time.
     pub(super) async fn wait_for_new_leader(&mut self, node: usize) -> anyhow::Result<()> {
-        let (hosts, protocol) = (self.hosts.clone(), self.protocol);
+        let hosts = self.hosts.clone();
+        let protocol = self.protocol;
         let another = || async {
             find_leader(&hosts, protocol).await.filter(|leader| *leader != node).map(drop)
         };
@@ -114,7 +117,8 @@ async fn find_leader(hosts: &[String], protocol: Protocol) -> Option<usize> {
             }
             Protocol::Etcd => {
                 let Ok(mut connection) = Http2::open(host, false).await else { continue };
-                let (method, path) = (Method::Post, ETCD_STATUS);
+                let method = Method::Post;
+                let path = ETCD_STATUS;
                 let request = Request { method, path, grpc: true, body: &[] };
                 let Ok(response) = connection.exchange(request).await else { continue };
                 if Protocol::etcd_leads(&response.body) == Some(true) {

@@ -74,7 +74,8 @@ fn enrollment(node: &str, issuer: Option<&Issuer>) -> String {
     let device = SigningKey::from_bytes(&Sha256::digest(node.as_bytes()).into());
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-    let (org, app) = (ENROLLING_ORGANIZATION, ENROLLING_FORMATION);
+    let org = ENROLLING_ORGANIZATION;
+    let app = ENROLLING_FORMATION;
     let signed = device.sign(statement(Purpose::Enroll, org, app, now, node).as_bytes());
     let token = issuer
         .map(|issuer| format!(r#""token":"{}","#, issuer.token(node, now)))

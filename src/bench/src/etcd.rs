@@ -40,7 +40,8 @@ pub(super) async fn start(
     cluster.start().await?;
     for number in 0..registers {
         let key = format!("register-{number}");
-        let (host, protocol) = (cluster.hosts[0].clone(), cluster.protocol);
+        let host = cluster.hosts[0].clone();
+        let protocol = cluster.protocol;
         let written = || async {
             let mut connection = Http2::open(&host, false).await.ok()?;
             let stream = protocol.send(&mut connection, Workload::Write, &key, 0).ok()?;

@@ -128,7 +128,8 @@ impl Writer {
             Some(connection) => connection,
             none => none.insert(Http2::open(&self.hosts[self.node], false).await.ok()?),
         };
-        let (workload, key) = (Workload::Write, "register-0");
+        let workload = Workload::Write;
+        let key = "register-0";
         let stream = self.protocol.send(connection, workload, key, number).ok()?;
         Some(connection.response(stream).await.ok()?.is_ok())
     }

@@ -35,7 +35,8 @@ pub(super) fn prepare(directory: &Path, arguments: &[PathBuf]) -> anyhow::Result
         let name = format!("node-{node}");
         Member::new(&name, "127.0.0.1", ports[node], ports[node + 3], directory.join(&name))
     };
-    let (mut key, mut token) = ([0; 32], [0; 32]);
+    let mut key = [0; 32];
+    let mut token = [0; 32];
     getrandom::fill(&mut key).context("could not generate a key")?;
     getrandom::fill(&mut token).context("could not generate a token")?;
     let plan = Plan::new((0..3).map(member).collect(), &directory.join("sinks"))
@@ -43,7 +44,8 @@ pub(super) fn prepare(directory: &Path, arguments: &[PathBuf]) -> anyhow::Result
         .with("PEAT_CLUSTER_TOKEN", hex::encode(token))
         .with("PEAT_IDP_ALLOW_PRIVATE", "true")
         .with("PEAT_LOG", "warn,openraft=error");
-    let (mut hosts, mut servers) = (Vec::new(), Servers::default());
+    let mut hosts = Vec::new();
+    let mut servers = Servers::default();
     for (member, environment) in plan.nodes() {
         let mut command =
             gateway_command(|_| false).context("could not find the gateway's binary")?;

@@ -121,7 +121,8 @@ pub(super) async fn measure(
             let gaps = acks.windows(2).filter(|gap| gap[1] >= from && gap[0] <= to);
             ms(gaps.map(|gap| gap[1] - gap[0]).max().unwrap_or_default())
         };
-        let (from, to) = (changed.saturating_sub(OBSERVATION_WINDOW), changed + OBSERVATION_WINDOW);
+        let from = changed.saturating_sub(OBSERVATION_WINDOW);
+        let to = changed + OBSERVATION_WINDOW;
         let stall = probe.longest(begin + from, begin + to)?;
         if stall >= DISK_STALL && result.disturbed_ms.len() < DISTURBED_MAX {
             result.disturbed_ms.push((longest(from, to), ms(stall)));

@@ -46,7 +46,8 @@ impl Connection {
         self.line().await?;
         let status = self.line.split(' ').nth(1).and_then(|code| code.parse().ok());
         let status = status.ok_or_else(|| malformed("the response has no status"))?;
-        let (mut length, mut head) = (0usize, 0usize);
+        let mut length = 0usize;
+        let mut head = 0usize;
         loop {
             self.line().await?;
             head += self.line.len();

@@ -297,7 +297,8 @@ impl Http2 {
             if rest.len() < 9 + length {
                 return Ok(None);
             }
-            let (kind, flags) = (rest[3], rest[4]);
+            let kind = rest[3];
+            let flags = rest[4];
             let stream = number(&rest[5..9]) & 0x7fff_ffff;
             let payload = self.parsed + 9..self.parsed + 9 + length;
             self.parsed += 9 + length;

@@ -180,7 +180,8 @@ fn report(rows: &[Row], ours: &[f64], theirs: &[f64]) -> anyhow::Result<Vec<Valu
         let text = |label: &str, value: Option<f64>| {
             value.map(|value| format!("  {label} {value:.1}")).unwrap_or_default()
         };
-        let (baseline, limit) = (text("two devices", theirs.copied()), text("limit", target));
+        let baseline = text("two devices", theirs.copied());
+        let limit = text("limit", target);
         write(&format!("{name:<38} {ours:>7.1} {unit:<8}{baseline}{limit}\n"))?;
         let met = target.map(|target| *ours <= target);
         reported.push(json!({
@@ -233,7 +234,9 @@ async fn contacts(mut site: Site) -> anyhow::Result<Vec<f64>> {
     site.link.reshape(site.sizes.radio(64_000, 0.05));
     site.fill()?;
     site.set_up(true).await?;
-    let (mut contacts, mut wasted, mut stored) = (0, 0, 0);
+    let mut contacts = 0;
+    let mut wasted = 0;
+    let mut stored = 0;
     while stored < site.sizes.documents {
         ensure!(contacts < CONTACTS_MAX, "only {stored} documents arrived in {contacts} contacts");
         site.link.set_up(true);
@@ -242,7 +245,8 @@ async fn contacts(mut site: Site) -> anyhow::Result<Vec<f64>> {
         site.link.set_up(false);
         sleep(site.sizes.seconds(40)).await;
         let before = std::mem::replace(&mut stored, site.documents().await);
-        (contacts, wasted) = (contacts + 1, wasted + u32::from(stored == before));
+        contacts = contacts + 1;
+        wasted = wasted + u32::from(stored == before);
     }
     Ok(vec![contacts as f64, wasted.into()])
 }
@@ -277,7 +281,8 @@ async fn returns(mut site: Site, cluster: &mut Cluster) -> anyhow::Result<Vec<f6
         is_done
     })
     .await?;
-    (site.device, site.link) = (second, link);
+    site.device = second;
+    site.link = link;
     site.set_up(false).await?;
     let second = site.cost_of_return("tracks:second").await?;
 
@@ -298,7 +303,8 @@ impl Site {
         cluster: &mut Cluster,
         number: usize,
     ) -> anyhow::Result<(Credentials, Self)> {
-        let (app, host) = (format!("field-{number}"), cluster.hosts[0].clone());
+        let app = format!("field-{number}");
+        let host = cluster.hosts[0].clone();
         cluster.create("/orgs/links/formations", &json!({ "app_id": app }).to_string()).await?;
         let path = format!("/orgs/links/formations/{app}");
         let credentials = pipeline::credentials(cluster, &path).await?;
@@ -326,7 +332,8 @@ impl Site {
         PeerAddress { id, sockets }: PeerAddress,
         peer: Peer,
     ) -> anyhow::Result<Self> {
-        let (link, address) = (ShapedLink::start(Shape::UNLIMITED)?, sockets[0]);
+        let link = ShapedLink::start(Shape::UNLIMITED)?;
+        let address = sockets[0];
         link.set_up(false);
         config.bind = link.device_bind();
         config.peers = vec![PeerAddress { id, sockets: vec![link.route_to(address)?] }];

@@ -87,7 +87,8 @@ async fn all_clients(load: &Load) -> anyhow::Result<Measured> {
     for number in 0..connections {
         let host = load.hosts[number % load.hosts.len()].clone();
         let clients: Vec<_> = (number..load.clients).step_by(connections).collect();
-        let (load, devices) = (load.clone(), devices.clone());
+        let load = load.clone();
+        let devices = devices.clone();
         let mut part = Part { load, devices, start, measured: Measured::default() };
         tasks.push(tokio::spawn(async move {
             let done = if part.load.http1 {
@@ -174,7 +175,8 @@ impl Part {
     /// Drives one client over an HTTP/1.1 connection.
     async fn drive_http1(&mut self, host: &str, client: usize) -> io::Result<()> {
         let mut connection = Connection::open(host).await?;
-        let (mut key, mut number) = (String::new(), 0);
+        let mut key = String::new();
+        let mut number = 0;
         loop {
             let started = Instant::now();
             if started >= self.start + self.load.duration {
@@ -238,9 +240,11 @@ impl Creator {
             while self.in_flight.len() < CONNECTIONS_MAX
                 && let Some(record) = self.records.pop_front()
             {
-                let (name, bytes) = ((self.name)(record), self.value_bytes);
+                let name = (self.name)(record);
+                let bytes = self.value_bytes;
                 let body = format!(r#"{{"org_id":"{name}","display_name":"{record:0bytes$}"}}"#);
-                let (path, body) = ("/orgs", body.as_bytes());
+                let path = "/orgs";
+                let body = body.as_bytes();
                 let request = Request { method: Method::Post, path, grpc: false, body };
                 self.in_flight.push((connection.send(request)?, record));
             }

@@ -59,7 +59,8 @@ impl MeshParameters {
     fn of(arguments: &BenchArguments) -> Self {
         let changes_per_second = 100;
         if arguments.quick {
-            let (second, minute) = (Duration::from_millis(200), Duration::from_secs(1));
+            let second = Duration::from_millis(200);
+            let minute = Duration::from_secs(1);
             return Self {
                 rounds: 1,
                 documents: 200,
@@ -108,8 +109,8 @@ async fn reconnection_rows(
         returns.push(reconnect(parameters, &directory.join(format!("return-{round}"))).await?);
     }
     let all = |pick: fn(&Reconnection) -> f64| returns.iter().map(pick).collect::<Vec<f64>>();
-    let (ours, theirs) =
-        (all(|round| round.documents_per_second), all(|round| round.second_per_second));
+    let ours = all(|round| round.documents_per_second);
+    let theirs = all(|round| round.second_per_second);
     Ok(vec![
         row("mesh/returning-node", "documents/s", &ours, &theirs, None)?,
         row(
@@ -123,7 +124,8 @@ async fn reconnection_rows(
 }
 
 async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result<Vec<Value>> {
-    let (parameters, mut rows) = (MeshParameters::of(arguments), Vec::new());
+    let parameters = MeshParameters::of(arguments);
+    let mut rows = Vec::new();
     if arguments.wants("mesh/returning-node/memory") {
         rows = reconnection_rows(parameters, directory).await?;
     }
@@ -196,13 +198,16 @@ async fn reconnect(parameters: MeshParameters, directory: &Path) -> anyhow::Resu
     let pids: Vec<u32> = (0..3).filter_map(|index| cluster.servers.pid(index)).collect();
     let gateway = || pids.iter().filter_map(|pid| machine::resident_mib(*pid)).fold(0.0, f64::max);
     let itself = || machine::resident_mib(std::process::id()).unwrap_or(0.0);
-    let (gateway_before, node_before) = (gateway(), itself());
-    let (mut gateway_peak, mut node_peak) = (gateway_before, node_before);
+    let gateway_before = gateway();
+    let node_before = itself();
+    let mut gateway_peak = gateway_before;
+    let mut node_peak = node_before;
     node.set_online(true).await?;
     connected(&mut cluster, &node).await?;
     tracker.reset_clock();
     while tracker.has_in_flight()? {
-        (gateway_peak, node_peak) = (gateway_peak.max(gateway()), node_peak.max(itself()));
+        gateway_peak = gateway_peak.max(gateway());
+        node_peak = node_peak.max(itself());
         sleep(POLL_INTERVAL).await;
     }
     let arrived = tracker.drained().await?;
@@ -272,7 +277,8 @@ async fn minute(
     tracker: &mut DeliveryTracker,
 ) -> anyhow::Result<f64> {
     wait_for_marker(node, tracker).await?;
-    let (before, started) = (cluster.servers.cpu_seconds(), Instant::now());
+    let before = cluster.servers.cpu_seconds();
+    let started = Instant::now();
     let mut ticks = interval(Duration::from_secs(1) / parameters.changes_per_second);
     let mut written = 0_u32;
     while started.elapsed() < parameters.minute {

@@ -243,7 +243,8 @@ pub(super) async fn credentials(
     nodes: &mut Cluster,
     formation: &str,
 ) -> anyhow::Result<Credentials> {
-    let (host, path) = (&nodes.hosts[0], format!("{formation}/credentials"));
+    let host = &nodes.hosts[0];
+    let path = format!("{formation}/credentials");
     let (status, response) =
         wait_until(&mut nodes.servers, "a formation's credentials", || async {
             let mut connection = Connection::open(host).await.ok()?;
@@ -291,7 +292,8 @@ impl Tail {
                 let mut file = std::fs::File::open(&path)?;
                 file.seek(SeekFrom::Start(*from))?;
                 // The standard library's search for a newline is optimized even if this crate isn't.
-                let (mut reader, mut line) = (BufReader::new(file), Vec::new());
+                let mut reader = BufReader::new(file);
+                let mut line = Vec::new();
                 while reader.read_until(b'\n', &mut line)? > 0 && line.pop() == Some(b'\n') {
                     *from += line.len() as u64 + 1;
                     lines.push(std::mem::take(&mut line));

@@ -32,7 +32,8 @@ const PLOTS: [(&str, Plot); 3] = [("bars.svg", bars), ("latency.svg", latency), 
 pub(super) fn write(directory: &Path, run: &Run) -> Result<()> {
     std::fs::create_dir_all(directory)?;
     for (name, plot) in PLOTS {
-        let (file, mut svg) = (directory.join(name), String::new());
+        let file = directory.join(name);
+        let mut svg = String::new();
         plot(&mut svg, run)?;
         super::write_file(&file, &svg)?;
     }
@@ -203,7 +204,8 @@ fn gaps(svg: &mut String, run: &Run) -> Result<()> {
             .draw()?;
         let area = chart.plotting_area();
         for (lane, side) in row.sides.iter().enumerate() {
-            let (middle, color) = (lane as f64 + 0.5, color(&side.name));
+            let middle = lane as f64 + 0.5;
+            let color = color(&side.name);
             let (x, y) = chart.backend_coord(&(0.0, middle));
             page.draw_text(&side.name, &font(12.0, color, HPos::Right), (x - 10, y))?;
             for (index, value) in side.values.iter().enumerate() {

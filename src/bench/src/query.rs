@@ -56,11 +56,13 @@ async fn measure(
     let bind = SocketAddr::from(([127, 0, 0, 1], free_ports(1)?[0]));
     let credentials = prepare_organization(&mut cluster, "acme", bind, "patches").await?;
     let mut config = NodeConfig::new("unit", "field", credentials.formation_secret().clone());
-    (config.bind, config.pacing, config.batched) = (bind, Pacing::Unlimited, true);
+    config.bind = bind;
+    config.pacing = Pacing::Unlimited;
+    config.batched = true;
     let mut tail = Tail::new(directory.join("sinks").join("acme"));
     for first in (0..documents).step_by(DEVICE_DOCUMENTS) {
-        let (device, numbers) =
-            (start(&config).await?, first..documents.min(first + DEVICE_DOCUMENTS));
+        let device = start(&config).await?;
+        let numbers = first..documents.min(first + DEVICE_DOCUMENTS);
         for number in numbers.clone() {
             device.write(&unit(number, number + 1 == documents))?;
         }
@@ -69,7 +71,8 @@ async fn measure(
         eprintln!("{} of {documents} documents", numbers.end);
     }
 
-    let (hosts, mut rows) = (cluster.hosts.clone(), Vec::new());
+    let hosts = cluster.hosts.clone();
+    let mut rows = Vec::new();
     for (name, parameters) in [("common/cold", "filter=battery+lt+20"), ("sorted/cold", SORTED)] {
         let mut times = Vec::new();
         for host in &hosts {
@@ -85,8 +88,10 @@ async fn measure(
         rows.push(row(&format!("{name}/cached"), documents, &times)?);
     }
 
-    let (leader, device) = (&hosts[cluster.leader().await?], start(&config).await?);
-    let (mut alone, mut beside) = (Vec::new(), Vec::new());
+    let leader = &hosts[cluster.leader().await?];
+    let device = start(&config).await?;
+    let mut alone = Vec::new();
+    let mut beside = Vec::new();
     for round in 0..rounds {
         let first = documents + 2 * round * writes;
         alone.extend(latencies(&device, &mut tail, first..first + writes).await?);
@@ -105,7 +110,8 @@ async fn measure(
         [("query/writes/alone", alone), ("query/writes/beside-queries", beside)]
     {
         times.sort_unstable_by(f64::total_cmp);
-        let (p50, p99) = (percentile(&times, 50.0), percentile(&times, 99.0));
+        let p50 = percentile(&times, 50.0);
+        let p99 = percentile(&times, 99.0);
         write(&format!("{name:<30} p50 {p50:>7.1} ms, p99 {p99:>7.1} ms\n"))?;
         rows.push(json!({ "name": name, "unit": "ms", "ours": p50, "p99": p99 }));
     }
@@ -172,7 +178,8 @@ async fn latencies(
 
 /// Returns the ms that a query's first page takes, which must have a match.
 async fn first_page(host: &str, parameters: &str) -> anyhow::Result<f64> {
-    let (mut connection, started) = (Connection::open(host).await?, Instant::now());
+    let mut connection = Connection::open(host).await?;
+    let started = Instant::now();
     let status = connection
         .send("GET", &format!("/orgs/acme/formations/field/query?{parameters}"), "")
         .await?;
@@ -187,7 +194,8 @@ async fn first_page(host: &str, parameters: &str) -> anyhow::Result<f64> {
 
 /// Prints a row and returns it.
 fn row(name: &str, documents: usize, times: &[f64]) -> anyhow::Result<Value> {
-    let (name, ms) = (format!("query/{name}"), median(times).context("nothing was measured")?);
+    let name = format!("query/{name}");
+    let ms = median(times).context("nothing was measured")?;
     write(&format!("{name:<30} {ms:>7.0} ms for the first page of {documents} documents\n"))?;
     Ok(
         json!({ "name": name, "unit": "ms", "documents": documents, "ours": ms, "target": TARGET_MS, "met": ms <= TARGET_MS }),

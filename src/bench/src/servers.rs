@@ -99,7 +99,8 @@ impl Servers {
     /// # Errors
     /// The process is still running at the time limit.
     pub(super) async fn wait_for_exit(&mut self, number: usize) -> anyhow::Result<()> {
-        let (start, server) = (Instant::now(), &mut self.servers[number]);
+        let start = Instant::now();
+        let server = &mut self.servers[number];
         while server.process.is_started() {
             // The CPU time can't be read once the exit status has been taken.
             let seconds = server.running_cpu_seconds();

@@ -79,7 +79,8 @@ impl AttemptLog {
         let now = unix_ms();
         self.update_pending(|pending| {
             let since = pending.failure.as_ref().map_or(now, |previous| previous.since);
-            let (status, reason) = (failure.status, truncate(&failure.stored_text()));
+            let status = failure.status;
+            let reason = truncate(&failure.stored_text());
             pending.failure = Some(DeliveryFailure {
                 since,
                 status,
@@ -168,7 +169,8 @@ impl AttemptLog {
     async fn report_warnings<J: Journal>(&self, journal: &J) -> Result<(), WorkError> {
         let Some(mut warnings) = self.pending().warnings.clone() else { return Ok(()) };
         warnings.splice(..0, self.pending().own_warnings.clone());
-        let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
+        let org = &self.sink.org_id;
+        let sink = &self.sink.sink_id;
         let history =
             journal.history(org, sink).map_err(|error| WorkError::Retryable(error.to_string()))?;
         if !journal.supports_repairs() || history.warnings.unwrap_or_default() == warnings {

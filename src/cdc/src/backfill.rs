@@ -85,7 +85,8 @@ impl Backfills {
     /// Takes the waiting chunk. The feed must have queued every event up to [`Self::due_at`], the last one at `after`.
     pub(crate) fn take_batch(&mut self, after: u64) -> Option<Batch> {
         let Self::Read(Chunk { deliveries, progress, .. }) = self else { return None };
-        let (deliveries, (sender, done)) = (std::mem::take(deliveries), oneshot::channel());
+        let deliveries = std::mem::take(deliveries);
+        let (sender, done) = oneshot::channel();
         *self = Self::Sent(done, progress.clone());
         Some(Batch { deliveries, through: after, lacks_images: false, backfilled: Some(sender) })
     }
@@ -111,8 +112,11 @@ fn read<J: Journal>(journal: &J, source: &Source) -> Result<Option<Chunk>, ReadE
     if !journal.is_current(sink)? {
         return Ok(None);
     }
-    let (view, mut deliveries) = (view.as_ref(), Vec::new());
-    let (mut position, mut examined, mut bytes) = (None, 0, 0);
+    let view = view.as_ref();
+    let mut deliveries = Vec::new();
+    let mut position = None;
+    let mut examined = 0;
+    let mut bytes = 0;
     coverage::scan(view, sink, backfill, &mut |app, key, head| {
         if coverage::is_sent(view, (sink, &record), backfill, (app, &key), head)?
             && let Some(snapshot) = content::document(view, &sink.org_id, app, &key)?

@@ -36,7 +36,8 @@ impl BatchSize {
         }
         // Each step costs a whole timeout, so a search from an untested size takes larger ones.
         let divisor = if duration >= SLOW && !has_grown { 4 } else { 2 };
-        (self.limit, self.successes) = (Some(events.div_ceil(divisor)), 0);
+        self.limit = Some(events.div_ceil(divisor));
+        self.successes = 0;
     }
 
     /// Records that a batch of this many events was delivered.
@@ -49,7 +50,9 @@ impl BatchSize {
         // The time may be a fixed latency, so a slow destination gets a larger batch now and then.
         let is_fast = duration < SLOW || self.successes > PATIENCE_MAX;
         if is_fast && self.successes > self.patience {
-            (*limit, self.is_untested, self.successes) = (limit.saturating_mul(2), true, 0);
+            *limit = limit.saturating_mul(2);
+            self.is_untested = true;
+            self.successes = 0;
         }
     }
 }

@@ -44,12 +44,15 @@ impl Contents {
 
     /// Returns the sink's next documents after sequence `after`, and the last sequence that the read covered.
     pub(crate) fn read(&mut self, after: u64) -> Result<(Vec<JournaledEvent>, u64), ReadError> {
-        let (view, Sink { org_id, filter, created_at, .. }) = (self.view.as_ref(), &self.sink);
+        let view = self.view.as_ref();
+        let Sink { org_id, filter, created_at, .. } = &self.sink;
         self.listed = self.listed.split_off(&(after + 1));
         if self.listed.is_empty() {
             self.listed = query::documents_changed_after(view, org_id, after, SCAN_DOCUMENTS_MAX)?;
         }
-        let (mut events, mut bytes, mut covered) = (Vec::new(), 0, self.through);
+        let mut events = Vec::new();
+        let mut bytes = 0;
+        let mut covered = self.through;
         for (sequence, (app, key)) in self.listed.iter().take(READ_EVENTS_MAX) {
             covered = *sequence;
             let is_wanted = query::document(view, org_id, app, key)?.is_some_and(|head| {

@@ -163,8 +163,9 @@ impl<J: Journal> DeadLetterSync<J> {
                 self.failures = self.failures.saturating_add(1);
                 // Log at exponentially growing intervals, so that a full queue doesn't flood the log.
                 if self.failures.is_power_of_two() {
-                    let (org, sink, failures) =
-                        (&self.sink.org_id, &self.sink.sink_id, self.failures);
+                    let org = &self.sink.org_id;
+                    let sink = &self.sink.sink_id;
+                    let failures = self.failures;
                     tracing::warn!(
                         %org, %sink, %error, failures,
                         "failed to record dead-letter updates; retrying"
@@ -228,7 +229,9 @@ impl<J: Journal> DeadLetterSync<J> {
 
     /// Starts reading the current state of a document whose dead letter has overwritten it in the destination.
     pub(crate) fn restate(&mut self, late: &Delivery) {
-        let (source, sequence, late) = (Arc::clone(&self.source), late.sequence, late.clone());
+        let source = Arc::clone(&self.source);
+        let sequence = late.sequence;
+        let late = late.clone();
         let overwritten =
             self.journal.latest_sequence(&self.sink.org_id, &late.app, &late.document);
         let read = read_blocking(&self.journal, move |journal| {
@@ -250,7 +253,8 @@ impl<J: Journal> DeadLetterSync<J> {
     fn start_report(&mut self) -> bool {
         let Some(report) = self.queue.take_report() else { return false };
         self.is_busy = true;
-        let (journal, sink) = (Arc::clone(&self.journal), self.sink.clone());
+        let journal = Arc::clone(&self.journal);
+        let sink = self.sink.clone();
         let unjournaled = self.queue.unjournaled(&report);
         self.operations.push(Box::pin(async move {
             let result = journal.update_dead_letters(&sink, report.clone(), unjournaled).await;
@@ -274,7 +278,8 @@ impl<J: Journal> DeadLetterSync<J> {
             return;
         }
         self.is_fetching = true;
-        let (source, requested) = (Arc::clone(&self.source), sequences.clone());
+        let source = Arc::clone(&self.source);
+        let requested = sequences.clone();
         let read = read_blocking(&self.journal, move |journal| {
             let one = |sequence: &u64| redelivery(journal, &source, *sequence);
             requested.iter().map(one).collect::<Result<Vec<_>, ReadError>>()

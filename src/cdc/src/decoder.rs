@@ -99,10 +99,11 @@ impl Decoder {
                 .then(|| value_wrapper::unwrap_content(after))
                 .flatten();
             let value = unwrapped.as_ref().map_or(after, String::as_bytes);
-            (event.patches, event.wrapping) =
-                ([br#"[{"action":"put","path":[],"value":"#, value, b"}]"].concat(), None);
+            event.patches = [br#"[{"action":"put","path":[],"value":"#, value, b"}]"].concat();
+            event.wrapping = None;
         } else if event.kind == EventKind::Snapshot && new_after.is_some() {
-            (event.patches, event.wrapping) = (after.to_vec(), None);
+            event.patches = after.to_vec();
+            event.wrapping = None;
         }
         if let Some(images) = &mut event.images {
             if event.kind == EventKind::Change {

@@ -218,7 +218,8 @@ pub fn test_event(org: &OrgId, app: AppId) -> Delivery {
 /// Returns an event for testing a sink. It has the payload's standard fields, with kind `test` and sequence 0.
 pub fn test_event_with(org: &OrgId, app: AppId, payload: Payload) -> Delivery {
     let event_id = Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into());
-    let (document, observed_at) = (DocumentKey::from_trusted("peat:test"), unix_ms());
+    let document = DocumentKey::from_trusted("peat:test");
+    let observed_at = unix_ms();
     let body = match payload {
         Payload::Patches => json(&serde_json::json!({
             "org_id": org, "app_id": app, "document_id": document, "change_hash": event_id.to_string(), "actor_id": "",

@@ -103,7 +103,8 @@ pub(crate) async fn run<J: Journal>(
     mut after: u64,
     batches: mpsc::Sender<ChargedBatch>,
 ) {
-    let (mut changes, mut replay) = (journal.changes(), None);
+    let mut changes = journal.changes();
+    let mut replay = None;
     let mut backfills = Backfills::default();
     let mut meter = Meter { memory: journal.memory(), has_large_events: None };
     loop {
@@ -112,7 +113,8 @@ pub(crate) async fn run<J: Journal>(
             else {
                 return;
             };
-            (after, replay) = (through, None);
+            after = through;
+            replay = None;
             // A chunk that was read earlier would now follow newer snapshots.
             if backfills.due_at().is_some() {
                 backfills = Backfills::Idle;
@@ -163,7 +165,8 @@ pub(crate) async fn run<J: Journal>(
 /// Starts catching up by content, once the sink's cursor is committed up to sequence `after`. Any earlier, the
 /// journal could be trimmed past events that are still being delivered.
 async fn switch_to_contents<J: Journal>(journal: &J, sink: &Sink, after: u64) -> Contents {
-    let (org, id) = (&sink.org_id, &sink.sink_id);
+    let org = &sink.org_id;
+    let id = &sink.sink_id;
     loop {
         tokio::time::sleep(COMMIT_INTERVAL).await;
         let attempt = async {
@@ -253,7 +256,8 @@ async fn read<J: Journal>(
         *replay = None;
         return Ok(None);
     }
-    let (source, kept) = (Arc::clone(source), replay.take());
+    let source = Arc::clone(source);
+    let kept = replay.take();
     let reading = read_blocking(journal, move |journal| {
         let mut events = journal.events(&source.sink.org_id, after)?;
         events.retain(|stored| stored.sequence <= end);
@@ -290,7 +294,8 @@ pub(crate) fn batch(
     events: Vec<JournaledEvent>,
     mut replay: Option<&mut Replay>,
 ) -> Option<Batch> {
-    let (first, last) = (events.first()?.sequence, events.last()?.sequence);
+    let first = events.first()?.sequence;
+    let last = events.last()?.sequence;
     if first > after + 1 && after > 0 {
         tracing::warn!(
             org = %source.sink.org_id,
@@ -300,7 +305,8 @@ pub(crate) fn batch(
              or a restore advanced the sequence"
         );
     }
-    let (mut deliveries, mut rebuilt_bytes) = (Vec::new(), 0);
+    let mut deliveries = Vec::new();
+    let mut rebuilt_bytes = 0;
     for mut stored in events {
         let sequence = stored.sequence;
         let rebuilt = replay.as_mut().and_then(|replay| replay.advance(&stored.event));

@@ -143,7 +143,8 @@ impl Lanes {
     /// Takes the next ready lane and a batch of at least one event from the front of its queue.
     pub(crate) fn next_attempt(&mut self) -> Option<(usize, Vec<Delivery>)> {
         let index = self.ready.pop_front()?;
-        let (is_isolated, lane) = (self.is_isolated(index), &mut self.lanes[index]);
+        let is_isolated = self.is_isolated(index);
+        let lane = &mut self.lanes[index];
         let limit = match lane.repeat {
             _ if is_isolated => 1,
             Some((events, _)) => events,
@@ -341,7 +342,8 @@ impl Lanes {
     ) {
         let Lane { size, repeat, is_due, .. } = &mut self.lanes[index];
         // The rest of a batch that is split has already waited.
-        (*repeat, *is_due) = (None, *is_due || !is_delivered);
+        *repeat = None;
+        *is_due = *is_due || !is_delivered;
         match is_delivered {
             true => size.record_success(events, duration),
             false => size.record_failure(events, duration),
@@ -366,7 +368,8 @@ impl Lanes {
         }
         let mut hasher = DefaultHasher::new();
         if self.limits.writes_objects {
-            let (name, next) = (delivery.document.collection(), self.collections.len());
+            let name = delivery.document.collection();
+            let next = self.collections.len();
             if let Some(own) = self.collections.get(name) {
                 return *own;
             }

@@ -78,8 +78,8 @@ async fn open<J: Journal>(
     let credentials = journal.credentials(sink).await?;
     let credentials = credentials.map(|plaintext| SinkCredentials::from_json(&plaintext));
     let credentials = credentials.transpose()?.unwrap_or_default();
-    let (mut settings, decoder) =
-        (Settings::read(&sink.sink_type)?, decoder(journal.as_ref(), sink).await?);
+    let mut settings = Settings::read(&sink.sink_type)?;
+    let decoder = decoder(journal.as_ref(), sink).await?;
     let format = coverage::format_fingerprint(sink, &settings, &credentials, decoder.fingerprint);
     let mut renderer = Renderer::new(sink, &credentials, decoder)?;
     if let Some(mut recorded) = journal.coverage(sink)? {
@@ -99,7 +99,9 @@ async fn open<J: Journal>(
         keep_route(&mut settings, journal.view().as_ref(), sink)?;
     }
     let renderer = Arc::new(renderer);
-    let (reader, preparer, org) = (Arc::clone(journal), Arc::clone(&renderer), sink.org_id.clone());
+    let reader = Arc::clone(journal);
+    let preparer = Arc::clone(&renderer);
+    let org = sink.org_id.clone();
     let context = OpenContext {
         org: &sink.org_id,
         writer: format!("{}/{}", sink.sink_id, cursor.round.unwrap_or(0)),
@@ -111,7 +113,8 @@ async fn open<J: Journal>(
             Ok(stored.map(|stored| preparer.prepare(&stored)))
         }),
         has_formation: {
-            let (reader, org) = (Arc::clone(journal), sink.org_id.clone());
+            let reader = Arc::clone(journal);
+            let org = sink.org_id.clone();
             Arc::new(move |app| {
                 !matches!(query::formation(reader.view().as_ref(), &org, app), Ok(None))
             })
@@ -125,7 +128,8 @@ async fn open<J: Journal>(
 
 async fn decoder<J: Journal>(journal: &J, sink: &Sink) -> Result<Decoder, OpenError> {
     let decoding = journal.decoding(sink)?;
-    let (mut keys, mut inputs) = (BTreeMap::new(), Sha256::new());
+    let mut keys = BTreeMap::new();
+    let mut inputs = Sha256::new();
     inputs.update([u8::from(decoding.records), u8::from(decoding.decrypt)]);
     if decoding.decrypt {
         let formations =

@@ -42,8 +42,8 @@ impl Renderer {
     ) -> Result<Self, Invalid> {
         let options = Settings::read(&sink.sink_type)?.options;
         let redacts = sink.redaction.is_some() || !options.keep_fields.is_empty();
-        let (redaction, key) =
-            (sink.redaction.clone().unwrap_or_default(), credentials.hash_key.as_ref());
+        let redaction = sink.redaction.clone().unwrap_or_default();
+        let key = credentials.hash_key.as_ref();
         let redactor = redacts
             .then(|| Redactor::keeping(&options.keep_fields, &redaction, key))
             .transpose()?;
@@ -81,7 +81,8 @@ impl Renderer {
             return Delivery { is_letter, ..encoder::presence(&self.org, stored) };
         }
         let stored = &*self.decoded(stored);
-        let (event, mut body) = (&stored.event, self.body(stored));
+        let event = &stored.event;
+        let mut body = self.body(stored);
         let mut event_id = event.event_id;
         // Release 0.1.0 may have sent this event with its reason, and an ID always means the same bytes. (INV-3)
         let omits_reason = self.reason(event) != event.deletion_reason();

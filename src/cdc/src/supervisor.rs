@@ -133,13 +133,17 @@ impl<J: Journal> Workers<J> {
     /// Starts and stops workers to match the configured sinks; never returns.
     async fn supervise(&mut self) {
         let mut changes = self.environment.journal.changes();
-        let (mut desired, mut moves) = (BTreeMap::new(), Vec::new());
+        let mut desired = BTreeMap::new();
+        let mut moves = Vec::new();
         let mut read = None;
         loop {
             let seen = changes.borrow_and_update().sinks;
             if read != Some(seen) {
                 match self.desired().await {
-                    Ok(found) => ((desired, moves), read) = (found, Some(seen)),
+                    Ok(found) => {
+                        (desired, moves) = found;
+                        read = Some(seen);
+                    }
                     Err(reason) => tracing::error!(%reason, "failed to read sinks"),
                 }
             }
@@ -224,7 +228,8 @@ impl<J: Journal> Workers<J> {
 
     fn start(&mut self, key: SinkKey, sink: Sink, previous: Option<Cursor>) {
         let stop = CancellationToken::new();
-        let (revision, version) = (sink.revision, self.environment.journal.version());
+        let revision = sink.revision;
+        let version = self.environment.journal.version();
         let environment = Arc::clone(&self.environment);
         let task = tokio::spawn(serve(environment, sink, previous, stop.clone()));
         self.running.insert(key, Running { revision, version, stop, task, result: None });
@@ -300,7 +305,8 @@ async fn prepare<J: Journal>(
         && previous.round == cursor.round
         && previous.acknowledged >= cursor.acknowledged
     {
-        (cursor.acknowledged, cursor.ahead) = (previous.acknowledged, previous.ahead.clone());
+        cursor.acknowledged = previous.acknowledged;
+        cursor.ahead = previous.ahead.clone();
         cursor.checkpoint = previous.checkpoint.clone().or(cursor.checkpoint);
         cursor.delivered = cursor.delivered.max(previous.delivered);
     }

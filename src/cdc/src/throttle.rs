@@ -83,12 +83,14 @@ impl Throttle {
         let interval = Duration::from_secs_f64(1.0 / pacing.rate);
         if pacing.pauses == 0 && now - pacing.decreased_at >= DECREASE_INTERVAL {
             let rate = pacing.rate.min(accepted.max(pacing.rate / 2.0));
-            (pacing.rate, pacing.decreased_at) = ((rate * DECREASE).max(RATE_MIN), now);
+            pacing.rate = (rate * DECREASE).max(RATE_MIN);
+            pacing.decreased_at = now;
         }
         // The attempts that were in flight with an earlier one don't lengthen its pause.
         if pacing.pauses == 0 || now - pacing.rejected_at >= interval / 2 {
             let pause = interval.saturating_mul(1 << pacing.pauses.min(16)).min(PAUSE_MAX);
-            (pacing.next_at, pacing.pauses) = (pacing.next_at.max(now + pause), pacing.pauses + 1);
+            pacing.next_at = pacing.next_at.max(now + pause);
+            pacing.pauses = pacing.pauses + 1;
         }
         pacing.rejected_at = now;
     }

@@ -26,10 +26,12 @@ const RECOUNT_DELAY_FACTOR: u32 = 200;
 
 /// Keeps a sink's warnings up to date, until the future is dropped. Its worker must have recorded the current settings.
 pub(crate) async fn watch<J: Journal>(journal: &Arc<J>, sink: &Sink, log: &AttemptLog) -> ! {
-    let (mut changes, mut may_have_gaps) = (journal.changes(), true);
+    let mut changes = journal.changes();
+    let mut may_have_gaps = true;
     loop {
-        let (started, owned, seen) =
-            (Instant::now(), sink.clone(), changes.borrow_and_update().sinks);
+        let started = Instant::now();
+        let owned = sink.clone();
+        let seen = changes.borrow_and_update().sinks;
         let found = read_blocking(journal, move |journal| {
             if journal.coverage(&owned)?.is_none() {
                 return Ok((Vec::new(), None));
@@ -72,7 +74,8 @@ pub fn gap_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, ReadE
     // A filter without snapshots has gaps too, although a backfill visits nothing for it.
     let any_kind =
         Sink { filter: SinkFilter { kinds: None, ..sink.filter.clone() }, ..sink.clone() };
-    let (mut counts, mut total) = (BTreeMap::<&str, usize>::new(), 0);
+    let mut counts = BTreeMap::<&str, usize>::new();
+    let mut total = 0;
     coverage::scan(view, &any_kind, &Backfill::default(), &mut |app, key, head| {
         let Some(record) = for_document(&record, &sink.filter, (app, &key), head) else {
             return Ok(true);

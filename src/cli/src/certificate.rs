@@ -173,7 +173,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Confirm { nodes, all } => {
             let mut body = ConfirmationBody::default();
-            (body.node_ids, body.all) = (nodes, all);
+            body.node_ids = nodes;
+            body.all = all;
             let status = context.client.send(requests::confirm_devices(org, app, &body)).await?;
             return rotation::print(&context, status.json());
         }

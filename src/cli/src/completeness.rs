@@ -53,7 +53,8 @@ pub(super) async fn show(context: &Context, scope: &ScopeQuery) -> Result<(), Fa
 async fn describe_devices(context: &Context, formation: &Value) -> Result<String, Failure> {
     let org = field!(FormationCompleteness: org_id).text(formation);
     let app = field!(FormationCompleteness: app_id).text(formation);
-    let (filter, sort) = (Some("complete:false".to_owned()), Some("-outstanding".to_owned()));
+    let filter = Some("complete:false".to_owned());
+    let sort = Some("-outstanding".to_owned());
     let behind = ListQuery { filter, sort, ..ListQuery::default() };
     let behind = if_available(context, requests::list_links(&org, &app).query(&behind)).await?;
     let mut lines: Vec<String> = behind.iter().filter_map(links::describe_progress).collect();

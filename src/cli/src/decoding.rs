@@ -87,7 +87,8 @@ pub(crate) async fn key(context: &Context, org: &str, verb: KeyVerb) -> Result<(
     };
     let view = context.client.call(request).await?;
     if view.configured && view.unreadable > 0 {
-        let (wrong, all) = (view.unreadable, view.unreadable + view.readable);
+        let wrong = view.unreadable;
+        let all = view.unreadable + view.readable;
         eprintln!(
             "warning: the key doesn't decrypt {wrong} of {all} recent encrypted documents; compare it with the devices' key"
         );
@@ -101,15 +102,16 @@ pub(crate) async fn key(context: &Context, org: &str, verb: KeyVerb) -> Result<(
 /// The gateway rejects the request or is unreachable.
 pub(crate) async fn sink(context: &Context, org: &str, decode: &Decode) -> Result<(), Failure> {
     let mut decoding = SinkDecoding::default();
-    (decoding.records, decoding.decrypt) = (decode.records, decode.decrypt);
+    decoding.records = decode.records;
+    decoding.decrypt = decode.decrypt;
     let stored = context.client.send(requests::get_sink_decoding(org, &decode.sink)).await?;
     if !decode.off && decoding == SinkDecoding::default() {
         return context.print_record(DECODING_COLUMNS, stored.json());
     }
     let old = stored.decode()?;
     if decode.merge {
-        (decoding.records, decoding.decrypt) =
-            (decoding.records || old.records, decoding.decrypt || old.decrypt);
+        decoding.records = decoding.records || old.records;
+        decoding.decrypt = decoding.decrypt || old.decrypt;
     } else if !decode.off && (old.records && !decoding.records || old.decrypt && !decoding.decrypt)
     {
         eprintln!("warning: this turns off the option that it omits; to keep it, add --merge");

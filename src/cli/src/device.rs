@@ -142,7 +142,8 @@ const CONTACT_COLUMNS: &[Column] = &[
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let (org, mut update) = (&*context.org(arguments.org).await?, PresenceUpdate::default());
+    let org = &*context.org(arguments.org).await?;
+    let mut update = PresenceUpdate::default();
     let of_selection = |selection: Selection| (selection.app.id(), selection.device);
     let of_target = |target: Target| (target.formation, Some(target.device));
     let (app, device) = match arguments.verb {
@@ -150,8 +151,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::List { app, state, .. } => return list(&context, (org, &app.id()), state).await,
         Verb::Get(target) => of_target(target),
         Verb::Expect { selection, every, remove, heartbeat_collection } => {
-            (update.interval_ms, update.heartbeat_collection) =
-                (if remove { Some(0) } else { every }, heartbeat_collection);
+            update.interval_ms = if remove { Some(0) } else { every };
+            update.heartbeat_collection = heartbeat_collection;
             of_selection(selection)
         }
         Verb::Mute { selection, duration } => {
@@ -176,7 +177,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             (formation, Some(new))
         }
     };
-    let (client, is_read) = (&context.client, update == PresenceUpdate::default());
+    let client = &context.client;
+    let is_read = update == PresenceUpdate::default();
     match (device, is_read) {
         (None, true) => {
             print_formation(&context, &client.call(requests::get_presence(org, app)).await?)

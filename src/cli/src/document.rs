@@ -222,7 +222,8 @@ const CHANGE_COLUMNS: &[Column] = columns! { DocumentChange:
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let (client, org) = (&context.client, &*context.org(arguments.org).await?);
+    let client = &context.client;
+    let org = &*context.org(arguments.org).await?;
     let text = match arguments.verb {
         Verb::List { selection, newest_first, lines } => {
             let lines = lines.unwrap_or(usize::MAX);
@@ -270,7 +271,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             )
         }
         Verb::Resolve { target, heads, withheld } => {
-            let ((app, document), mut body) = (target.ids()?, Resolution::default());
+            let (app, document) = target.ids()?;
+            let mut body = Resolution::default();
             body.heads = heads;
             if withheld {
                 let mut status =
@@ -378,8 +380,8 @@ impl Version {
     fn request(self, org: &str, with_fields: bool) -> Result<Request<DocumentView>, Failure> {
         let (app, document) = self.target.ids()?;
         let mut decoding = DocumentDecodingQuery::default();
-        (decoding.decode, decoding.decrypt) =
-            (self.decode.then_some(true), self.decrypt.then_some(true));
+        decoding.decode = self.decode.then_some(true);
+        decoding.decrypt = self.decrypt.then_some(true);
         Ok(requests::get_document(org, app, document)
             .query(&decoding)
             .query(&AsOfQuery::new(self.at))

@@ -77,11 +77,16 @@ pub(super) struct VersionOptions {
 
 impl Query {
     pub(super) async fn run(self, context: &Context, org: &str) -> Result<(), Failure> {
-        let (app, as_of, mut query) =
-            (self.app.id(), AsOfQuery::new(self.at), ContentQuery::default());
-        (query.collection, query.prefix, query.filter, query.q) =
-            (self.collection, self.prefix, self.filter, self.text);
-        (query.bbox, query.fields, query.sort) = (self.bbox, self.fields, self.sort);
+        let app = self.app.id();
+        let as_of = AsOfQuery::new(self.at);
+        let mut query = ContentQuery::default();
+        query.collection = self.collection;
+        query.prefix = self.prefix;
+        query.filter = self.filter;
+        query.q = self.text;
+        query.bbox = self.bbox;
+        query.fields = self.fields;
+        query.sort = self.sort;
         if self.format.is_some() {
             let mut format = QueryFormatQuery::default();
             format.format = self.format;
@@ -96,8 +101,10 @@ impl Query {
             warn(warnings.unwrap_or_default());
             return copy_to_stdout(export).await;
         }
-        let (lines, mut rows, mut cursor, mut is_complete) =
-            (self.lines.unwrap_or(usize::MAX), Vec::new(), None, true);
+        let lines = self.lines.unwrap_or(usize::MAX);
+        let mut rows = Vec::new();
+        let mut cursor = None;
+        let mut is_complete = true;
         let mut warnings = BTreeSet::new();
         while rows.len() < lines {
             let page = PageQuery { limit: Some((lines - rows.len()).min(PAGE_ITEMS_MAX)), cursor };
@@ -106,7 +113,8 @@ impl Query {
             let result = context.client.call(request).await?;
             rows.extend(result.documents);
             warnings.extend(result.warnings);
-            (cursor, is_complete) = (result.next_cursor, is_complete && result.complete);
+            cursor = result.next_cursor;
+            is_complete = is_complete && result.complete;
             if cursor.is_none() {
                 break;
             }
@@ -165,8 +173,12 @@ impl VersionOptions {
         (org, app, key): Target<'_>,
         lines: usize,
     ) -> Result<Vec<ObservedVersion>, Failure> {
-        let (mut query, mut rows, mut cursor) = (VersionsQuery::default(), Vec::new(), None);
-        (query.from, query.until, query.fields) = (self.from, self.until, self.fields.clone());
+        let mut query = VersionsQuery::default();
+        let mut rows = Vec::new();
+        let mut cursor = None;
+        query.from = self.from;
+        query.until = self.until;
+        query.fields = self.fields.clone();
         while rows.len() < lines {
             let page = PageQuery { limit: Some((lines - rows.len()).min(PAGE_ITEMS_MAX)), cursor };
             let request =
@@ -202,7 +214,8 @@ fn difference(old: &Value, new: &Value) -> String {
     if new.is_null() {
         return "(deleted)".to_owned();
     }
-    let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
+    let mut before = BTreeMap::new();
+    let mut after = BTreeMap::new();
     add(&mut before, "", old);
     add(&mut after, "", new);
     let changed = after.iter().filter(|(path, value)| before.get(*path) != Some(value));

@@ -321,7 +321,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             return credentials(&context, org, &app.id(), &settings).await;
         }
         Verb::Delete { target, dry_run, confirm, send_deletions } => {
-            let (app, flags) = (target.app.id(), (&dry_run, &confirm, send_deletions));
+            let app = target.app.id();
+            let flags = (&dry_run, &confirm, send_deletions);
             return crate::formation_deletion::run(&context, (org, &app), target.if_match, flags)
                 .await;
         }

@@ -129,7 +129,8 @@ const URLS: &[Column] = columns! { ProviderView:
 /// Runs the subcommand.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let (org, mut verb) = (context.optional_org(arguments.org).await?, arguments.verb);
+    let org = context.optional_org(arguments.org).await?;
+    let mut verb = arguments.verb;
     if let Verb::Update(Fields { id, .. })
     | Verb::Get(Named { id })
     | Verb::Check(Named { id })

@@ -110,8 +110,8 @@ fn print(format: Format, report: &CrlReport) -> Result<(), Failure> {
             lines.push((true, "has no revocation lists".to_owned()));
         }
         for (ok, text) in lines {
-            let (verdict, text) =
-                (if ok { "ok   " } else { "ERROR" }, format!("{}: {text}", node.node));
+            let verdict = if ok { "ok   " } else { "ERROR" };
+            let text = format!("{}: {text}", node.node);
             output::write(&format!("{verdict}  {}\n", replace_invisible(&text)))?;
         }
     }

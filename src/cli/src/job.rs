@@ -97,14 +97,18 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 
 /// Polls a job until it has finished, and returns it.
 pub(crate) async fn finished(context: &Context, mut job: Value) -> Result<Value, Failure> {
-    let (id, mut unavailable) = (field!(JobView: job_id).text(&job), 0);
+    let id = field!(JobView: job_id).text(&job);
+    let mut unavailable = 0;
     while field!(JobView: state).decode(&job) == Some(JobState::Running) {
         tokio::time::sleep(POLL_INTERVAL).await;
         match context.client.send(requests::get_job(&id)).await {
             Err(error) if exit_of(&error) == Exit::Unavailable && unavailable < UNAVAILABLE_MAX => {
                 unavailable += 1
             }
-            response => (job, unavailable) = (response?.into_json(), 0),
+            response => {
+                job = response?.into_json();
+                unavailable = 0;
+            }
         }
     }
     Ok(job)
@@ -112,7 +116,8 @@ pub(crate) async fn finished(context: &Context, mut job: Value) -> Result<Value,
 
 /// Fails unless a finished job succeeded.
 pub(crate) fn check_succeeded(job: &Value) -> Result<(), Failure> {
-    let (id, state) = (field!(JobView: job_id).text(job), field!(JobView: state));
+    let id = field!(JobView: job_id).text(job);
+    let state = field!(JobView: state);
     if state.decode(job) == Some(JobState::Done) {
         return Ok(());
     }

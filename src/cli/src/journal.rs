@@ -123,7 +123,8 @@ async fn start_of_latest(
 ) -> Result<u64, Error> {
     let end = newest(context, org).await?;
     let start = end.saturating_sub(SEARCHED_EVENTS.max(lines));
-    let (mut found, mut after) = (Vec::new(), start);
+    let mut found = Vec::new();
+    let mut after = start;
     while after < end {
         let response = page(context, org, after, PAGE_EVENTS).await?;
         let events = items(response.json());
@@ -142,7 +143,8 @@ async fn start_of_latest(
 /// Sequence numbers have no gaps, so the end can be found by probing for an event after a given number. An
 /// exponential search followed by a binary search takes about 2·log₂ short reads.
 async fn newest(context: &Context, org: &str) -> Result<u64, Error> {
-    let (mut below, mut above) = (0, 1);
+    let mut below = 0;
+    let mut above = 1;
     while let Some(event) = items(page(context, org, above, 1).await?.json()).first() {
         below = sequence(event).unwrap_or(above);
         above = below.saturating_mul(2);

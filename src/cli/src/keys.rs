@@ -123,8 +123,8 @@ pub(super) async fn migrate(arguments: MigrateArguments) -> Result<(), Failure> 
     }
     let mut remaining = in_use.decode()?;
     let done = remaining.remove(&keys.configured).unwrap_or(0);
-    let (total, configured) =
-        (remaining.values().sum::<u64>(), replace_invisible(&keys.configured));
+    let total = remaining.values().sum::<u64>();
+    let configured = replace_invisible(&keys.configured);
     let total = counted(total, "secret", "secrets");
     let mut text = format!("{total} would be rewrapped with {configured}\n");
     for (key, count) in &remaining {

@@ -140,8 +140,10 @@ pub(super) fn describe_progress(link: &Value) -> Option<String> {
 
 /// Prints a formation's budget, or changes it or a device's.
 pub(super) async fn budget(context: &Context, org: &str, budget: Budget) -> Result<(), Failure> {
-    let (app, mut body) = (budget.devices.app.id(), LinkBudget::default());
-    (body.device, body.hourly_bytes) = (budget.devices.device, budget.per_hour);
+    let app = budget.devices.app.id();
+    let mut body = LinkBudget::default();
+    body.device = budget.devices.device;
+    body.hourly_bytes = budget.per_hour;
     let request = match budget.remove || budget.per_hour.is_some() {
         true => requests::set_link_budget(org, app, &body),
         false => requests::get_link_budget(org, app),
@@ -207,8 +209,10 @@ mod tests {
     fn progress_names_the_device_and_what_holds_it_up() {
         let describe = |change: fn(&mut LinkView)| {
             let mut link = LinkView::default();
-            (link.endpoint_id, link.connected) = ("ab".repeat(32), true);
-            (link.last_seen, link.budget_spent_bytes) = (1_800_000_000_000, 10);
+            link.endpoint_id = "ab".repeat(32);
+            link.connected = true;
+            link.last_seen = 1_800_000_000_000;
+            link.budget_spent_bytes = 10;
             change(&mut link);
             describe_progress(&json!(link))
         };
@@ -219,11 +223,17 @@ mod tests {
             "checking ababababab for missed updates"
         );
         assert_eq!(
-            describe(|link| (link.outstanding, link.hourly_budget_bytes) = (3, Some(10))).unwrap(),
+            describe(|link| {
+                link.outstanding = 3;
+                link.hourly_budget_bytes = Some(10);
+            })
+            .unwrap(),
             "3 outstanding on ababababab, this hour's budget is spent"
         );
         let lost = describe(|link| {
-            (link.outstanding, link.connected, link.node_id) = (805, false, Some("unit-7".into()));
+            link.outstanding = 805;
+            link.connected = false;
+            link.node_id = Some("unit-7".into());
         });
         assert_eq!(
             lost.unwrap(),

@@ -84,8 +84,8 @@ impl Kind {
             found.filter_map(|record| record.pointer(id)?.as_str()).collect()
         };
         let by_derived_name = records.iter().filter_map(|record| {
-            let (own, id) =
-                (record.pointer(name).and_then(Value::as_str), record.pointer(id)?.as_str()?);
+            let own = record.pointer(name).and_then(Value::as_str);
+            let id = record.pointer(id)?.as_str()?;
             let derive = derived?;
             (derive(own, id).to_lowercase() == lowercase).then_some(id)
         });

@@ -23,7 +23,9 @@ impl<T> Pages<T> {
         position: Field<Option<P>>,
         request: impl Fn(Option<usize>, Option<P>) -> Request<Vec<T>>,
     ) -> Result<Self, Error> {
-        let (mut pages, mut count, mut next) = (Vec::new(), 0, None);
+        let mut pages = Vec::new();
+        let mut count = 0;
+        let mut next = None;
         loop {
             let limit = (lines - count).min(PAGE_ITEMS_MAX);
             let page = fetch_page(client, request(Some(limit), next)).await?;

@@ -108,7 +108,8 @@ const PROBLEM_COLUMNS: &[Column] = columns! { OpenProblem:
 /// # Errors
 /// The gateway rejects the request or is unreachable.
 pub(super) async fn problems(arguments: ProblemsArguments) -> Result<(), Failure> {
-    let (context, mut scope) = (arguments.connection.connect(&Process)?, ScopeQuery::default());
+    let context = arguments.connection.connect(&Process)?;
+    let mut scope = ScopeQuery::default();
     if arguments.org.is_some() {
         scope.org_id = Some(context.org(arguments.org).await?);
     }
@@ -123,7 +124,8 @@ pub(super) async fn problems(arguments: ProblemsArguments) -> Result<(), Failure
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
     let org = if arguments.platform { None } else { Some(context.org(arguments.org).await?) };
-    let (client, org) = (&context.client, org.as_deref());
+    let client = &context.client;
+    let org = org.as_deref();
     let list =
         || client.call(org.map_or_else(requests::list_cluster_notifiers, requests::list_notifiers));
     match arguments.verb {
@@ -136,8 +138,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .await?
                 .into_iter()
                 .find(|one| one.name.eq_ignore_ascii_case(set.name.trim()));
-            let (name, revision) =
-                (set.name.clone(), stored.as_ref().map(|stored| stored.revision));
+            let name = set.name.clone();
+            let revision = stored.as_ref().map(|stored| stored.revision);
             let is_complete = set.credentials_file.is_some();
             let mut body = set.body(stored)?;
             // Without a URL, the gateway keeps all credentials.

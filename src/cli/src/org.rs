@@ -200,7 +200,8 @@ async fn usage(context: &Context, org: &str) -> Result<(), Failure> {
     if context.format == Format::Json {
         return Ok(output::write(&output::json(&usage))?);
     }
-    let (used, allowed) = (field!(QuotaUse: used), field!(QuotaUse: allowed));
+    let used = field!(QuotaUse: used);
+    let allowed = field!(QuotaUse: allowed);
     let mut rows = Vec::new();
     for owner in [&usage].into_iter().chain(field!(Usage: by_formation).items(&usage)) {
         let app = field!(FormationUsage: app_id).json(owner);

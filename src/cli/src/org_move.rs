@@ -101,7 +101,8 @@ pub(super) async fn run(context: &Context, verb: Verb) -> Result<(), Failure> {
             );
             confirm::ask(yes)?;
             let mut body = HandoverBody::default();
-            (body.receipt, body.replace) = (receipt, replace);
+            body.receipt = receipt;
+            body.replace = replace;
             requests::hand_over_organization(org, &body)
         }
         Verb::Accept { release_code, .. } => {
@@ -133,8 +134,8 @@ async fn start(
         );
         confirm::ask(is_confirmed)?;
     }
-    let (mut view, started) =
-        (context.client.call(requests::begin_move(org)).await?, Instant::now());
+    let mut view = context.client.call(requests::begin_move(org)).await?;
+    let started = Instant::now();
     while view.state == MoveState::Stopping {
         if started.elapsed() > STOP_TIMEOUT {
             let text = "timed out waiting for the sinks to stop; check `cluster status` and run the command again, or \

@@ -107,10 +107,12 @@ fn two_paths(text: &str) -> Result<(String, String), &'static str> {
 impl Set {
     fn rule(self) -> PolicyRule {
         let mut rule = PolicyRule::new(self.collection);
-        (rule.expire_after_ms, rule.absence_ms, rule.version_fields) =
-            (self.expire_after, self.absence, self.version_fields);
-        (rule.expire_unheld, rule.soft_delete, rule.ignore) =
-            (self.expire_unheld, self.soft_delete, self.ignore);
+        rule.expire_after_ms = self.expire_after;
+        rule.absence_ms = self.absence;
+        rule.version_fields = self.version_fields;
+        rule.expire_unheld = self.expire_unheld;
+        rule.soft_delete = self.soft_delete;
+        rule.ignore = self.ignore;
         rule.keep_versions_ms = self.keep_versions;
         (rule.latitude_field, rule.longitude_field) = self.position_fields.unzip();
         rule
@@ -147,8 +149,10 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
             yes
         }
         Verb::Set(set) => {
-            let (yes, rule) = (set.yes, set.rule());
-            let (old, new) = (applying(&body.policies, &rule.collection), options(&rule));
+            let yes = set.yes;
+            let rule = set.rule();
+            let old = applying(&body.policies, &rule.collection);
+            let new = options(&rule);
             let reset = old.iter().filter(|(field, _)| !new.contains_key(*field));
             let describe = |(field, value): (&String, &Value)| {
                 let words = durations::spell_out_field(field, value);
@@ -168,7 +172,8 @@ pub(crate) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
             yes
         }
         Verb::Update(Update { set, unset }) => {
-            let (yes, rule) = (set.yes, set.rule());
+            let yes = set.yes;
+            let rule = set.rule();
             let mut fields = applying(&body.policies, &rule.collection);
             for (_, names) in OPTIONS.iter().filter(|(flag, _)| unset.iter().any(|one| one == flag))
             {

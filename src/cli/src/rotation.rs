@@ -83,7 +83,8 @@ const DEVICES: &[Column] = columns! { RotatingDevice:
 /// Starts or finishes a rotation.
 pub(super) async fn rotate(context: &Context, org: &str, rotate: Rotate) -> Result<(), Failure> {
     let Rotate { app, replaced, emergency, finish, confirm } = rotate;
-    let (app, client) = (app.id(), &context.client);
+    let app = app.id();
+    let client = &context.client;
     if finish {
         let status = client.send(requests::get_rotation(org, &app)).await?.into_json();
         confirm_lockout(&status, confirm.yes)?;
@@ -93,8 +94,9 @@ pub(super) async fn rotate(context: &Context, org: &str, rotate: Rotate) -> Resu
         );
     }
     let mut body = RotationBody::default();
-    (body.secret, body.authority, body.emergency) =
-        (replaced.secret, replaced.authority, emergency);
+    body.secret = replaced.secret;
+    body.authority = replaced.authority;
+    body.emergency = emergency;
     let key = replaced.shared_key_file.as_deref().map(peat_node::read_shared_key).transpose()?;
     body.shared_key = key.map(|key| SecretText::new(key.as_str()));
     if emergency {

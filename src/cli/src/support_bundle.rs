@@ -41,7 +41,8 @@ const COLUMNS: &[Column] = &[("FILE", "/file"), ("NODES", "/nodes"), ("COMPLETE"
 /// The file exists or can't be written, or nothing could be collected.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let (client, now) = (&context.client, unix_ms());
+    let client = &context.client;
+    let now = unix_ms();
     let (nodes, cluster, vitals, backups, settings, completeness, sinks) = tokio::join!(
         diagnostics(client),
         async { client.send(requests::get_cluster()).await.map(Response::into_json) },

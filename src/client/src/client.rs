@@ -108,7 +108,8 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn list<T>(&self, request: Request<Vec<T>>) -> Result<Response<Vec<T>>, Error> {
-        let (mut items, mut page) = (Vec::new(), request.clone());
+        let mut items = Vec::new();
+        let mut page = request.clone();
         loop {
             let content = self.send_parts(page.parts).await?;
             let cursor = content.next_parameter("cursor");
@@ -208,7 +209,8 @@ impl Client {
                     reason = Some(root_cause(&error));
                 }
                 Err(error) => {
-                    let (url, reason) = (base.to_string(), root_cause(&error));
+                    let url = base.to_string();
+                    let reason = root_cause(&error);
                     *unknown = Some(Error::Lost { url, reason });
                 }
             }

@@ -184,8 +184,9 @@ fn certificates(given: &mut RawConfig, cluster: &Cluster) {
 }
 
 fn timing(given: &mut RawConfig, cluster: &Cluster) {
-    let (heartbeat, min, max) =
-        (cluster.heartbeat_ms, cluster.election_timeout_ms_min, cluster.election_timeout_ms_max);
+    let heartbeat = cluster.heartbeat_ms;
+    let min = cluster.election_timeout_ms_min;
+    let max = cluster.election_timeout_ms_max;
     if heartbeat == 0 || min < heartbeat.saturating_mul(2) || max <= min {
         given.problem(format!(
             "cluster: heartbeat {heartbeat} ms, election timeout {min} to {max} ms: the heartbeat must be \

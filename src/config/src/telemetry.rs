@@ -101,7 +101,8 @@ impl<W: Write> Write for WithTraceId<W> {
         else {
             return self.output.write(line);
         };
-        let (trace_id, span_id) = (context.trace_id(), context.span_id());
+        let trace_id = context.trace_id();
+        let span_id = context.span_id();
         let fields = match self.is_json {
             true => format!(r#","trace_id":"{trace_id}","span_id":"{span_id}""#),
             false => format!(" trace_id={trace_id} span_id={span_id}"),

@@ -22,7 +22,8 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// Runs until this node loses leadership.
 pub async fn run(work: LeaderWork) {
-    let (mut trimmed, mut pause) = (BTreeMap::new(), INTERVAL);
+    let mut trimmed = BTreeMap::new();
+    let mut pause = INTERVAL;
     while work.shutdown.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
         let started = Instant::now();
         pause = match step(&work, &mut trimmed).await {
@@ -42,7 +43,8 @@ async fn step(
     work: &LeaderWork,
     trimmed: &mut BTreeMap<Option<OrgId>, Instant>,
 ) -> Result<bool, Failure> {
-    let (retentions, mut has_more) = (work.read(query::audit_retentions).await?, false);
+    let retentions = work.read(query::audit_retentions).await?;
+    let mut has_more = false;
     let previous = std::mem::take(trimmed);
     for (chain, age_ms) in retentions {
         let interval = Duration::from_millis(age_ms / TRIMS_PER_AGE).min(TRIM_INTERVAL_MAX);

@@ -108,7 +108,8 @@ impl Completeness {
         limit: usize,
     ) -> Result<Reply<Page<FormationCompleteness>>, Error> {
         scope.authorize(&call.caller, Operation::ReadFormation)?;
-        let (after, cache) = (PageCursor::read(after), self.cache.clone());
+        let after = PageCursor::read(after);
+        let cache = self.cache.clone();
         // A local read, because a node without a quorum must still be able to report `unknown`.
         let snapshot = self.store.read_since(call.consistency.min_index).await?;
         let caller = call.caller.clone();

@@ -63,7 +63,8 @@ impl Disconnections {
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
-        let (formation, index) = (scope.formation(&snapshot)?, snapshot.index());
+        let formation = scope.formation(&snapshot)?;
+        let index = snapshot.index();
         let list = move |reader: &dyn Reader| {
             let mut devices = match action {
                 Action::Stop => connected(reader, &formation)?,
@@ -131,7 +132,9 @@ fn excluded(
     if [access, MeshAccess::Certified].contains(&current) || access == MeshAccess::Secret {
         return Ok(Vec::new());
     }
-    let (org, app, now) = (&formation.org_id, &formation.app_id, unix_ms());
+    let org = &formation.org_id;
+    let app = &formation.app_id;
+    let now = unix_ms();
     select(reader, formation, |key, _| {
         let node = query::node_of_key(reader, org, app, key)?;
         let certificate =
@@ -174,7 +177,9 @@ fn select(
     formation: &Formation,
     is_affected: impl Fn(&PublicKey, bool) -> Result<bool, Error>,
 ) -> Result<Vec<AffectedDevice>, Error> {
-    let (org, app, links) = (&formation.org_id, &formation.app_id, Links::of(reader, formation)?);
+    let org = &formation.org_id;
+    let app = &formation.app_id;
+    let links = Links::of(reader, formation)?;
     let mut devices = Vec::new();
     for peer in query::peers(reader, org, app)? {
         let connected = links.since(&peer).is_some();

@@ -81,7 +81,8 @@ impl Tier {
                 let failed = !matches!(sink.state, SinkState::Running | SinkState::Paused);
                 if delivered > 0 || sink.behind > 0 || sink.dead_letters > 0 || failed {
                     let sum = series.sinks.entry(id.clone()).or_default().entry(at).or_default();
-                    let (lag, letters) = (sum.1.max(sink.behind), sum.2.max(sink.dead_letters));
+                    let lag = sum.1.max(sink.behind);
+                    let letters = sum.2.max(sink.dead_letters);
                     *sum = (sum.0 + delivered, lag, letters, sum.3 || failed);
                 }
             }
@@ -179,7 +180,8 @@ impl FlowHistory {
                 }
                 let tiers = tiers.lock().unwrap_or_else(PoisonError::into_inner);
                 let resolution = usize::from(range_ms > RESOLUTIONS[0].1);
-                let (tier, step_ms) = (&tiers[resolution], RESOLUTIONS[resolution].0);
+                let tier = &tiers[resolution];
+                let step_ms = RESOLUTIONS[resolution].0;
                 let mut selected = Vec::new();
                 for (org, series) in &tier.organizations {
                     if scope.is_visible(caller, Operation::ReadSink, Resource::Organization(org))
@@ -201,7 +203,8 @@ impl FlowHistory {
         let path = data_dir.join(FILE);
         self.with_file(&path, "failed to load the flow history; starting a new one", load).await;
         let mut previous: Option<(u64, Arc<Flows>)> = None;
-        let (mut saved_at, mut has_changed) = (Instant::now(), false);
+        let mut saved_at = Instant::now();
+        let mut has_changed = false;
         loop {
             let pause = tokio::time::sleep(Duration::from_millis(STEP_MS - unix_ms() % STEP_MS));
             let is_last = stop.run_until_cancelled(pause).await.is_none();
@@ -215,7 +218,8 @@ impl FlowHistory {
             let interval = if has_changed { SAVE_INTERVAL } else { IDLE_SAVE_INTERVAL };
             if is_last || saved_at.elapsed() >= interval {
                 self.with_file(&path, "failed to save the flow history", save).await;
-                (saved_at, has_changed) = (Instant::now(), false);
+                saved_at = Instant::now();
+                has_changed = false;
             }
             if is_last {
                 return;
@@ -240,7 +244,8 @@ impl FlowHistory {
         failure: &'static str,
         work: fn(&Path, &Mutex<Tiers>) -> io::Result<()>,
     ) {
-        let (file, tiers) = (path.to_owned(), self.tiers.clone());
+        let file = path.to_owned();
+        let tiers = self.tiers.clone();
         let done = tokio::task::spawn_blocking(move || work(&file, &tiers)).await;
         if let Ok(Err(error)) = done {
             tracing::warn!(%error, path = %path.display(), "{failure}");
@@ -313,7 +318,8 @@ mod tests {
     fn history_is_bounded_and_follows_a_clock_that_jumps_backward() {
         let mut tiers = Tiers::default();
         for step in 0..RANGE_MS_MAX / STEP_MS + 600 {
-            let (before, now) = (flows(1, step, step), flows(1, step + 1, step + 1));
+            let before = flows(1, step, step);
+            let now = flows(1, step + 1, step + 1);
             record(&mut tiers, (step * STEP_MS, &before), ((step + 1) * STEP_MS, &now));
         }
         let lengths = tiers.each_ref().map(|tier| tier.organizations["acme"].sinks["sink"].len());

@@ -57,9 +57,11 @@ impl Ingress {
     /// `not_found`.
     pub async fn get(&self, call: &Call, org: &str) -> Result<Reply<IngressView>, Error> {
         authorize(&call.caller, Operation::ReadIngress, Resource::Organization(org))?;
-        let (org, snapshot) = (org_id(org)?, self.store.read(call).await?);
+        let org = org_id(org)?;
+        let snapshot = self.store.read(call).await?;
         existing_organization(&snapshot, &org)?;
-        let (reader, role) = (snapshot.reader(), self.role.get());
+        let reader = snapshot.reader();
+        let role = self.role.get();
         let mut problems = Vec::new();
         if role.is_some() {
             // The cause may name servers and users of the platform.
@@ -92,7 +94,8 @@ impl Ingress {
         after: Option<u64>,
         limit: usize,
     ) -> Result<Reply<Page<IngressCommand>>, Error> {
-        let (access, page) = ((call, Operation::ReadIngress), (after, limit));
+        let access = (call, Operation::ReadIngress);
+        let page = (after, limit);
         self.store.page_of_organization(access, org, page, query::ingress_dead_letters).await
     }
 

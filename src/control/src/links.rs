@@ -62,7 +62,8 @@ impl Links {
         (org, app): (&str, &str),
     ) -> Result<Reply<LinkBudget>, Error> {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
-        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        let scope = FormationRef::parse(org, app)?;
+        let snapshot = self.store.read(call).await?;
         scope.formation(&snapshot)?;
         let settings = query::link_settings(snapshot.reader(), &scope.org, &scope.app)?;
         let mut budget = LinkBudget::default();

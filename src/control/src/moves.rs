@@ -36,7 +36,8 @@ impl Moves {
     /// `not_found`.
     pub async fn get(&self, call: &Call, org: &str) -> Result<Reply<MoveView>, Error> {
         authorize(&call.caller, Operation::ReadOrganization, Resource::Organization(org))?;
-        let (snapshot, org) = (self.store.read(call).await?, org_id(org)?);
+        let snapshot = self.store.read(call).await?;
+        let org = org_id(org)?;
         existing_organization(&snapshot, &org)?;
         Ok(Reply { value: view(&snapshot, &org)?.0, index: snapshot.index() })
     }
@@ -56,7 +57,8 @@ impl Moves {
         // A move releases one cluster, and takes the organization from another.
         authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
         authorize(&call.caller, Operation::DeleteOrganization, Resource::Platform)?;
-        let (org, is_handover) = (org_id(org)?, matches!(step, MoveStep::HandOver { .. }));
+        let org = org_id(org)?;
+        let is_handover = matches!(step, MoveStep::HandOver { .. });
         // The target would start without what the log has, and wouldn't say so.
         if matches!(step, MoveStep::Begin)
             && restore_state(self.store.read_local().await?.reader())?.awaits_log
@@ -77,7 +79,8 @@ impl Moves {
     pub async fn export(&self, call: &Call, org: &str) -> Result<Reply<SnapshotSource>, Error> {
         authorize(&call.caller, Operation::ReadOrganization, Resource::Organization(org))?;
         authorize(&call.caller, Operation::SaveSnapshot, Resource::Platform)?;
-        let (snapshot, org) = (self.store.read_linearizable(0).await?, org_id(org)?);
+        let snapshot = self.store.read_linearizable(0).await?;
+        let org = org_id(org)?;
         existing_organization(&snapshot, &org)?;
         let stored = query::relocation(snapshot.reader(), &org)?;
         if !stored.as_ref().is_some_and(Relocation::is_exportable) {
@@ -100,7 +103,8 @@ fn view(snapshot: &Snapshot, org: &OrgId) -> Result<(MoveView, Option<String>), 
     let mut view = MoveView::default();
     let Some(stored) = query::relocation(snapshot.reader(), org)? else { return Ok((view, None)) };
     let Relocation { source, began_at, phase, .. } = stored;
-    (view.began_at, view.source) = (Some(began_at), Some(hex::encode(source)));
+    view.began_at = Some(began_at);
+    view.source = Some(hex::encode(source));
     let (state, target) = match phase {
         RelocationPhase::Stopping => (MoveState::Stopping, None),
         RelocationPhase::Stopped => (MoveState::Stopped, None),
@@ -111,7 +115,8 @@ fn view(snapshot: &Snapshot, org: &OrgId) -> Result<(MoveView, Option<String>), 
         ),
     };
     view.revoked_at = stored.revoked_at;
-    (view.state, view.target) = (state, target.map(hex::encode));
+    view.state = state;
+    view.target = target.map(hex::encode);
     view.receipt = target.map(|target| stored.receipt(target));
     Ok((
         view,

@@ -58,7 +58,8 @@ impl PortRange {
         if formation.uses_shared_port() || !self.is_fixed() {
             return None;
         }
-        let (first, exposed) = (self.addresses.bind.port(), self.exposed.load(Ordering::Relaxed));
+        let first = self.addresses.bind.port();
+        let exposed = self.exposed.load(Ordering::Relaxed);
         let (cause, remedy) = problem(first, exposed, formation.mesh_slot)?;
         Some(Gap {
             reason: GapReason::PortNotExposed,
@@ -81,7 +82,8 @@ fn problem(first: u16, exposed: u64, slot: Option<u16>) -> Option<(String, Strin
             "create it again on the shared port, or after deleting another formation".into(),
         ));
     };
-    let (port, needed) = (u64::from(first) + u64::from(slot), u64::from(slot) + 1);
+    let port = u64::from(first) + u64::from(slot);
+    let needed = u64::from(slot) + 1;
     if port > u64::from(u16::MAX) {
         return Some((
             format!(

@@ -153,7 +153,8 @@ pub(super) fn known_peers(
         .ok_or_else(|| Error::not_found("formation", app.as_str()))?;
     let links = Links::of(reader, &formation)?;
     let last = keys::peer(org, app, &after.unwrap_or_default());
-    let (range, mut found) = (keys::after(keys::peer_range(org, app), &last), Vec::new());
+    let range = keys::after(keys::peer_range(org, app), &last);
+    let mut found = Vec::new();
     query::scan_records(reader, Space::Peer, &range, false, &mut |_, peer: Peer| {
         found.push(KnownPeer { connected_since: links.since(&peer), peer, node_id: None });
         found.len() < limit

@@ -76,10 +76,12 @@ impl Entry {
             (None, org, None, None) => format!("{org}: {title}"),
             (None, org, Some(app), None) => format!("{org}/{app}: {title}"),
         };
-        (view.org_id, view.app_id, view.node) =
-            (org.to_owned(), app.map(Into::into), node.map(Into::into));
-        (view.cause, view.remedy, view.link) =
-            (cause.to_owned(), remedy.to_owned(), format!("{UI_PATH}{page}"));
+        view.org_id = org.to_owned();
+        view.app_id = app.map(Into::into);
+        view.node = node.map(Into::into);
+        view.cause = cause.to_owned();
+        view.remedy = remedy.to_owned();
+        view.link = format!("{UI_PATH}{page}");
         view.critical = details.is_critical
             || [ProblemKind::ALARM, ProblemKind::NODE_DOWN, ProblemKind::RESTORED].contains(&kind);
         view.message = if remedy == kind.guide.remedy && !message.ends_with(remedy) {
@@ -87,8 +89,9 @@ impl Entry {
         } else {
             message.clone()
         };
-        (view.kind, view.subject, view.since) =
-            (kind.name.to_owned(), subject, details.since.unwrap_or_default());
+        view.kind = kind.name.to_owned();
+        view.subject = subject;
+        view.since = details.since.unwrap_or_default();
         Self { view, details }
     }
 
@@ -175,7 +178,8 @@ pub(crate) async fn of_members(
     for MemberResponse { node_id, name, answer } in members {
         let problems = answer.into_iter().flatten().map(|one| {
             let mut problem = Problem::new(kind_named(&one.kind), one.message).about(one.subject);
-            (problem.details.title, problem.details.since) = (one.title, one.since);
+            problem.details.title = one.title;
+            problem.details.since = one.since;
             (problem, one.kind)
         });
         let down =
@@ -212,8 +216,8 @@ fn merged(entries: Vec<Entry>) -> Vec<Entry> {
         group[1..].iter_mut().for_each(|one| one.details.ending = Some("superseded"));
         let view = &mut group[0].view;
         let title = view.title.split_once(": ").map_or(view.title.as_str(), |(_, title)| title);
-        (view.title, view.message) =
-            (format!("{nodes}: {title}"), format!("on {nodes}: {}", view.message));
+        view.title = format!("{nodes}: {title}");
+        view.message = format!("on {nodes}: {}", view.message);
     }
     groups.into_values().flatten().collect()
 }

@@ -194,7 +194,8 @@ fn next_batch(view: &dyn Reader) -> Result<Option<RewrapBatch>, ReadError> {
     let (Some(rewrap), Some(settings)) = (in_progress, query::settings(view)?) else {
         return Ok(None);
     };
-    let (mut rows, mut bytes) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut bytes = 0;
     let mut last = true;
     query::scan_sealed(view, &rewrap.after, &mut |row| {
         if rows.len() == STEP_SECRETS_MAX || bytes >= STEP_BYTES {
@@ -238,7 +239,8 @@ fn replacement(row: &SealedRow, envelope: Vec<u8>) -> RewrappedRow {
 }
 
 async fn commit(leader: &impl Leader, step: RewrapSecrets) -> Result<(), StepError> {
-    let (ended, key_found) = (step.after.is_empty(), step.rows.len());
+    let ended = step.after.is_empty();
+    let key_found = step.rows.len();
     match leader.commit(Command::RewrapSecrets(step)).await {
         // Another re-wrap has started. The next read picks it up.
         Ok(Outcome::Refused(rejection)) => Err(StepError::Retry(rejection.detail)),
@@ -331,7 +333,8 @@ mod tests {
         let key = |byte| KeySource::Local(Kek::from_bytes(&[byte; 32]));
         let keyring = Keyring::new(vec![key(2), key(1)]);
         let keys = keyring.key_names();
-        let (domain, old) = (key_check_binding([2; 16]), keys.last().unwrap());
+        let domain = key_check_binding([2; 16]);
+        let old = keys.last().unwrap();
         let key_check = keyring.seal_with(old, &domain, KEY_CHECK_TEXT).await.unwrap();
         keyring.activate(&key_check);
         let cluster = Arc::new(Memory::start_with(key_check));

@@ -180,7 +180,8 @@ impl Search<'_> {
 
     fn sinks(&mut self, range: &KeyRange) -> Result<(), Error> {
         Ok(query::scan_records(self.reader, Space::Sink, range, false, &mut |_, sink: Sink| {
-            let (owner, id) = (Resource::Organization(sink.org_id.as_str()), sink.sink_id.as_str());
+            let owner = Resource::Organization(sink.org_id.as_str());
+            let id = sink.sink_id.as_str();
             let name = sink_name(sink.name.as_deref(), id);
             self.offer(HitKind::Sink, owner, &[name.as_str(), id], &format!("/sinks/{id}"));
             true

@@ -115,7 +115,8 @@ fn has_quorum(nodes: &[NodeStatus], is_joint: bool) -> bool {
             || node.last_contact_ms.is_some_and(|ms| Duration::from_millis(ms) < MEMBERS_TIMEOUT)
     };
     let voters = || nodes.iter().filter(|node| node.voter);
-    let (up, all) = (voters().filter(is_up).count(), voters().count());
+    let up = voters().filter(is_up).count();
+    let all = voters().count();
     // While one voter replaces another, half of the two sets' union can be a majority of each.
     2 * up > all || (is_joint && 2 * up == all)
 }

@@ -169,7 +169,8 @@ pub fn near_quotas(reader: &dyn Reader) -> Result<Vec<NearQuota>, Error> {
             own.into_iter().enumerate().map(|(at, used)| (at, used, None)).chain(of_formations);
         for (at, &QuotaUse { used, allowed }, app) in all {
             if allowed > 0 && u128::from(used) * 100 >= u128::from(allowed) * WARNING_PERCENT[at] {
-                let (quota, consequence) = (QUOTA_NAMES[at], CONSEQUENCES[at]);
+                let quota = QUOTA_NAMES[at];
+                let consequence = CONSEQUENCES[at];
                 near.push(NearQuota {
                     org: org.to_string(),
                     app: app.cloned(),
@@ -187,7 +188,8 @@ pub fn near_quotas(reader: &dyn Reader) -> Result<Vec<NearQuota>, Error> {
 /// Estimates how much of a journal its slowest sink still needs. The rest is trimmed when the space is needed, so a busy
 /// organization's journal is always nearly full.
 fn undelivered_bytes(reader: &dyn Reader, org: &OrgId, journal_bytes: u64) -> Result<u64, Error> {
-    let (bounds, mut lag) = (query::journal_bounds(reader, org)?, 0);
+    let bounds = query::journal_bounds(reader, org)?;
+    let mut lag = 0;
     for sink in query::sinks(reader, org, None, usize::MAX)?.into_iter().filter(|sink| sink.enabled)
     {
         let cursor = query::cursor(reader, org, &sink.sink_id)?.unwrap_or_default();

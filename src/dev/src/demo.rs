@@ -259,7 +259,9 @@ impl Demo {
             .zip(&self.urls)
             .map(|(process, url)| {
                 let node = self.status.node(url).cloned().unwrap_or_default();
-                let (name, term, applied) = (process.name(), node.term, node.applied_index);
+                let name = process.name();
+                let term = node.term;
+                let applied = node.applied_index;
                 match process.pid() {
                     Some(pid) => {
                         format!("{name} {} term={term} applied={applied} pid={pid}", node.role)

@@ -43,7 +43,8 @@ impl Child {
         environment: Environment,
         directory: &Path,
     ) -> Self {
-        let (pid_file, process) = (directory.join("pid"), Process::new(directory.join("log")));
+        let pid_file = directory.join("pid");
+        let process = Process::new(directory.join("log"));
         Self { name, arguments, environment, pid_file, process, killed: false }
     }
 

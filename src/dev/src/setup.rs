@@ -30,7 +30,8 @@ pub(super) async fn run(demo: &mut Demo) -> Result<(), DevError> {
     }
     for node in 0..demo.nodes.len() {
         ready(demo, node).await?;
-        let (name, url) = (demo.nodes[node].name().to_owned(), demo.urls()[node].clone());
+        let name = demo.nodes[node].name().to_owned();
+        let url = demo.urls()[node].clone();
         demo.log(&format!("{name} is ready on {url}"));
     }
     let create = requests::create_organization(&NewOrganization {

@@ -57,7 +57,8 @@ impl LoadedDocument<'_> {
     ) -> Result<Vec<DocumentChange>, Error> {
         let mut all = document.get_changes_meta(&[]);
         all.truncate(last);
-        let (mut heads, mut wanted) = (BTreeSet::new(), VecDeque::new());
+        let mut heads = BTreeSet::new();
+        let mut wanted = VecDeque::new();
         for (number, change) in (1..).zip(&all) {
             for dep in &change.deps {
                 heads.remove(dep);
@@ -68,7 +69,9 @@ impl LoadedDocument<'_> {
             }
         }
         let stored_in = self.state.stored_in();
-        let (mut page, mut bytes, began) = (Vec::new(), 0, Instant::now());
+        let mut page = Vec::new();
+        let mut bytes = 0;
+        let began = Instant::now();
         for (number, change, heads) in wanted {
             let patches = match stored_in
                 .and_then(|field| wrapped_at(document, field, &[change.hash]))
@@ -98,8 +101,11 @@ impl LoadedDocument<'_> {
     /// lower-numbered changes, as in the journal.
     fn replayed_changes(&self, last: usize, limit: usize) -> Result<Vec<DocumentChange>, Error> {
         let timeline = self.timeline_of_page(last, limit)?;
-        let (mut document, stored_in) = (timeline.start()?, self.state.stored_in());
-        let (mut page, mut bytes, mut number) = (VecDeque::new(), 0, timeline.skipped);
+        let mut document = timeline.start()?;
+        let stored_in = self.state.stored_in();
+        let mut page = VecDeque::new();
+        let mut bytes = 0;
+        let mut number = timeline.skipped;
         timeline.for_each(|change| {
             number += 1;
             if number + limit <= last {
@@ -143,7 +149,8 @@ impl LoadedDocument<'_> {
     }
 
     pub(super) fn origin(&self, hash: ChangeHash, actor: &ActorId) -> Result<ChangeOrigin, Error> {
-        let (org, app) = (&self.org, &self.app);
+        let org = &self.org;
+        let app = &self.app;
         let arrival = query::arrival(self.reader, (org, app), &self.key, &Hash32(hash.0))?;
         let received_from = arrival
             .map(|arrival| query::device_name(self.reader, org, app, &arrival.sender))

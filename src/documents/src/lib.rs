@@ -100,7 +100,8 @@ impl<'r> LoadedDocument<'r> {
     ) -> Result<Self, Error> {
         let changes = stored.changes.iter().map(|change| change.bytes.as_slice());
         let state = State::load(&stored.base, changes).map_err(Error::internal)?;
-        let (record, mut trimmed_changes) = (stored.document, 0);
+        let record = stored.document;
+        let mut trimmed_changes = 0;
         if record.is_trimmed() {
             let base = document_base(reader, &org, &app, &key)?;
             trimmed_changes = timeline::changes_before(&base)?;
@@ -173,10 +174,13 @@ impl<'r> LoadedDocument<'r> {
         };
         let json = version.json.as_deref().unwrap_or("null");
         view.content = RawValue::from_string(json.to_owned()).map_err(Error::internal)?;
-        (view.last_modified, view.document_sequence) =
-            (version.modified, version.document_sequence);
-        (view.deleted, view.bytes) = (version.json.is_none(), json.len() as u64);
-        (view.heads, view.diverged, view.versions) = (Vec::new(), false, None);
+        view.last_modified = version.modified;
+        view.document_sequence = version.document_sequence;
+        view.deleted = version.json.is_none();
+        view.bytes = json.len() as u64;
+        view.heads = Vec::new();
+        view.diverged = false;
+        view.versions = None;
         Ok(AsOf::Known(view.into()))
     }
 

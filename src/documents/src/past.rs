@@ -122,7 +122,8 @@ impl<'p> Past<'p> {
                     return Ok(false);
                 }
             }
-            (end, count) = (replayed.next_end, REPLAYED_VERSIONS.1);
+            end = replayed.next_end;
+            count = REPLAYED_VERSIONS.1;
         }
         Ok(true)
     }

@@ -65,7 +65,8 @@ impl LoadedDocument<'_> {
             return Ok(Replayed::default());
         }
         if let Some(timeline) = self.since_checkpoint()? {
-            let (state, through) = (timeline.start()?, timeline.after);
+            let state = timeline.start()?;
+            let through = timeline.after;
             if let Some(first) =
                 self.event_of(&state, through)?.filter(|first| window.includes(first))
             {
@@ -87,11 +88,14 @@ impl LoadedDocument<'_> {
         (timeline, mut state, first): (&Timeline<'_>, Document, Option<Event>),
         window: Window,
     ) -> Result<Replayed, Error> {
-        let (mut replayed, base_end) = (Replayed::default(), self.record.base_sequence);
+        let mut replayed = Replayed::default();
+        let base_end = self.record.base_sequence;
         let mut newest = first.as_ref().map_or(0, |first| first.sequence);
         let mut is_connected = first.is_none();
         // The newest events wait, because only their versions are written out.
-        let (mut events, mut bytes, mut is_past_window) = (VecDeque::from_iter(first), 0, false);
+        let mut events = VecDeque::from_iter(first);
+        let mut bytes = 0;
+        let mut is_past_window = false;
         timeline.for_each(|change| {
             let mut next = self.event_with(change.hash())?;
             if newest == 0 && state.change_count() == 0 && (next.sequence == 1 || base_end == 0) {
@@ -150,7 +154,9 @@ impl LoadedDocument<'_> {
         events: VecDeque<Event>,
         mut replayed: Replayed,
     ) -> Result<Replayed, Error> {
-        let (mut state, mut versions, mut bytes) = (State::Materialized(state), VecDeque::new(), 0);
+        let mut state = State::Materialized(state);
+        let mut versions = VecDeque::new();
+        let mut bytes = 0;
         let size = |version: &Version| version.json.as_ref().map_or(0, |json| json.len());
         for event in events {
             if let State::Materialized(document) = &mut state {
@@ -179,7 +185,8 @@ impl LoadedDocument<'_> {
             while bytes > WINDOW_BYTES
                 && let Some(((_, sequence), oldest)) = versions.pop_front()
             {
-                (bytes, replayed.next_end) = (bytes - size(&oldest), sequence + 1);
+                bytes = bytes - size(&oldest);
+                replayed.next_end = sequence + 1;
             }
             bytes += size(&version);
             versions.push_back(((superseded_at, event.sequence), version));
@@ -190,7 +197,9 @@ impl LoadedDocument<'_> {
 
     /// Returns the event that brought a change, without its changes.
     fn event_with(&self, hash: ChangeHash) -> Result<Event, Error> {
-        let (org, app, hash) = (&self.org, &self.app, Hash32(hash.0));
+        let org = &self.org;
+        let app = &self.app;
+        let hash = Hash32(hash.0);
         let sequence =
             query::change_sequence(self.reader, org, app, &self.key, &hash)?.unwrap_or(0);
         let arrival = query::arrival(self.reader, (org, app), &self.key, &hash)?;

@@ -55,7 +55,8 @@ impl LoadedDocument<'_> {
     /// Returns the history after the checkpoint; `None` if there is no checkpoint.
     pub(super) fn since_checkpoint(&self) -> Result<Option<Timeline<'_>>, Error> {
         let Some(checkpoint) = self.record.checkpoint else { return Ok(None) };
-        let (org, app) = (&self.org, &self.app);
+        let org = &self.org;
+        let app = &self.app;
         let base = query::document_checkpoint(self.reader, org, app, &self.key)?;
         Timeline::new(self, base, checkpoint.through).map(Some)
     }
@@ -89,7 +90,8 @@ impl LoadedDocument<'_> {
         after: u64,
         mut visit: impl FnMut(u64, Change) -> Result<bool, Error>,
     ) -> Result<(), Error> {
-        let (formation, mut proceeds) = ((&self.org, &self.app), Ok(true));
+        let formation = (&self.org, &self.app);
+        let mut proceeds = Ok(true);
         query::scan_changes(self.reader, formation, &self.key, after + 1, &mut |sequence, row| {
             proceeds = visit_chunks(&row.bytes, |change| visit(sequence, change));
             matches!(proceeds, Ok(true))
@@ -118,7 +120,8 @@ impl<'l> Timeline<'l> {
     ) -> Result<(), Error> {
         let is_whole = !Document::is_checkpoint(&self.base);
         // Earlier releases may have stored a change twice, or before one of its dependencies.
-        let (mut seen, mut waiting) = (HashSet::new(), HashMap::<ChangeHash, Vec<Change>>::new());
+        let mut seen = HashSet::new();
+        let mut waiting = HashMap::<ChangeHash, Vec<Change>>::new();
         let mut offer = |change: Change| {
             let mut ready = vec![change];
             while let Some(change) = ready.pop() {
@@ -173,7 +176,8 @@ impl<'l> Timeline<'l> {
     /// Returns, from the last of `heads` back to the first change, whether each is one of `heads` or an ancestor.
     fn ancestry(&self, start: &Document, heads: &[ChangeHash]) -> Result<Option<Vec<bool>>, Error> {
         let mut needed: HashSet<ChangeHash> = heads.iter().copied().collect();
-        let (mut missing, mut graph) = (needed.clone(), Vec::new());
+        let mut missing = needed.clone();
+        let mut graph = Vec::new();
         for head in start.heads() {
             missing.remove(&head.hash);
         }

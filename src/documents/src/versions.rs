@@ -37,7 +37,8 @@ impl LoadedDocument<'_> {
     }
 
     fn device_names(&self, keys: &[PublicKey]) -> Result<Vec<String>, ReadError> {
-        let (org, app) = (&self.org, &self.app);
+        let org = &self.org;
+        let app = &self.app;
         keys.iter().map(|key| query::device_name(self.reader, org, app, key)).collect()
     }
 }

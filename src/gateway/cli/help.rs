@@ -37,10 +37,8 @@ impl Grouped for Command {
                 .help_template("{all-args}");
             lists += &format!("{}\n", group.render_help().ansi());
         }
-        let (header, plain) = (
-            self.get_styles().get_header().render(),
-            self.get_styles().get_header().render_reset(),
-        );
+        let header = self.get_styles().get_header().render();
+        let plain = self.get_styles().get_header().render_reset();
         let template = format!(
             "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{lists}{header}Options:{plain}\n{{options}}\n\n\
              `peat-gateway COMMAND --help` describes a command, with examples."

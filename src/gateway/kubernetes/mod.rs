@@ -66,7 +66,8 @@ impl StatefulSet {
         let client = Client::new(url, &cluster.kubernetes_account_dir)?;
         let pending =
             InitialMembers::Nobody("the first response from the Kubernetes API".to_owned());
-        let (founders, restart) = (watch::Sender::new(pending), rollout::Restart::default());
+        let founders = watch::Sender::new(pending);
+        let restart = rollout::Restart::default();
         Ok(Some(Arc::new(Self { client, name, pod, founders, restart })))
     }
 

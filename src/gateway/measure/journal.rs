@@ -134,7 +134,8 @@ async fn execute(work: &LeaderWork, order: &LoadRequest) -> Result<LoadResult, P
         })
         .collect();
     let mut latencies = Vec::new();
-    let (mut failure, mut broken) = (None, None);
+    let mut failure = None;
+    let mut broken = None;
     for producer in producers {
         match producer.await {
             Ok(Ok(part)) => latencies.extend(part),

@@ -49,7 +49,8 @@ struct Failures {
 
 impl Exporter {
     pub(super) fn new(transport: Transport, runtime: Handle) -> io::Result<Self> {
-        let (collector, protocol) = (transport.origin(), transport.protocol());
+        let collector = transport.origin();
+        let protocol = transport.protocol();
         let Transport { url, headers, timeout, client } = transport;
         let network_error = NetworkError::default();
         let builder = opentelemetry_otlp::SpanExporter::builder();
@@ -103,7 +104,8 @@ impl Exporter {
     fn record(&self, spans: usize, result: Result<(), String>) {
         self.is_failing.store(result.is_err(), Ordering::Relaxed);
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
-        let (collector, protocol) = (&self.collector, self.protocol);
+        let collector = &self.collector;
+        let protocol = self.protocol;
         let Err(error) = result else {
             if std::mem::take(&mut failures.is_warning_current) {
                 tracing::info!(collector, lost_spans = failures.lost_spans, "trace export resumed");

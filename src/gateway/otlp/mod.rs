@@ -42,7 +42,8 @@ impl Export {
     /// The exporter or its thread can't be created.
     pub(crate) fn start(settings: Settings) -> io::Result<Self> {
         let Settings { transport, sampler, resource, batches, is_compression_ignored } = settings;
-        let (collector, protocol) = (transport.origin(), transport.protocol());
+        let collector = transport.origin();
+        let protocol = transport.protocol();
         let exporter = Exporter::new(transport, io_thread()?)?;
         let is_failing = exporter.is_failing();
         let processor = BatchSpanProcessor::builder(exporter).with_batch_config(batches).build();

@@ -86,7 +86,9 @@ pub(super) fn number<'a>(
 ) -> Option<u32> {
     variables.into_iter().find_map(|variable| {
         variable.value.parse::<u32>().ok().filter(|number| range.contains(number)).or_else(|| {
-            let (value, min, max) = (variable.value, range.start(), range.end());
+            let value = variable.value;
+            let min = range.start();
+            let max = range.end();
             ignore(variable, &format!("is {value:?}; use {min} to {max} ({unit})"))
         })
     })

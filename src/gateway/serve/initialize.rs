@@ -166,10 +166,13 @@ pub(super) fn watch_key_check(
     keyring: &Keyring,
     problems: &ProblemRegistry,
 ) -> impl Future<Output = LeadershipError> + use<> {
-    let (handle, keyring, problems) = (handle.clone(), keyring.clone(), problems.clone());
+    let handle = handle.clone();
+    let keyring = keyring.clone();
+    let problems = problems.clone();
     async move {
         let mut changes = handle.changes();
-        let (mut checked, mut configuration) = (None, None);
+        let mut checked = None;
+        let mut configuration = None;
         loop {
             // Mark the change as seen before reading the state, so that no change is missed.
             let newest = Some(changes.borrow_and_update().configuration);

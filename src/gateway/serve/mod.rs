@@ -162,7 +162,8 @@ where
     let mut background = JoinSet::new();
     background.spawn(keys::prefetch::run(handle.clone(), keyring.clone()));
     background.spawn(keys::report::run(handle.clone(), keyring.clone()));
-    let (draining, http_shutdown) = (CancellationToken::new(), CancellationToken::new());
+    let draining = CancellationToken::new();
+    let http_shutdown = CancellationToken::new();
     let service = http::service(&config, &handle, &keyring);
     let api_settings = http::settings(&config, certificate, &registry, &draining);
     metrics::register(&registry, &handle);
@@ -197,7 +198,8 @@ where
     let reload = Reload::new(&config, &handle, &api_settings);
     background.spawn(reload.run(Duration::from_millis(config.gateway.reload_check_ms)));
     let recovery_log = RecoveryLog::new(&service, config.backup.dir.clone());
-    let (recovery_problems, stopping) = (problems.clone(), http_shutdown.clone());
+    let recovery_problems = problems.clone();
+    let stopping = http_shutdown.clone();
     let mut http = tokio::spawn(async move {
         // A restored cluster must not serve what was revoked or erased after its backup.
         stopping.run_until_cancelled(Box::pin(recovery_log.catch_up(&recovery_problems))).await;
@@ -220,7 +222,8 @@ where
         problems: problems.clone(),
     };
     watch::spawn(&mut background, &watched);
-    let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
+    let sink_settings = sink_settings(&config);
+    let sink_registry = registry.clone();
     let tasks = leader_tasks::LeaderTasks::new(&config, &service, &problems, &registry);
     background.spawn(tasks.clone().monitor(handle.clone()));
     background.spawn(peat_gateway_cdc::expire_files(

@@ -54,7 +54,8 @@ impl Collector for Process {
 
 /// Returns each metric's value, or `None` if it can't be read.
 fn read(start_time: Option<f64>) -> [(Definition, Option<f64>); 7] {
-    let (stat, status) = (text("/proc/self/stat"), text("/proc/self/status"));
+    let stat = text("/proc/self/stat");
+    let status = text("/proc/self/status");
     let ticks = stat_field(&stat, 14).zip(stat_field(&stat, 15));
     let bytes = |key| keyed(&status, key).map(|kib| kib * 1024.0);
     let open_files = fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as f64);

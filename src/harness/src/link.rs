@@ -55,7 +55,8 @@ impl Shape {
     /// Returns a link with this capacity and loss, and a round trip of 300 ms.
     #[must_use]
     pub fn radio(bits_per_second: u64, loss: f64) -> Self {
-        let (bits_per_second, delay) = (Some(bits_per_second), Duration::from_millis(150));
+        let bits_per_second = Some(bits_per_second);
+        let delay = Duration::from_millis(150);
         Self { bits_per_second, delay, loss, ..Self::UNLIMITED }
     }
 
@@ -152,7 +153,9 @@ impl ShapedLink {
                 tasks.spawn(deliver(queue));
                 Lane { packets, free_at: Instant::now(), bytes: 0 }
             });
-            let (inner, random, this) = (HashMap::new(), fastrand::Rng::with_seed(1), this.clone());
+            let inner = HashMap::new();
+            let random = fastrand::Rng::with_seed(1);
+            let this = this.clone();
             Mutex::new(Relay {
                 shape,
                 bind_inner,
@@ -217,7 +220,8 @@ impl ShapedLink {
     /// # Errors
     /// A socket can't be bound.
     pub fn remap(&self) -> io::Result<()> {
-        let (outer, mut relay) = (bind((Ipv4Addr::LOCALHOST, 0).into())?, self.relay());
+        let outer = bind((Ipv4Addr::LOCALHOST, 0).into())?;
+        let mut relay = self.relay();
         relay.outer = Arc::clone(&outer);
         relay.inner.values_mut().for_each(|(_, used_at)| *used_at = None);
         relay.listen(outer, None);
@@ -285,7 +289,9 @@ impl Relay {
     }
 
     fn enqueue(&mut self, lane: usize, through: Arc<UdpSocket>, to: SocketAddr, payload: &[u8]) {
-        let (shape, lane, now) = (self.shape, &mut self.lanes[lane], Instant::now());
+        let shape = self.shape;
+        let lane = &mut self.lanes[lane];
+        let now = Instant::now();
         if self.allowance == 0 || lane.free_at > now + shape.time_for(shape.queue_bytes) {
             return;
         }
@@ -294,7 +300,8 @@ impl Relay {
         lane.bytes += bytes;
         lane.free_at = lane.free_at.max(now) + shape.time_for(bytes);
         if self.random.f64() >= shape.loss {
-            let (due, payload) = (lane.free_at + shape.delay, payload.to_vec());
+            let due = lane.free_at + shape.delay;
+            let payload = payload.to_vec();
             drop(lane.packets.try_send(Packet { due, through, to, payload }));
         }
     }

@@ -33,7 +33,8 @@ pub struct Member {
 impl Member {
     /// Returns an initial member.
     pub fn new(name: &str, host: &str, http_port: u16, peer_port: u16, data: PathBuf) -> Self {
-        let (name, host) = (name.to_owned(), host.to_owned());
+        let name = name.to_owned();
+        let host = host.to_owned();
         Self { name, host, http_port, peer_port, mesh_port: 0, data, is_initial: true }
     }
 

@@ -45,7 +45,8 @@ impl Process {
         let log = log.map_err(|error| failed("open the log", &self.log, error))?;
         let child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn();
         let child = child.map_err(|error| failed("run", command.get_program().as_ref(), error))?;
-        (self.child, self.is_reaped) = (Some(child), false);
+        self.child = Some(child);
+        self.is_reaped = false;
         Ok(())
     }
 
@@ -115,7 +116,8 @@ impl Drop for Process {
 /// Returns the last lines of a log, or nothing if it can't be read.
 pub fn log_tail(log: &Path, lines: usize) -> String {
     let read = || {
-        let (mut file, mut bytes) = (File::open(log)?, Vec::new());
+        let mut file = File::open(log)?;
+        let mut bytes = Vec::new();
         file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(LOG_TAIL_BYTES_MAX)))?;
         file.take(LOG_TAIL_BYTES_MAX).read_to_end(&mut bytes)?;
         io::Result::Ok(bytes)

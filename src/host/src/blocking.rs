@@ -13,7 +13,8 @@ use tokio_util::sync::CancellationToken;
 /// # Errors
 /// The runtime shuts down before the future completes.
 pub fn block_on<T>(runtime: &Handle, future: impl Future<Output = T>) -> io::Result<T> {
-    let (polling, stopped) = (Arc::new(Mutex::new(())), CancellationToken::new());
+    let polling = Arc::new(Mutex::new(()));
+    let stopped = CancellationToken::new();
     // A runtime drops its tasks before it stops its timers.
     let sentinel = Sentinel { polling: Arc::clone(&polling), stopped: stopped.clone() };
     let task = runtime.spawn(async move {
@@ -59,7 +60,8 @@ mod tests {
     fn shutdown_ends_the_wait_with_an_error_whenever_it_comes() {
         for polls_before in 0..50 {
             let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
-            let (handle, (polled, polls)) = (runtime.handle().clone(), mpsc::channel());
+            let handle = runtime.handle().clone();
+            let (polled, polls) = mpsc::channel();
             assert_eq!(block_on(&handle, async { 7 }).unwrap(), 7);
             let waiting = std::thread::spawn(move || {
                 block_on(&handle, async {

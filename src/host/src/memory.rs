@@ -50,7 +50,8 @@ impl MemoryLimit {
 fn directories(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
     let (paths, file_system) = mount.split_once(" - ")?;
     let mut paths = paths.split(' ').skip(3);
-    let (root, mount_point) = (paths.next()?, Path::new(paths.next()?));
+    let root = paths.next()?;
+    let mount_point = Path::new(paths.next()?);
     let controller = match file_system.split(' ').collect::<Vec<_>>()[..] {
         ["cgroup2", ..] => "",
         ["cgroup", _, options] if options.split(',').any(|option| option == "memory") => "memory",

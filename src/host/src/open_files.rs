@@ -34,7 +34,8 @@ impl FileBudget {
 
     /// Divides `limit` descriptors.
     pub fn of(limit: u64) -> Self {
-        let (node, sinks) = ((limit / 4).min(NODE_FILES_MAX), limit / 8);
+        let node = (limit / 4).min(NODE_FILES_MAX);
+        let sinks = limit / 8;
         let unreserved = limit.saturating_sub(u64::from(sst_files_max(limit)) + node + sinks);
         let connections = (unreserved - unreserved / 3).clamp(1, CONNECTIONS_MAX);
         Self { limit, connections, formation_files: unreserved.saturating_sub(connections) }

@@ -310,10 +310,8 @@ mod tests {
     #[test]
     fn certificates_and_keys_survive_reformatting_by_variables_charts_and_editors() {
         let (certificate, key) = pair();
-        let (clean, clean_key) = (
-            parse_certificates(certificate.as_bytes()).unwrap(),
-            parse_private_key(key.as_bytes()).unwrap(),
-        );
+        let clean = parse_certificates(certificate.as_bytes()).unwrap();
+        let clean_key = parse_private_key(key.as_bytes()).unwrap();
         for file in changed(&certificate) {
             assert_eq!(parse_certificates(file.as_bytes()).as_ref(), Ok(&clean), "{file}");
         }
@@ -327,7 +325,8 @@ mod tests {
 
     #[test]
     fn certificates_concatenated_without_a_line_break_are_all_read() {
-        let (first, second) = (pair().0, pair().0);
+        let first = pair().0;
+        let second = pair().0;
         for between in ["", "\u{feff}", "\r\n", " ", "\\n"] {
             let joined = format!("{}{between}{second}", first.trim_end());
             assert_eq!(parse_certificates(joined.as_bytes()).unwrap().len(), 2, "{between:?}");
@@ -365,7 +364,8 @@ mod tests {
 
     #[test]
     fn certificate_matching_the_key_comes_first_regardless_of_file_order() {
-        let ((own, key), (other, _)) = (pair(), pair());
+        let (own, key) = pair();
+        let (other, _) = pair();
         let chain = parse_certificates(format!("{other}{own}").as_bytes()).unwrap();
         let key = parse_private_key(key.as_bytes()).unwrap();
         let ordered = leaf_first(chain.clone(), &key);

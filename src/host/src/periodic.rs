@@ -72,7 +72,8 @@ mod tests {
 
     /// Returns the seconds at which failing activations of this duration start during 45 simulated seconds.
     async fn starts(schedule: Periodic, duration_s: u64) -> Vec<u64> {
-        let (origin, mut starts) = (Instant::now(), Vec::new());
+        let origin = Instant::now();
+        let mut starts = Vec::new();
         let task = schedule.run(async || {
             starts.push(origin.elapsed().as_secs());
             assert!(starts.len() < 10, "the task doesn't pause");

@@ -91,8 +91,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     arguments.report.as_deref().map_or(Ok(()), report::check_destination)?;
     let mut report = Report::new(arguments.dry_run);
     // As a container's first process, the command would otherwise ignore these signals.
-    let (mut terminate, mut interrupt) =
-        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
     let interrupted = || Err(Failure::new(Exit::Interrupted, "the import was interrupted"));
     let result = tokio::select! {
         result = Box::pin(import(&arguments, &context.client, &mut report)) => result,

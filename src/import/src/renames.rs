@@ -21,7 +21,8 @@ impl FromStr for Rename {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (old, new) = text.split_once('=').ok_or("expected OLD=NEW or ORG/OLD=NEW")?;
-        let (old, new) = (old.trim(), new.trim());
+        let old = old.trim();
+        let new = new.trim();
         let (org, app) = old.split_once('/').map_or((old, None), |(org, app)| (org, Some(app)));
         match app {
             Some(_) => AppId::parse(new).map(drop),

@@ -95,7 +95,8 @@ impl Report {
             self.totals(table).found = store.count(table);
         }
         let mut add = |outcome, id: Option<&String>, reason: &str| {
-            let (id, reason) = (id.cloned(), reason.to_owned());
+            let id = id.cloned();
+            let reason = reason.to_owned();
             self.findings.push(Finding { outcome, kind: "store", org_id: None, id, reason });
         };
         for name in &store.unknown_tables {

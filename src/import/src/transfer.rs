@@ -132,7 +132,8 @@ impl<'c> Transfer<'c> {
 }
 
 fn record_result(item: &Item, result: ImportResult, report: &mut Report) -> ImportStatus {
-    let (subject, status) = (&item.subject, result.status);
+    let subject = &item.subject;
+    let status = result.status;
     match status {
         ImportStatus::Rejected => {
             let (outcome, reason) = rejection(item, result);
@@ -176,7 +177,8 @@ fn record_result(item: &Item, result: ImportResult, report: &mut Report) -> Impo
 
 /// Explains why the cluster rejected a record, and what to do about it.
 fn rejection(item: &Item, result: ImportResult) -> (Outcome, String) {
-    let (code, detail) = (result.code.unwrap_or_default(), result.detail.unwrap_or_default());
+    let code = result.code.unwrap_or_default();
+    let detail = result.detail.unwrap_or_default();
     let remedy = match (code.as_str(), item.subject.table, &item.key_problem) {
         ("token_expired", ..) => return (Outcome::Obsolete, detail),
         ("invalid_genesis", _, Some(problem)) => {

@@ -44,7 +44,8 @@ pub(crate) fn redact(kind: Option<Kind>, payload: &[u8]) -> Result<String, Ingre
     let parsed = if payload.is_empty() { Ok(Map::new()) } else { serde_json::from_slice(payload) };
     // The parser's message may quote the payload.
     let mut object: Map<String, Value> = parsed.map_err(|error| {
-        let (line, column) = (error.line(), error.column());
+        let line = error.line();
+        let column = error.column();
         let detail = format!("the payload is not a JSON object (line {line}, column {column})");
         failure("invalid_body", detail)
     })?;
@@ -119,7 +120,9 @@ pub(crate) async fn run(
     queued: &IngressCommand,
 ) -> Result<u64, Error> {
     let address = Address::of(&queued.message.subject);
-    let (kind, org, app) = (kind_of(org_id, address)?, org_id.as_str(), address.app);
+    let kind = kind_of(org_id, address)?;
+    let org = org_id.as_str();
+    let app = address.app;
     let payload = serde_json::from_str(&queued.message.payload).map(Payload).map_err(|_| {
         invalid("the payload was invalid and wasn't stored; publish the command again".to_owned())
     })?;
@@ -133,7 +136,8 @@ pub(crate) async fn run(
             Box::pin(formations.create_from_spec(&call, org, new)).await?.index
         }
         Kind::SuspendFormation => {
-            let (app, status) = (payload.required("app_id")?, FormationStatus::Suspended);
+            let app = payload.required("app_id")?;
+            let status = FormationStatus::Suspended;
             Box::pin(formations.set_status(&call, (org, &app), None, status)).await?.index
         }
         Kind::DestroyFormation => {
@@ -175,7 +179,8 @@ async fn revoke(
         };
         is_alias || key == digits
     };
-    let (mut found, mut after) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut after = None;
     loop {
         let page =
             service.certificates.list(call, org, app, after.as_deref(), CERTIFICATES_PER_PAGE);

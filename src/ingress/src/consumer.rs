@@ -20,14 +20,16 @@ pub(crate) async fn run(worker: Arc<Worker>) {
 }
 
 async fn consume(worker: &Worker) -> Result<Infallible, String> {
-    let (org, client) = (&worker.org, worker.connection.client());
+    let org = &worker.org;
+    let client = worker.connection.client();
     let failed = |error| format!("could not subscribe: {error}");
     let commands = client.subscribe(subject::commands(org, "*")).await.map_err(failed)?;
     let requests = client.subscribe(format!("{org}.*.req.>")).await.map_err(failed)?;
     let stream = worker.connection.jetstream().get_stream(&worker.ingress.settings.stream_name);
     let last = stream.await.map_or(0, |stream| stream.cached_info().state.last_sequence);
     let copies = Copies::after(last);
-    let (own, mut subjects) = (subject::commands(org, ORGANIZATION), worker.subjects.clone());
+    let own = subject::commands(org, ORGANIZATION);
+    let mut subjects = worker.subjects.clone();
     let stored = async {
         // The supervisor reports why the subject is missing.
         let is_captured = subjects.wait_for(|now| now.captured.contains(&own)).await.is_ok();

@@ -55,7 +55,8 @@ async fn attempt(worker: &Worker, queued: &IngressCommand) -> Result<(), String>
         }
         Err(error) => error,
     };
-    let (id, attempt) = (queued.id, queued.attempts.saturating_add(1));
+    let id = queued.id;
+    let attempt = queued.attempts.saturating_add(1);
     let is_final = !may_heal(&error) || u64::from(attempt) >= worker.ingress.settings.max_deliver;
     let Error { code, mut detail, source, .. } = error;
     detail.truncate(detail.floor_char_boundary(DETAIL_BYTES_MAX));
@@ -75,7 +76,8 @@ fn may_heal(error: &Error) -> bool {
 }
 
 async fn publish(worker: &Worker, command: &IngressCommand) -> Result<(), String> {
-    let (org, address) = (&worker.org, Address::of(&command.message.subject));
+    let org = &worker.org;
+    let address = Address::of(&command.message.subject);
     let result = result::of(org, command);
     if result["command"] == "formations.create" {
         // The publisher may address the new formation as soon as it has the result.

@@ -69,7 +69,8 @@ impl Ingress {
 
     /// Consumes commands until this node loses leadership.
     pub async fn run(self, work: LeaderWork) {
-        let (shutdown, leader) = (work.shutdown.clone(), Leader(work));
+        let shutdown = work.shutdown.clone();
+        let leader = Leader(work);
         let consume = async {
             loop {
                 if leader.0.handle.cluster_version() >= INGRESS_FROM {

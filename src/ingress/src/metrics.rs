@@ -45,7 +45,8 @@ impl Metrics {
     }
 
     pub(crate) async fn monitor(self, handle: Handle, problems: ProblemRegistry) {
-        let (mut seen, mut down_since) = (None, None);
+        let mut seen = None;
+        let mut down_since = None;
         let mut known: Vec<OrgId> = Vec::new();
         let refresh = async move || {
             let applied = Some(handle.changes().borrow().applied);
@@ -69,7 +70,8 @@ impl Metrics {
                 drop(self.degraded.remove_label_values(&[deleted.as_str()]));
             }
             known = current;
-            let (mut dead_letters, mut degraded) = (0, 0);
+            let mut dead_letters = 0;
+            let mut degraded = 0;
             for (org, count, has_problem) in organizations {
                 let labels = [org.as_str()];
                 self.dead_letters

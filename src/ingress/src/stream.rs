@@ -99,7 +99,10 @@ pub(crate) async fn update(
         let mut changed = config.clone();
         changed["subjects"] = json!(attempt);
         match call(jetstream, "UPDATE", &name, &changed).await? {
-            Ok(_) => (captured, stored) = (attempt.clone(), attempt),
+            Ok(_) => {
+                captured = attempt.clone();
+                stored = attempt;
+            }
             Err(error)
                 if error.error_code() == ErrorCode::STREAM_SUBJECT_OVERLAP && !batch.is_empty() =>
             {

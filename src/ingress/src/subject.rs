@@ -55,7 +55,8 @@ pub(crate) struct Address<'s> {
 impl<'s> Address<'s> {
     pub(crate) fn of(subject: &'s str) -> Self {
         let mut tokens = subject.splitn(4, '.');
-        let (app, name) = (tokens.nth(1).unwrap_or_default(), tokens.nth(1).unwrap_or_default());
+        let app = tokens.nth(1).unwrap_or_default();
+        let name = tokens.nth(1).unwrap_or_default();
         let relayed =
             name.split_once('.').filter(|(first, _)| (app, *first) == (ORGANIZATION, RELAYED));
         let (app, name) = relayed.and_then(|(_, rest)| rest.split_once('.')).unwrap_or((app, name));

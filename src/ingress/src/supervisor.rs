@@ -33,7 +33,8 @@ type Tenants = BTreeMap<(OrgId, u64), Vec<String>>;
 pub(crate) async fn run(ingress: &Ingress, leader: &Leader) -> String {
     let opened = async {
         let credentials = credentials(&ingress.settings).await?;
-        let (servers, domain) = (&ingress.url.servers, ingress.url.domain.as_deref());
+        let servers = &ingress.url.servers;
+        let domain = ingress.url.domain.as_deref();
         NatsConnection::open_in_domain(servers, "peat-gateway ingress", domain, credentials).await
     };
     let connection = match Box::pin(opened).await {
@@ -77,7 +78,8 @@ async fn supervise(
     let subjects = watch::Sender::new(Subjects::default());
     let mut workers: BTreeMap<(OrgId, u64), (Arc<Worker>, AbortOnDropHandle<()>)> = BTreeMap::new();
     let changes = leader.0.handle.changes();
-    let (mut tenants, mut last_seen) = (Tenants::new(), None);
+    let mut tenants = Tenants::new();
+    let mut last_seen = None;
     loop {
         let now = *changes.borrow();
         let seen = revision(&now);
@@ -148,7 +150,8 @@ fn revision(changes: &Changes) -> (u64, u64, u64) {
 }
 
 fn read_tenants(reader: &dyn Reader) -> Result<Tenants, ReadError> {
-    let (mut tenants, moving) = (Tenants::new(), query::moving_organizations(reader)?);
+    let mut tenants = Tenants::new();
+    let moving = query::moving_organizations(reader)?;
     for organization in query::organizations(reader, None, usize::MAX)? {
         let org = organization.org_id;
         // Its subjects are released, so that the stream of its next cluster can capture them.

@@ -39,7 +39,8 @@ pub fn missing_keys(
     keyring: &Keyring,
 ) -> Result<Option<MissingKeys>, ReadError> {
     let have = keyring.key_names();
-    let (mut first, mut secrets) = (None, 0);
+    let mut first = None;
+    let mut secrets = 0;
     query::scan_sealed(reader, &[], &mut |row| {
         if let Some(sealed_with) = sealed_with(&row.secret.envelope)
             && keyring.own_name(&sealed_with).is_none()

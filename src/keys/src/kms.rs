@@ -126,7 +126,8 @@ impl KmsKey {
 /// Returns the AWS SDK's configuration for this node, with its default credential chain and the environment's proxy.
 pub async fn aws_config(region: String) -> aws_config::SdkConfig {
     let provider = tls::Provider::Rustls(CryptoMode::Ring);
-    let (proxy, trust) = (proxy(), trust());
+    let proxy = proxy();
+    let trust = trust();
     let http =
         aws_smithy_http_client::Builder::new().build_with_connector_fn(move |settings, _| {
             let mut connector = Connector::builder().proxy_config(proxy.clone());

@@ -91,7 +91,8 @@ fn needed(reader: &dyn Reader) -> Result<Vec<PrefetchItem>, ReadError> {
     let mut rows = Vec::new();
     let formations = query::active_formations(reader)?;
     if formations.iter().any(|formation| formation.uses_shared_port()) {
-        let (owner, record) = (OrgId::from_trusted(""), keys::SHARED_PORT_SECRET.to_owned());
+        let owner = OrgId::from_trusted("");
+        let record = keys::SHARED_PORT_SECRET.to_owned();
         rows.push((Space::SharedPortKey, keys::shared_port_key(), owner, record));
     }
     for formation in formations {
@@ -106,7 +107,8 @@ fn needed(reader: &dyn Reader) -> Result<Vec<PrefetchItem>, ReadError> {
     for (space, key, org, record) in rows.into_iter().take(DATA_KEYS_MAX / 2) {
         let secret: Option<SealedSecret> = query::record(reader, space, &key)?;
         if let (Some(secret), Some(kind)) = (secret, SecretKind::of(space)) {
-            let (version, envelope) = (secret.record_version, secret.envelope);
+            let version = secret.record_version;
+            let envelope = secret.envelope;
             needed.push(PrefetchItem {
                 kind,
                 org: org.as_str().to_owned(),

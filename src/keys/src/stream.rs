@@ -56,7 +56,9 @@ impl Header {
     /// # Errors
     /// The stream can't be read, or isn't an encrypted backup of this format.
     pub fn read(from: &mut impl Read) -> io::Result<Self> {
-        let (mut start, mut seal_domain, mut length) = ([0; 5], [0; 16], [0; 2]);
+        let mut start = [0; 5];
+        let mut seal_domain = [0; 16];
+        let mut length = [0; 2];
         for field in [start.as_mut_slice(), &mut seal_domain, &mut length] {
             from.read_exact(field).map_err(explain_end)?;
         }
@@ -228,7 +230,8 @@ mod tests {
             let last_chunk = stream.len() - length % CHUNK_BYTES - TAG_BYTES;
             let mut changed = vec![stream[..last_chunk].to_vec(), [&stream[..], b"x"].concat()];
             for _ in 0..8 {
-                let (at, mut flipped) = (random.usize(..stream.len()), stream.clone());
+                let at = random.usize(..stream.len());
+                let mut flipped = stream.clone();
                 flipped[at] ^= 1 << random.u8(..8);
                 changed.extend([flipped, stream[..at].to_vec()]);
             }

@@ -172,7 +172,8 @@ async fn rewrap_with_another_key_preserves_the_ciphertext() {
 #[tokio::test]
 async fn cluster_key_check_selects_the_active_key() {
     let moving = ring(&[2, 1]);
-    let (old, new) = (ring(&[1]), ring(&[2]));
+    let old = ring(&[1]);
+    let new = ring(&[2]);
     let check = |ring: Keyring| async move {
         ring.seal(&check::key_check_binding([7; 16]), check::KEY_CHECK_TEXT).await.unwrap()
     };

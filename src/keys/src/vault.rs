@@ -189,7 +189,8 @@ type VaultResult<T> = Result<T, (StatusCode, String)>;
 impl Session {
     fn new(token: ZeroizedString, lease_seconds: u64, renewable: bool) -> Self {
         let lease = (lease_seconds > 0).then(|| {
-            let (now, lease) = (Instant::now(), Duration::from_secs(lease_seconds));
+            let now = Instant::now();
+            let lease = Duration::from_secs(lease_seconds);
             (now + lease * 2 / 3, now + lease)
         });
         Self { token, lease, renewable }

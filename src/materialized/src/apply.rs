@@ -75,7 +75,9 @@ impl Document {
     fn apply_operation(&mut self, id: OpId, operation: Op, edits: &mut Edits<'_>) {
         let Some(slot) = slot(&id, &operation) else { return };
         let Op { action, obj, key, pred, insert } = operation;
-        let (mut content, mut boundary, mut increment) = (None, None, None);
+        let mut content = None;
+        let mut boundary = None;
+        let mut increment = None;
         match action {
             OpType::Put(value) => content = Some(Content::Scalar(value)),
             OpType::Make(kind) => content = Some(Content::Object(kind.into())),

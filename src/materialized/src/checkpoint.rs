@@ -226,7 +226,9 @@ impl Decoder<'_> {
     }
 
     fn detached(&mut self) -> Result<OpId, DecodeError> {
-        let (id, kind, parent) = (self.id()?, kind(self.number()?)?, self.id()?);
+        let id = self.id()?;
+        let kind = kind(self.number()?)?;
+        let parent = self.id()?;
         let slot = match self.number()? {
             0 => Slot::Key(self.text()?),
             1 => Slot::Element(self.id()?),

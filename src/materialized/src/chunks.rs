@@ -86,7 +86,8 @@ pub(crate) fn applicable(
     let new = changes.into_iter().filter(|one| !is_held(&one.hash()) && seen.insert(one.hash()));
     // Each change with the number of dependencies that it waits for.
     let mut waiting: Vec<(Option<Change>, usize)> = Vec::new();
-    let (mut dependents, mut ready) = (HashMap::<ChangeHash, Vec<usize>>::new(), BTreeSet::new());
+    let mut dependents = HashMap::<ChangeHash, Vec<usize>>::new();
+    let mut ready = BTreeSet::new();
     for (at, change) in new.enumerate() {
         let missing = change.deps().iter().filter(|dep| !is_held(dep));
         let missing = missing.map(|dep| dependents.entry(*dep).or_default().push(at)).count();

@@ -25,7 +25,8 @@ pub(crate) fn encode(
     if document.heads.len() < 2 {
         return Ok(());
     }
-    let (mut visibility, mut reported) = (Visibility::new(document), BTreeSet::new());
+    let mut visibility = Visibility::new(document);
+    let mut reported = BTreeSet::new();
     let mut has_unknown_path = false;
     for (id, edited) in &edits.objects {
         if !edited.has_writes || edits.includes(id) {

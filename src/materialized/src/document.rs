@@ -193,7 +193,8 @@ impl Document {
 
     /// Returns the memory of an object and its descendants. Doesn't recurse, because devices choose the depth.
     fn subtree_bytes(&self, id: &OpId) -> usize {
-        let (mut pending, mut bytes) = (vec![id], 0);
+        let mut pending = vec![id];
+        let mut bytes = 0;
         while let Some(object) = pending.pop().and_then(|id| self.object(id)) {
             bytes += object.bytes();
             pending.extend(object.children());

@@ -29,7 +29,8 @@ impl Document {
     /// Returns the JSON in peat-protocol's wrapper, like [`json::wrapped_text`].
     #[must_use]
     pub fn wrapped_text(&self) -> Option<String> {
-        let (mut text, mut deletion) = (None, BTreeMap::new());
+        let mut text = None;
+        let mut deletion = BTreeMap::new();
         for (key, winner) in self.fields() {
             match &winner.content {
                 Content::Scalar(ScalarValue::Bytes(bytes)) if key == WRAPPING_KEY => {

@@ -60,7 +60,8 @@ impl Document {
             return History::read(base, changes)?.materialize(MEMORY_BYTES_MAX);
         }
         // A checkpoint has no old hashes, so a dependency that isn't among the rows is taken to precede it.
-        let (document, changes) = (Self::from_checkpoint(base)?, chunks::decode(changes)?);
+        let document = Self::from_checkpoint(base)?;
+        let changes = chunks::decode(changes)?;
         let mut new: HashSet<ChangeHash> = changes.iter().map(Change::hash).collect();
         for known in document.heads.iter().map(|head| &head.hash).chain(&document.roots) {
             new.remove(known);

@@ -43,14 +43,15 @@ pub(crate) fn changed(text: &Sequence, is_new: impl Fn(&OpId) -> bool) -> Vec<Sp
         |id: &OpId| text.position(id).map_or_else(|| text.width(), |position| position.index);
     let mut edges = Vec::new();
     for (id, name, value) in begins.filter(|(_, name, _)| names.contains(name)) {
-        let (start, end) =
-            (index(id), index(&OpId::new(id.counter().saturating_add(1), id.actor())));
+        let start = index(id);
+        let end = index(&OpId::new(id.counter().saturating_add(1), id.actor()));
         if start < end {
             edges.extend([(name, start, id, Some(value)), (name, end, id, None)]);
         }
     }
     edges.sort_by_key(|(name, index, ..)| (*name, *index));
-    let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
+    let mut before = BTreeMap::new();
+    let mut after = BTreeMap::new();
     let mut spans: Vec<Span<'_>> = Vec::new();
     for (&(name, start, id, value), &(_, end, ..)) in edges.iter().zip(edges.iter().skip(1)) {
         if let Some(value) = value {

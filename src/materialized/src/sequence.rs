@@ -124,12 +124,14 @@ impl Sequence {
     /// Returns the size of everything before an element.
     pub(crate) fn position(&self, id: &OpId) -> Option<Position> {
         let mut child = *self.by_id.get(id)?;
-        let (mut next, mut position) = (Some(self.elements[child].leaf), Position::default());
+        let mut next = Some(self.elements[child].leaf);
+        let mut position = Position::default();
         while let Some(at) = next {
             let node = &self.nodes[at];
             let before = node.children.iter().take_while(|other| **other != child);
             position = before.fold(position, |sum, other| sum.plus(self.summary(node, *other).0));
-            (child, next) = (at, node.parent);
+            child = at;
+            next = node.parent;
         }
         Some(position)
     }

@@ -80,7 +80,8 @@ impl Validator<'_> {
             }
             _ => {}
         }
-        let (object_id, element) = (object_id(&operation.obj), key.to_opid());
+        let object_id = object_id(&operation.obj);
+        let element = key.to_opid();
         // The order of elements and the absence of cycles both depend on this.
         if element.iter().chain([&object_id]).any(|other| other.counter() >= id.counter()) {
             return Err("an operation refers to a later one");

@@ -22,7 +22,8 @@ impl Document {
     /// proportional to the indexes.
     #[must_use]
     pub fn values_at(&self, path: &[Value]) -> Vec<Written> {
-        let (mut object, mut values) = (self.object(&root_id()), &[][..]);
+        let mut object = self.object(&root_id());
+        let mut values = &[][..];
         for step in path {
             values = object.and_then(|object| slot_values(object, step)).unwrap_or_default();
             object = values.last().and_then(|winner| self.object(&winner.id));

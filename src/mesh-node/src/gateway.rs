@@ -12,7 +12,8 @@ pub(super) async fn resolve(gateway: &MeshGateway) -> Result<PeerAddress, Failur
     let id = gateway.gateway_id.parse().map_err(|_| {
         Failure::new(Exit::Usage, "the gateway's endpoint ID is invalid; copy it again")
     })?;
-    let (mut sockets, mut errors) = (Vec::new(), Vec::new());
+    let mut sockets = Vec::new();
+    let mut errors = Vec::new();
     for address in &gateway.mesh_addresses {
         match lookup_host(address.as_str()).await {
             Ok(found) => sockets.extend(found),

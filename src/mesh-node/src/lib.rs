@@ -141,7 +141,8 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     publish_certificate(&node, &member);
 
     let mut writer = Writer::new(&arguments, &progress);
-    let (mut input, handle) = (Input::new(arguments.stdin), node.handle());
+    let mut input = Input::new(arguments.stdin);
+    let handle = node.handle();
     let mut absence = OfflineSchedule::new(&arguments);
     let mut status = interval(Duration::from_secs(arguments.status_every));
     let mut renewals = RenewalSchedule::new(arguments.membership.is_over_http());
@@ -315,7 +316,8 @@ impl Arguments {
         member: &mut Member,
         node: &mut MeshNode,
     ) -> Result<Option<Vec<PeerAddress>>, Failure> {
-        let (renewed, mut peers) = (renewed?, None);
+        let renewed = renewed?;
+        let mut peers = None;
         if renewed.formation_secret != member.formation_secret {
             let NodeConfig { formation_secret, peers: new, .. } = self.node_config(&renewed)?;
             let rejoined = node.rejoin(formation_secret, peers.insert(new).clone()).await;
@@ -331,7 +333,8 @@ impl Arguments {
     }
 
     fn node_config(&self, member: &Member) -> Result<NodeConfig, Failure> {
-        let (formation, secret) = (&member.formation_id, &member.formation_secret);
+        let formation = &member.formation_id;
+        let secret = &member.formation_secret;
         let mut config = NodeConfig::new(self.name.clone(), formation.clone(), secret.clone());
         config.habits = self.emulation.profile()?;
         config.history = self.emulation.history();

@@ -150,7 +150,8 @@ impl Member {
         let device = kept.device_key()?;
         let (certificate, formation_secret) =
             membership(kept, &device, transport, application, renews).await?;
-        let (key, state) = (SecretKey::from_bytes(device.as_bytes()), kept.clone());
+        let key = SecretKey::from_bytes(device.as_bytes());
+        let state = kept.clone();
         Ok(Self {
             formation_id: formation_id.to_owned(),
             formation_secret,
@@ -195,7 +196,8 @@ impl JoinOptions {
         if let Some(Join { mesh_id, gateway, token }) = self.read_join()? {
             let peer = resolve(&gateway).await?;
             let token = Zeroizing::new(token.expose().as_bytes().to_vec());
-            let (kept, transport) = (node.saved_state(&mesh_id, self), node.over_mesh(&peer));
+            let kept = node.saved_state(&mesh_id, self);
+            let transport = node.over_mesh(&peer);
             let application = node.application(&mesh_id, token);
             let member =
                 Member::enroll(&kept, &transport, application, &gateway.device_app_id, node.renews)
@@ -210,7 +212,8 @@ impl JoinOptions {
         let Some(peer) = self.gateway()? else {
             return self.member_over_http(node, formation, application).await;
         };
-        let (kept, transport) = (node.saved_state(mesh_id, self), node.over_mesh(&peer));
+        let kept = node.saved_state(mesh_id, self);
+        let transport = node.over_mesh(&peer);
         let member = Member::enroll(&kept, &transport, application, formation, node.renews).await?;
         Ok(Member { gateway: (!node.has_peers).then_some(peer), ..member })
     }

@@ -83,7 +83,8 @@ impl HttpEnrollment {
             .map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
         // Every attempt needs a new signature, so the client must not retry by itself.
         let client = Client::builder(&self.enroll_url).http(http).retries(0).build()?;
-        let (org, node) = (required_org(self.org.as_deref())?, application.node_id.as_str());
+        let org = required_org(self.org.as_deref())?;
+        let node = application.node_id.as_str();
         let key = PublicKey(device.verifying_key().to_bytes());
         let mut body = EnrollBody {
             public_key: key.to_string(),
@@ -97,8 +98,8 @@ impl HttpEnrollment {
             let code =
                 send_with_retries(&client, || requests::begin_device_enrollment(org, app, &form))
                     .await?;
-            let (page, typed) =
-                (code.verification_uri.escape_debug(), code.user_code.escape_debug());
+            let page = code.verification_uri.escape_debug();
+            let typed = code.user_code.escape_debug();
             eprintln!("To enroll {node}, open {page} and enter {typed}");
             body.device_code = Some(code.device_code);
             poll_interval = Duration::from_secs(code.interval.max(1));

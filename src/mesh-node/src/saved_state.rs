@@ -90,8 +90,8 @@ impl SavedState {
         certificate: &MeshCertificate,
         secret: &[u8; 32],
     ) -> Result<(), Failure> {
-        let (path, former) =
-            (self.directory.join("formation.secret"), self.directory.join("former-gateways"));
+        let path = self.directory.join("formation.secret");
+        let former = self.directory.join("former-gateways");
         if let Some(old) = read_secret(&path)?.filter(|old| **old != *secret) {
             let mut ids = read(&former)?.unwrap_or_default();
             ids.extend_from_slice(endpoint_id(old.as_slice(), &self.gateway_name).as_bytes());

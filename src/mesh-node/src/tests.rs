@@ -46,7 +46,8 @@ impl Enroll for Authority {
         request: EnrollmentRequest,
         _from: Option<SocketAddr>,
     ) -> BoxFuture<'_, EnrollmentResponse> {
-        let (key, node_id) = (request.subject_key(), &request.application().node_id);
+        let key = request.subject_key();
+        let node_id = &request.application().node_id;
         let certificate =
             self.0.issue_certificate(key, node_id, Tier::Edge, Permissions::STANDARD, 1, 0);
         let decision = Decision::Approved {
@@ -70,7 +71,8 @@ struct Line {
 #[tokio::test]
 async fn enrolled_node_is_admitted_by_a_peer_that_requires_certificates() {
     let genesis = || Genesis::create("acme", Policy::Open, 1, Zeroizing::new([7; 32])).unwrap();
-    let (secret, loopback) = (genesis().formation_secret(), IpAddr::from([127, 0, 0, 1]));
+    let secret = genesis().formation_secret();
+    let loopback = IpAddr::from([127, 0, 0, 1]);
     let gateway = endpoint_secret(secret.as_slice(), "gateway");
     let gateway = MeshEndpoint::bind(gateway, (loopback, 0).into()).await.unwrap();
     let key = FormationKey::from_secret("field", &secret).unwrap();
@@ -78,7 +80,8 @@ async fn enrolled_node_is_admitted_by_a_peer_that_requires_certificates() {
     let serving = tokio::spawn(async move { while admitting.accept().await.is_some() {} });
 
     let root = tempfile::tempdir().unwrap();
-    let (state, mesh) = (root.path().to_str().unwrap(), genesis().mesh_id());
+    let state = root.path().to_str().unwrap();
+    let mesh = genesis().mesh_id();
     let enroll = format!("{}@{}", gateway.id(), gateway.local_addrs()[0]);
     let line = ["mesh-node", "--name", "unit-1", "--enroll", &enroll, "--mesh", &mesh];
     let line = line.into_iter().chain(["--formation", "field", "--state", state]);

@@ -256,7 +256,8 @@ async fn challenge(
     Checks { key, certified, screen, previous }: Checks,
     has_previous_id: bool,
 ) -> Result<HandshakeOutcome, LinkError> {
-    let (peer, previous) = (connection.remote_id(), previous.as_deref());
+    let peer = connection.remote_id();
+    let previous = previous.as_deref();
     let (key, other) = match has_previous_id {
         true => (previous.and_then(PreviousSecret::key), None),
         false => (Some(&key), previous.and_then(PreviousSecret::key_for_current_id)),
@@ -272,7 +273,9 @@ async fn challenge(
         connection.close(0_u32.into(), ALREADY_CONNECTED.as_bytes());
         return Err(LinkError::Connection(ALREADY_CONNECTED.into()));
     }
-    let (mut dialect, mut used_other, started) = (Dialect::default(), false, Instant::now());
+    let mut dialect = Dialect::default();
+    let mut used_other = false;
+    let started = Instant::now();
     let authenticated = async {
         let mute = || {
             let address = remote_address(&connection);

@@ -221,13 +221,14 @@ mod tests {
     fn a_signed_revocation_extends_the_unsigned_one_and_verifies_only_unchanged() {
         let genesis =
             |seed| Genesis::create("acme", Policy::Strict, 1, Zeroizing::new([seed; 32])).unwrap();
-        let (ours, other) = (genesis(7), genesis(8));
+        let ours = genesis(7);
+        let other = genesis(8);
         let revocation = SignedRevocation::new([5; 32], "unit".into(), "lost".into(), 9);
         let frame = revocation.announce(&ours);
         assert_eq!(frame, revocation.announce(&ours));
         let load = |frame: &Frame| AutoCommit::load(&frame.payload).unwrap();
-        let (mut held, authority) =
-            (load(&revoke(&[5; 32], "lost", 9)), ours.authority_public_key());
+        let mut held = load(&revoke(&[5; 32], "lost", 9));
+        let authority = ours.authority_public_key();
         let verified =
             |content: &Value| SignedRevocation::verified(content, &ours.mesh_id(), &authority);
         assert_eq!(verified(&serde_json::json!(json::document(&held))), None);

@@ -181,7 +181,8 @@ mod tests {
 
     #[test]
     fn attachment_records_of_every_release_get_one_layout() {
-        let (pending, done) = (json!({"status": "Pending"}), json!({"status": "Completed"}));
+        let pending = json!({"status": "Pending"});
+        let done = json!({"status": "Completed"});
         let metadata = json!({"distribution_id": "d", "blob_size": 7});
         let legacy =
             json!({"distribution_id": "d", "blob_size": 7, "node_statuses": {"a": pending}});

@@ -229,7 +229,8 @@ impl Genesis {
         issued_at_ms: u64,
     ) -> Result<MeshCertificate, CertificateError> {
         let authority = self.authority_public_key();
-        let (tier, permissions) = (Tier::Enterprise, Permissions::AUTHORITY);
+        let tier = Tier::Enterprise;
+        let permissions = Permissions::AUTHORITY;
         self.issue_certificate(authority, node_id, tier, permissions, issued_at_ms, 0)
     }
 

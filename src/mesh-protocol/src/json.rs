@@ -47,7 +47,8 @@ pub fn content<D: ReadDoc>(document: &D) -> Value {
 /// `None` if the key is missing or other keys exist.
 #[must_use]
 pub fn wrapped<D: ReadDoc>(document: &D) -> Option<Value> {
-    let (mut content, mut deletion) = (None, Map::new());
+    let mut content = None;
+    let mut deletion = Map::new();
     for item in document.map_range(&ROOT, ..) {
         match &item.value {
             ValueRef::Scalar(ScalarValueRef::Bytes(bytes)) if item.key == WRAPPING_KEY => {
@@ -78,7 +79,8 @@ pub fn content_text<D: ReadDoc>(document: &D) -> String {
 /// Returns [`wrapped`] as one line of JSON, with numbers exactly as written.
 #[must_use]
 pub fn wrapped_text<D: ReadDoc>(document: &D) -> Option<String> {
-    let (mut text, mut deletion) = (None, BTreeMap::new());
+    let mut text = None;
+    let mut deletion = BTreeMap::new();
     for item in document.map_range(&ROOT, ..) {
         match &item.value {
             ValueRef::Scalar(ScalarValueRef::Bytes(bytes)) if item.key == WRAPPING_KEY => {
@@ -108,7 +110,8 @@ pub fn text_in(bytes: &[u8]) -> Option<String> {
 
 /// Removes the whitespace between the tokens of valid JSON.
 fn compact(json: &str) -> String {
-    let (mut in_string, mut escaped) = (false, false);
+    let mut in_string = false;
+    let mut escaped = false;
     let mut text = json.to_owned();
     text.retain(|character| {
         in_string ^= character == '"' && !escaped;

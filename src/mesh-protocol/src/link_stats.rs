@@ -46,7 +46,8 @@ pub struct LinkStats {
 
 impl LinkStats {
     pub(crate) fn read(connection: &Connection, traffic: &Traffic, open_requests: usize) -> Self {
-        let (quic, paths) = (connection.stats(), connection.paths());
+        let quic = connection.stats();
+        let paths = connection.paths();
         let path = paths.iter().find(|path| path.is_selected()).or_else(|| paths.iter().next());
         Self {
             round_trip: path.map(|path| path.rtt()).unwrap_or_default(),
@@ -111,7 +112,8 @@ impl Expected {
         self.traffic.expected.fetch_add(entries, Ordering::Relaxed);
         self.traffic.entries_announced.fetch_add(entries, Ordering::Relaxed);
         self.end(self.frames);
-        (self.frames, self.is_batch) = (entries, true);
+        self.frames = entries;
+        self.is_batch = true;
     }
 
     /// Stops expecting some of the frames.

@@ -56,7 +56,8 @@ pub fn position(id: &[u8]) -> u64 {
 
 /// Returns the fingerprint of a set: a hash of the sum of its IDs, as little-endian numbers, and of their count.
 pub fn fingerprint<'a>(ids: impl IntoIterator<Item = &'a ItemId>) -> Fingerprint {
-    let (mut sum, mut count) = ([0_u128; 2], 0);
+    let mut sum = [0_u128; 2];
+    let mut count = 0;
     for id in ids {
         let (halves, _) = id.as_chunks::<16>();
         let (low, carry) = sum[0].overflowing_add(u128::from_le_bytes(halves[0]));
@@ -173,7 +174,9 @@ pub fn decode(message: &[u8]) -> Result<Vec<(Bound, Mode)>, NegentropyError> {
         PROTOCOL_VERSION => {}
         byte => return Err(NegentropyError::UnknownVersion { byte }),
     }
-    let (mut ranges, mut second, mut ids_left) = (Vec::new(), 0_u64, IDS_MAX);
+    let mut ranges = Vec::new();
+    let mut second = 0_u64;
+    let mut ids_left = IDS_MAX;
     while !reader.is_empty() {
         let elapsed = varint(&mut reader, "timestamp bound")?.checked_sub(1);
         second = second.saturating_add(elapsed.unwrap_or(u64::MAX));
@@ -202,7 +205,8 @@ pub fn decode(message: &[u8]) -> Result<Vec<(Bound, Mode)>, NegentropyError> {
 /// Returns the message with these ranges, whose upper bounds must ascend.
 #[must_use]
 pub fn encode(ranges: &[(Bound, Mode)]) -> Bytes {
-    let (mut message, mut second) = (vec![PROTOCOL_VERSION], 0);
+    let mut message = vec![PROTOCOL_VERSION];
+    let mut second = 0;
     for (bound, mode) in ranges {
         let is_infinite = bound.second == u64::MAX;
         put_varint(

@@ -272,7 +272,8 @@ mod tests {
     #[test]
     fn every_kind_of_change_has_its_patch() {
         let mut doc = AutoCommit::new();
-        let (mut list, mut text) = (ROOT, ROOT);
+        let mut list = ROOT;
+        let mut text = ROOT;
         let made = patches(&mut doc, |doc| {
             doc.put(ROOT, "count", ScalarValue::counter(1)).unwrap();
             list = doc.put_object(ROOT, "list", ObjType::List).unwrap();

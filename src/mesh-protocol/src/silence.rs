@@ -26,10 +26,13 @@ pub(crate) async fn unless_silent<T>(
 }
 
 async fn stays_reachable(connection: &Connection, time: Duration) {
-    let (mut reachable_since, mut heard_at, mut datagrams) = (Instant::now(), Instant::now(), 0);
+    let mut reachable_since = Instant::now();
+    let mut heard_at = Instant::now();
+    let mut datagrams = 0;
     loop {
         sleep(SAMPLE_INTERVAL).await;
-        let (now, received) = (Instant::now(), connection.stats().udp_rx.datagrams);
+        let now = Instant::now();
+        let received = connection.stats().udp_rx.datagrams;
         let round_trip = connection.paths().iter().map(|path| path.rtt()).max().unwrap_or_default();
         if std::mem::replace(&mut datagrams, received) != received {
             heard_at = now;

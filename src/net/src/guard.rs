@@ -117,7 +117,8 @@ impl Guard {
     /// # Errors
     /// No address of the host can be allowed.
     pub fn check(&self, host: &str, port: u16) -> Result<(), Denied> {
-        let (host, port) = (normalized(host), Some(port));
+        let host = normalized(host);
+        let port = Some(port);
         let is_possible = match (host.parse(), &self.scope) {
             (Ok(address), _) => self.permits(&host, address, port),
             (Err(_), Scope::Unlisted(_)) => true,
@@ -150,7 +151,8 @@ impl Guard {
     /// An address is not allowed.
     pub async fn check_all(&self, host: &str, port: u16) -> Result<(), Denied> {
         self.check(host, port)?;
-        let (found, name) = (lookup(host, port).await.unwrap_or_default(), normalized(host));
+        let found = lookup(host, port).await.unwrap_or_default();
+        let name = normalized(host);
         let is_allowed = found.iter().all(|one| self.permits(&name, one.ip(), Some(port)));
         is_allowed.then_some(()).ok_or_else(|| self.denied(&name, Some(port)))
     }
@@ -166,7 +168,8 @@ impl Guard {
         host: &str,
         port: Option<u16>,
     ) -> Result<Vec<SocketAddr>, ResolveError> {
-        let (mut found, name) = (lookup(host, port.unwrap_or(0)).await?, normalized(host));
+        let mut found = lookup(host, port.unwrap_or(0)).await?;
+        let name = normalized(host);
         found.retain(|one| self.permits(&name, one.ip(), port));
         if found.is_empty() { Err(self.denied(&name, port).into()) } else { Ok(found) }
     }
@@ -248,7 +251,8 @@ struct Resolver {
 
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
-        let (guard, port) = (self.guard.clone(), self.port);
+        let guard = self.guard.clone();
+        let port = self.port;
         Box::pin(async move {
             let found = match guard.is_proxy(&normalized(name.as_str())) {
                 true => lookup(name.as_str(), 0).await?,

@@ -160,7 +160,8 @@ mod tests {
     #[tokio::test]
     async fn localhost_and_no_proxy_hosts_bypass_the_proxy() {
         drop(rustls::crypto::ring::default_provider().install_default());
-        let (proxy, server) = (serve("by the proxy").await, serve("directly").await);
+        let proxy = serve("by the proxy").await;
+        let server = serve("directly").await;
         let get = async |given: &[(&str, &str)], host: &str| {
             let mut client = reqwest::Client::builder().no_proxy();
             for name in ["gw.example", "a.gw.example", "gw.example.", "notgw.example"] {

@@ -207,7 +207,8 @@ mod tests {
     fn self_signed_ca_certificate_is_trusted_if_configured() {
         let own = self_signed("gw.example", 2100);
         assert_eq!(verify(Some(vec![own.clone()]), &own), Ok(()));
-        let (other, elsewhere) = (self_signed("gw.example", 2100), self_signed("else.where", 2100));
+        let other = self_signed("gw.example", 2100);
+        let elsewhere = self_signed("else.where", 2100);
         assert!(verify(Some(vec![own.clone()]), &other).is_err());
         assert!(verify(Some(vec![elsewhere.clone()]), &elsewhere).is_err());
         let expired = self_signed("gw.example", 2001);

@@ -93,7 +93,8 @@ async fn observe(work: &LeaderWork, observer: &NodeState) {
     let mut seen = None;
     loop {
         let current = *changes.borrow_and_update();
-        let (newest, settings) = (current.formations, settings_counter(&current));
+        let newest = current.formations;
+        let settings = settings_counter(&current);
         observer.settings.send_if_modified(|known| std::mem::replace(known, settings) != settings);
         let mut reread = false;
         if seen != Some(newest) {

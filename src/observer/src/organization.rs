@@ -152,7 +152,8 @@ impl<J: Journal> Organization<J> {
                 continue;
             }
             let close = context.shutdown.child_token();
-            let (ended, revised) = (CancellationToken::new(), Arc::new(Notify::new()));
+            let ended = CancellationToken::new();
+            let revised = Arc::new(Notify::new());
             let running = Observed {
                 identity: self.identity(&formation),
                 revision: formation.revision,

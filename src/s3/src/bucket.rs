@@ -158,7 +158,8 @@ impl Upload<'_> {
     /// # Errors
     /// The request has failed, and the upload must be aborted.
     pub async fn put_part(&mut self, part: Vec<u8>) -> Result<(), Error> {
-        let (bucket, part) = (self.bucket, PutPayload::from(part));
+        let bucket = self.bucket;
+        let part = PutPayload::from(part);
         let is_first = std::mem::take(&mut self.is_empty);
         match bucket.checked(self.parts.put_part(part.clone()).await).await {
             // The checksums' algorithm has to be announced when an upload starts.

@@ -107,7 +107,8 @@ impl Query {
         if let (None, Some(schemas)) = (resource.get(ENTERPRISE), schemas.as_array_mut()) {
             schemas.retain(|urn| urn != ENTERPRISE);
         }
-        (resource["id"], resource["schemas"]) = (id, schemas);
+        resource["id"] = id;
+        resource["schemas"] = schemas;
         resource
     }
 

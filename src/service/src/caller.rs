@@ -279,7 +279,8 @@ pub fn authorize(
         .iter()
         .filter(|role| role.is_of_platform() || !matches!(resource, Resource::Platform));
     let roles = fitting.map(|role| role.name()).collect::<Vec<_>>().join(", ");
-    let (name, permission) = (caller.name(), operation.permission());
+    let name = caller.name();
+    let permission = operation.permission();
     let detail = format!(
         "'{name}' lacks the permission {permission} here; ask an administrator for one of these roles: {roles}"
     );

@@ -300,7 +300,8 @@ impl Cluster for Handle {
     ) -> BoxFuture<'_, Result<Option<SnapshotSource>, ReadIndexError>> {
         async move {
             let consistency = Consistency { stale: true, min_index, ..Consistency::default() };
-            let (view, handle) = (Handle::read(self, consistency, timeout).await?, self.clone());
+            let view = Handle::read(self, consistency, timeout).await?;
+            let handle = self.clone();
             let index = view.applied_index();
             Ok(Some(SnapshotSource {
                 index,

@@ -121,13 +121,16 @@ mod tests {
     #[tokio::test]
     async fn all_tasks_complete_within_the_thread_limit_even_after_a_panic() {
         let threads = CpuPool::<()> { threads_max: 2, ..CpuPool::default() };
-        let (now, peak) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        let now = Arc::new(AtomicUsize::new(0));
+        let peak = Arc::new(AtomicUsize::new(0));
         let panics = threads.run::<()>(|()| panic!("injected panic"));
         assert_eq!(panics.await.unwrap_err().code, Error::internal("").code);
         // Each task waits for a second one to run concurrently, so a single thread would deadlock.
         let pair = Arc::new(Barrier::new(2));
         let work = (0..50).map(|number| {
-            let (now, peak, pair) = (now.clone(), peak.clone(), pair.clone());
+            let now = now.clone();
+            let peak = peak.clone();
+            let pair = pair.clone();
             threads.run(move |()| {
                 peak.fetch_max(now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
                 pair.wait();
@@ -148,8 +151,10 @@ mod tests {
     #[tokio::test]
     async fn thread_cache_is_shared_by_consecutive_tasks_and_cleared_after_a_panic() {
         let threads = CpuPool::<u32> { threads_max: 1, ..CpuPool::default() };
-        let (first_runs, rest_waits) = (Arc::new(Barrier::new(2)), Arc::new(Barrier::new(2)));
-        let (runs, waits) = (first_runs.clone(), rest_waits.clone());
+        let first_runs = Arc::new(Barrier::new(2));
+        let rest_waits = Arc::new(Barrier::new(2));
+        let runs = first_runs.clone();
+        let waits = rest_waits.clone();
         let first = threads.run(move |cache| {
             runs.wait();
             waits.wait();

@@ -69,7 +69,8 @@ impl Store {
         call: &Call,
         read: impl FnOnce(&dyn Reader, &Caller) -> Result<T, Error> + Send + 'static,
     ) -> Result<Reply<T>, Error> {
-        let (snapshot, caller) = (self.read(call).await?, call.caller.clone());
+        let snapshot = self.read(call).await?;
+        let caller = call.caller.clone();
         snapshot.read_long(move |reader| read(reader, &caller)).await
     }
 
@@ -210,7 +211,8 @@ impl Store {
 
     /// Returns this node's peer address and those of the other members, without contacting them.
     pub fn peer_addresses(&self) -> (String, Vec<String>) {
-        let (mut own, mut others) = (String::new(), Vec::new());
+        let mut own = String::new();
+        let mut others = Vec::new();
         for (id, address) in self.cluster.peer_addresses() {
             if id == self.node_id() { own = address } else { others.push(address) }
         }

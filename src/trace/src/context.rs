@@ -22,7 +22,10 @@ impl TraceContext {
         let (known, rest) = traceparent.trim_ascii().split_at_checked(TRACEPARENT_BYTES)?;
         let mut fields = known.split(|byte| *byte == b'-');
         let mut field = |digits| fields.next().filter(|field| field.len() == digits).and_then(hex);
-        let (version, trace_id, span_id, flags) = (field(2)?, field(32)?, field(16)?, field(2)?);
+        let version = field(2)?;
+        let trace_id = field(32)?;
+        let span_id = field(16)?;
+        let flags = field(2)?;
         // Later versions may append fields.
         let is_complete = rest.is_empty() || version > 0 && rest.starts_with(b"-");
         (is_complete && version != 0xff && trace_id != 0 && span_id != 0).then_some(Self {

@@ -16,8 +16,8 @@ fn tokens_and_sessions_are_valid_on_every_node_and_revoked_on_every_node_immedia
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
-        let (admin, urls): (_, Vec<_>) =
-            (cluster.any(), cluster.nodes.iter().map(|node| node.url()).collect());
+        let admin = cluster.any();
+        let urls: Vec<_> = cluster.nodes.iter().map(|node| node.url()).collect();
         admin.create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
         let operator = token(&admin, "org-operator", Some("acme"), None).await;
         rotate_and_revoke_a_token(&admin, &urls).await;
@@ -75,8 +75,8 @@ async fn rotate_and_revoke_a_token(admin: &Api, urls: &[String]) {
             &json!({ "name": "deploy", "role": "org-viewer", "org_id": "acme" }),
         )
         .await;
-    let (first, path) =
-        (text(&created["secret"]), format!("/access/tokens/{}", text(&created["api_token_id"])));
+    let first = text(&created["secret"]);
+    let path = format!("/access/tokens/{}", text(&created["api_token_id"]));
     assert_eq!(statuses(urls, &first).await, [200; 3]);
     let page = admin.get("/access/tokens?org_id=acme&limit=1").await.expect("a response");
     let next = page.header("link").expect("a next page").split(['<', '>']).nth(1).expect("a path");
@@ -148,7 +148,8 @@ async fn use_cookies(urls: &[String], operator: &str) {
         let headers = [headers, &[("cookie", &cookies[number])]].concat();
         send(&urls[(number + 1) % 3], request, &headers, body).await
     };
-    let (ui, own_page) = (("x-peat-ui", "1"), ("sec-fetch-site", "same-origin"));
+    let ui = ("x-peat-ui", "1");
+    let own_page = ("sec-fetch-site", "same-origin");
     for headers in [
         vec![],
         vec![ui],

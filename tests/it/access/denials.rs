@@ -10,7 +10,8 @@ use crate::support::cluster::ADMIN_TOKEN;
 fn denials_are_audited_for_their_organization_within_a_budget_and_reveal_nothing() {
     support::runtime().block_on(async {
         let mut cluster = tenant::node().await;
-        let (admin, url) = (cluster.any(), cluster.nodes[0].url());
+        let admin = cluster.any();
+        let url = cluster.nodes[0].url();
         tenant::create(&cluster, "acme").await;
         admin.create("/orgs", &json!({ "org_id": "zenith", "display_name": "Zenith" })).await;
         let viewer = token(&admin, "org-viewer", Some("acme"), None).await;

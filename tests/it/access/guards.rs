@@ -83,8 +83,10 @@ fn one_person_cannot_get_around_the_two_person_rule() {
 }
 
 async fn names_do_not_identify(site: &Site) {
-    let (ann, renamed) = (site.account("a1", "ann").await, site.account("a1", "anne").await);
-    let (namesake, bob) = (site.account("a2", "ann").await, site.account("b1", "bob").await);
+    let ann = site.account("a1", "ann").await;
+    let renamed = site.account("a1", "anne").await;
+    let namesake = site.account("a2", "ann").await;
+    let bob = site.account("b1", "bob").await;
     let impostor = site.provider.token(json!({ "sub": "x", "email": "sub:a1" })).await;
     assert_eq!(site.code(&impostor, "GET /orgs/acme").await, "not_found");
 
@@ -118,11 +120,12 @@ async fn names_do_not_identify(site: &Site) {
 }
 
 async fn guarded_actions_need_an_exact_approval(site: &Site, ids: &tenant::Ids) {
-    let (ann, bob) = (site.account("a1", "ann").await, site.account("b1", "bob").await);
+    let ann = site.account("a1", "ann").await;
+    let bob = site.account("b1", "bob").await;
     let sink = |kind: &str| json!({ "kind": kind, "sink_id": ids.fill("{sink_id}") });
     let provider = |issuer: &str| json!({ "issuer_url": issuer, "client_id": "c" });
-    let (none, token) =
-        (Value::Null, json!({ "name": "ci", "role": "org-admin", "org_id": "acme" }));
+    let none = Value::Null;
+    let token = json!({ "name": "ci", "role": "org-admin", "org_id": "acme" });
     let discard = json!({ "which": { "sequences": [1] }, "reason": "r" });
 
     let other = site.blocked(&ann, "POST /orgs/acme/idps", &provider("https://127.0.0.1:7")).await;
@@ -178,8 +181,10 @@ async fn guarded_actions_need_an_exact_approval(site: &Site, ids: &tenant::Ids) 
 }
 
 async fn platform_roles_create_no_approver(site: &Site) {
-    let (root, bob) = (site.account("r1", "root").await, site.account("b1", "bob").await);
-    let (one, two) = (site.account("p1", "one").await, site.account("p2", "two").await);
+    let root = site.account("r1", "root").await;
+    let bob = site.account("b1", "bob").await;
+    let one = site.account("p1", "one").await;
+    let two = site.account("p2", "two").await;
     site.ok(&root, GRANT, &binding("platform-admin", "sso", "one@example.com")).await;
     let token = json!({ "name": "detour", "role": "platform-admin" });
     let detour = text(&site.ok(&one, "POST /access/tokens", &token).await["secret"]);
@@ -192,7 +197,8 @@ async fn platform_roles_create_no_approver(site: &Site) {
 }
 
 async fn apply_requests_approvals(site: &Site) {
-    let (ann, bob) = (site.account("a1", "ann").await, site.account("b1", "bob").await);
+    let ann = site.account("a1", "ann").await;
+    let bob = site.account("b1", "bob").await;
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("acme.yaml");
     let content = "version: 1

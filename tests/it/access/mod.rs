@@ -24,7 +24,8 @@ async fn send(url: &str, request: &str, headers: &[(&str, &str)], body: &str) ->
         request = request.header(*name, *value);
     }
     let response = request.body(body.to_owned()).send().await.expect("a response");
-    let (status, headers) = (response.status().as_u16(), response.headers().clone());
+    let status = response.status().as_u16();
+    let headers = response.headers().clone();
     let is_live = headers.get("content-type").is_some_and(|kind| kind == "text/event-stream");
     let body = if is_live { String::new() } else { response.text().await.expect("a response") };
     ApiResponse { status, headers, body }

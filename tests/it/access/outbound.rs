@@ -133,7 +133,8 @@ fn sinks_at(host: &str, port: u16) -> Vec<Value> {
 }
 
 fn provider_at(host: &str, port: u16) -> Value {
-    let (id, issuer) = (host.replace('.', "-"), format!("https://{host}:{port}"));
+    let id = host.replace('.', "-");
+    let issuer = format!("https://{host}:{port}");
     json!({ "idp_id": id, "issuer_url": issuer, "client_id": "gateway" })
 }
 

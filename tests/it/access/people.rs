@@ -13,7 +13,8 @@ fn users_are_limited_by_their_roles_and_need_a_second_person_for_dangerous_actio
     support::runtime().block_on(async {
         let Some(provider) = Provider::start().await else { return };
         let cluster = tenant::node().await;
-        let (admin, url) = (cluster.any(), cluster.nodes[0].url());
+        let admin = cluster.any();
+        let url = cluster.nodes[0].url();
         tenant::create(&cluster, "acme").await;
         let mut settings = provider.body();
         settings["idp_id"] = "sso".into();

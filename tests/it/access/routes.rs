@@ -113,7 +113,8 @@ fn every_route_allows_denies_or_hides_according_to_the_role_table() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = tenant::node().await;
-        let (admin, url) = (cluster.any(), cluster.nodes[0].url());
+        let admin = cluster.any();
+        let url = cluster.nodes[0].url();
         let ids = tenant::create(&cluster, "acme").await;
         tenant::create(&cluster, "other").await;
         let roles = admin.read("/access/roles").await.as_array().expect("a list").clone();
@@ -139,8 +140,8 @@ fn every_route_allows_denies_or_hides_according_to_the_role_table() {
             // Holders that should be denied go first, while the record still exists.
             holders.sort_by_key(|holder| (holder.expects(&route), holder.app.is_none()));
             for holder in &holders {
-                let (response, expected) =
-                    (route.send(&url, &holder.secret, &ids).await, holder.expects(&route));
+                let response = route.send(&url, &holder.secret, &ids).await;
+                let expected = holder.expects(&route);
                 let Holder { role, org, app, .. } = holder;
                 if Verdict::of(&response) != expected {
                     let actual = (response.status, response.json()["detail"].to_string());
@@ -204,7 +205,8 @@ fn no_request_sequence_from_one_organization_changes_or_reveals_anything_of_anot
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = tenant::node().await;
-        let (admin, url) = (cluster.any(), cluster.nodes[0].url());
+        let admin = cluster.any();
+        let url = cluster.nodes[0].url();
         let tenants =
             [tenant::create(&cluster, "acme").await, tenant::create(&cluster, "other").await];
         let mut tokens = Vec::new();
@@ -217,7 +219,8 @@ fn no_request_sequence_from_one_organization_changes_or_reveals_anything_of_anot
         let mut pick = |count: usize| rng.usize(..count);
         let mut own_was_shown = false;
         for _ in 0..STEPS {
-            let (route, token) = (&routes[pick(routes.len())], &tokens[pick(4) / 3]);
+            let route = &routes[pick(routes.len())];
+            let token = &tokens[pick(4) / 3];
             // Each ID is picked from either organization, independently for the path and the body.
             let [request, body] = [&*route.request, route.body].map(|text| {
                 Ids((0..tenants[0].0.len())

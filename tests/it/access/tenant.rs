@@ -32,7 +32,8 @@ pub async fn node() -> Cluster {
 /// Creates an organization with the formations `field` and `depot`. Every named resource is called
 /// `only-<org>-knows`.
 pub async fn create(cluster: &Cluster, org: &str) -> Ids {
-    let (admin, name) = (cluster.any(), format!("only-{org}-knows"));
+    let admin = cluster.any();
+    let name = format!("only-{org}-knows");
     admin.create("/orgs", &json!({ "org_id": org, "display_name": name })).await;
     let within = |path: &str| format!("/orgs/{org}/{path}");
     for app in ["field", "depot"] {

@@ -37,8 +37,8 @@ pub(super) fn exchange(kind: &str, token: &str) -> Value {
 }
 
 pub(super) async fn a_token_is_exchanged(fixture: &Fixture) {
-    let (device, form) =
-        (Device::new("exchanged"), exchange("access_token", &fixture.token(&["pilot"]).await));
+    let device = Device::new("exchanged");
+    let form = exchange("access_token", &fixture.token(&["pilot"]).await);
     for (wrong, error) in [
         (json!({"grant_type": "password"}), "unsupported_grant_type"),
         (json!({"audience": "acme/depot"}), "invalid_target"),

@@ -16,10 +16,12 @@ pub(super) async fn a_token_needs_the_right_audience_and_the_devices_key(fixture
             .await;
         expect(fixture.enroll("stranger", &json!({"token": token})).await, 401, "proof_refused");
     }
-    let (device, token) = (Device::new("bearer"), fixture.token(&["pilot"]).await);
+    let device = Device::new("bearer");
+    let token = fixture.token(&["pilot"]).await;
     let foreign_key = json!({"token": token, "public_key": device.public_key()});
     expect(fixture.enroll("bearer", &foreign_key).await, 401, "the signature");
-    let (path, body) = (format!("{FIELD}/enroll"), device.request("acme/field", None));
+    let path = format!("{FIELD}/enroll");
+    let body = device.request("acme/field", None);
     // The bearer token here is the admin token, which must not be sent to the provider.
     expect(fixture.send(Method::POST, &path, &body, &[]).await, 401, "token_required");
     let bearer = format!("Bearer {token}");
@@ -54,7 +56,8 @@ pub(super) async fn a_token_needs_the_right_audience_and_the_devices_key(fixture
 
 pub(super) async fn a_renewal_keeps_the_rules_validity(fixture: &Fixture) {
     fixture.rule("create --claim realm_access.roles=guest --valid-for 25s -o json").json();
-    let (device, proof) = (Device::new("guest"), json!({"token": fixture.token(&["guest"]).await}));
+    let device = Device::new("guest");
+    let proof = json!({"token": fixture.token(&["guest"]).await});
     // Certificates are backdated by a minute, so one this short is immediately due for renewal.
     for _ in 0..2 {
         expect(fixture.enroll_in("field", &device, &proof).await, 200, "Endpoint");

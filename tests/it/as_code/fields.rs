@@ -54,9 +54,10 @@ fn fields(schema: &Value, api: &Value) -> BTreeSet<String> {
 
 #[test]
 fn published_schema_is_current_and_has_every_configurable_field_of_the_api() {
-    let (text, reference) =
-        (cli::run(&["export", "--schema"]), support::root().join("docs/reference"));
-    let (schema, path) = (text.json(), reference.join("config.schema.json"));
+    let text = cli::run(&["export", "--schema"]);
+    let reference = support::root().join("docs/reference");
+    let schema = text.json();
+    let path = reference.join("config.schema.json");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, &text.stdout).unwrap();
     }

@@ -67,7 +67,8 @@ fn prune_deletes_only_what_the_files_cover_and_dangerous_changes_need_a_flag() {
             let body = json!({ "name": role, "role": role, "org_id": "acme" });
             site.api.create("/access/tokens", &body).await["secret"].as_str().unwrap().to_owned()
         };
-        let (viewer, operator) = (token("org-viewer").await, token("org-operator").await);
+        let viewer = token("org-viewer").await;
+        let operator = token("org-operator").await;
         site.write(
             "next.yaml",
             acme(&[

@@ -45,7 +45,8 @@ impl Site {
         }
         cluster.start_all();
         cluster.wait_ready().await;
-        let (api, directory) = (cluster.any(), cluster.directory().join("operator"));
+        let api = cluster.any();
+        let directory = cluster.directory().join("operator");
         std::fs::create_dir(&directory).expect("the directory is created");
         Self { cluster, api, directory, variables: Vec::new() }
     }

@@ -47,7 +47,8 @@ fn guarded_changes_are_pending_until_approved_and_a_lockout_needs_a_flag() {
         );
         assert_has(&output.failed(9), &["applied 1 of 4", "3 pending"]);
 
-        let (requested, repeated) = (site.run_as(&first, apply), site.run_as(&first, apply));
+        let requested = site.run_as(&first, apply);
+        let repeated = site.run_as(&first, apply);
         assert_eq!((requested.code, repeated.code), (9, 9), "{requested:?}");
         assert_eq!(requested.stdout, repeated.stdout, "a repeat must reuse the open requests");
         assert_eq!(site.column("/orgs", "org_id").await, ["acme", "old"]);

@@ -139,7 +139,8 @@ fn export_applied_to_an_empty_cluster_exports_the_same_text() {
         }
         assert!(!target.ok("apply -f - < all.yaml").contains("canary"));
         assert_eq!(without_ports(&target.ok("export")), text);
-        let (mut expected, mut found) = (reported(&source).await, reported(&target).await);
+        let mut expected = reported(&source).await;
+        let mut found = reported(&target).await;
         assert_eq!(
             target.column("/orgs/acme/policy-rules", "tier").await,
             source.column("/orgs/acme/policy-rules", "tier").await

@@ -178,7 +178,8 @@ async fn fill(
     (base, mut fields): (&Value, Vec<&Field>),
     results: &mut BTreeMap<String, Result<(), String>>,
 ) {
-    let (mut body, mut before) = (base.clone(), view(api, path).await);
+    let mut body = base.clone();
+    let mut before = view(api, path).await;
     // A field may need a later one.
     for _ in 0..2 {
         for field in std::mem::take(&mut fields) {
@@ -243,8 +244,9 @@ fn every_setting_that_the_api_can_write_survives_an_export() {
             }
         }
 
-        let (mut results, mut routes, mut unexported) =
-            (BTreeMap::new(), BTreeSet::new(), Vec::new());
+        let mut results = BTreeMap::new();
+        let mut routes = BTreeSet::new();
+        let mut unexported = Vec::new();
         for (route, item) in document["paths"].as_object().unwrap() {
             for method in ["put", "patch"].into_iter().filter(|method| item[method].is_object()) {
                 if let Some(words) = row("unexported", route) {

@@ -70,7 +70,8 @@ fn documents_are_found_and_show_who_changed_each_field_and_what_was_there_before
             .failed(3);
         fixture.run("document get field orders:1 --org acme --heads 12").failed(4);
 
-        let (wrapped, changes) = (get("fields field orders:2"), get("changes field orders:2"));
+        let wrapped = get("fields field orders:2");
+        let changes = get("changes field orders:2");
         let origins = json!(column(&wrapped["fields"], "change"));
         assert_eq!(column(&origins, "hash"), column(&changes, "hash"));
         assert_eq!(wrapped["fields"][0]["before"], 1);
@@ -127,10 +128,8 @@ fn samples() -> Result<[(&'static str, AutoCommit); 3], automerge::AutomergeErro
     order.put(ROOT, "scans", ScalarValue::counter(1))?;
     order.put(ROOT, "due", ScalarValue::Timestamp(5))?;
     order.put(ROOT, "seal", vec![0_u8, 255])?;
-    let (note, route) = (
-        order.put_object(ROOT, "note", ObjType::Text)?,
-        order.put_object(ROOT, "route", ObjType::List)?,
-    );
+    let note = order.put_object(ROOT, "note", ObjType::Text)?;
+    let route = order.put_object(ROOT, "route", ObjType::List)?;
     order.insert(&route, 0, "north")?;
     order.commit();
     order.put(ROOT, "status", "shipped")?;

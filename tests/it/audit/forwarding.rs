@@ -26,7 +26,8 @@ async fn change_and_wait(fixture: &Fixture, siem: &Receiver, name: &str) -> Stri
 
 #[test]
 fn entries_and_signed_checkpoints_arrive_intact_and_verify_offline() {
-    let (old_key, new_key) = ("1f".repeat(32), "2e".repeat(32));
+    let old_key = "1f".repeat(32);
+    let new_key = "2e".repeat(32);
     let mut cluster = Cluster::prepare(1);
     let files = cluster.directory().join("forwarded");
     cluster.set("PEAT_AUDIT_CHECKPOINT_INTERVAL_S", "1");

@@ -19,8 +19,8 @@ fn a_redrive_a_verification_and_a_backup_are_finished_by_the_next_leader() {
     let backups = cluster.directory().join("backups");
     cluster.set("PEAT_BACKUP_DIR", cli::text(&backups));
     run_scenario(cluster, async |mut fixture| {
-        let (field, receiver) =
-            (DeviceFleet::start(&fixture.any, 1, 0, 1).await, Receiver::start().await);
+        let field = DeviceFleet::start(&fixture.any, 1, 0, 1).await;
+        let receiver = Receiver::start().await;
         receiver.reject(Some("orders:"));
         let sink = format!(
             "/orgs/acme/sinks/{}",
@@ -35,8 +35,8 @@ fn a_redrive_a_verification_and_a_backup_are_finished_by_the_next_leader() {
 
         let any = fixture.any.clone();
         let redrive = async || {
-            let (path, all) =
-                (format!("{sink}/dead-letters/redrive"), json!({ "which": { "all": true } }));
+            let path = format!("{sink}/dead-letters/redrive");
+            let all = json!({ "which": { "all": true } });
             let response =
                 any.send(Method::POST, &path, Some(&all), &[]).await.expect("a response");
             response

@@ -37,7 +37,8 @@ fn the_vectors_verify_however_they_were_saved() {
 
 #[test]
 fn a_changed_truncated_or_rewritten_export_fails_and_reports_where() {
-    let (key, other_key) = (of_checkpoint("public_key"), "ab".repeat(32));
+    let key = of_checkpoint("public_key");
+    let other_key = "ab".repeat(32);
     let kept = support::root().join("tests/fixtures/audit/chain.jsonl");
     let rename = |text: &str| text.replacen(r#""chain":"acme""#, r#""chain":"beta""#, 1);
     let renamed_first = rename(CHAIN);

@@ -26,7 +26,8 @@ fn an_auditor_finds_who_did_what_and_why_and_nothing_of_a_former_organization() 
 
 async fn enroll(fixture: &Fixture, name: &str, token: Option<&str>) -> Device {
     let device = Device::new(name);
-    let (path, body) = ("/orgs/acme/formations/field/enroll", device.request("acme/field", token));
+    let path = "/orgs/acme/formations/field/enroll";
+    let body = device.request("acme/field", token);
     let response =
         fixture.any.send(Method::POST, path, Some(&body), &[("authorization", "")]).await;
     assert!(response.as_ref().is_ok_and(|response| response.status < 300), "{response:?}");
@@ -34,8 +35,8 @@ async fn enroll(fixture: &Fixture, name: &str, token: Option<&str>) -> Device {
 }
 
 async fn admissions(fixture: &Fixture) {
-    let (officer, operator) =
-        (fixture.token("enrollment-officer").await, fixture.token("org-operator").await);
+    let officer = fixture.token("enrollment-officer").await;
+    let operator = fixture.token("org-operator").await;
     let created =
         fixture.run_as(&officer, "token create field --org acme --label drones -o json").json();
     let drone = enroll(fixture, "drone", created["token"].as_str()).await;
@@ -97,7 +98,8 @@ async fn changes(fixture: &Fixture) {
 }
 
 async fn searches(fixture: &Fixture) {
-    let (body, id) = (json!({ "app_id": "field" }), [("x-request-id", "-2-3")]);
+    let body = json!({ "app_id": "field" });
+    let id = [("x-request-id", "-2-3")];
     fixture
         .any
         .send(Method::POST, "/orgs/acme/formations", Some(&body), &id)
@@ -125,9 +127,10 @@ async fn searches(fixture: &Fixture) {
 
     let all = fixture.any.read("/orgs/acme/audit").await.as_array().expect("entries").clone();
     let time = |entry: &Value| entry["timestamp_ms"].as_u64().expect("a time");
-    let (from, until) = (time(&all[12]), time(&all[4]));
-    let (mut next, mut paged) =
-        (Some(format!("/orgs/acme/audit?limit=3&from={from}&until={until}")), Vec::new());
+    let from = time(&all[12]);
+    let until = time(&all[4]);
+    let mut next = Some(format!("/orgs/acme/audit?limit=3&from={from}&until={until}"));
+    let mut paged = Vec::new();
     while let Some(path) = next {
         let page = fixture.any.get(&path).await.expect("a page");
         paged.extend(page.json().as_array().expect("entries").clone());

@@ -17,7 +17,8 @@ use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
 fn context_supplies_omitted_options_and_keeps_its_token_to_its_own_urls() {
     support::runtime().block_on(async {
         let cluster = Cluster::start_relaxed(1).await;
-        let (url, home) = (cluster.nodes[0].url(), cluster.directory());
+        let url = cluster.nodes[0].url();
+        let home = cluster.directory();
         let run_with = |variables: &[(&str, &str)], line: &str| {
             let mut command = command();
             command.args(words(line)).env_remove("XDG_CONFIG_HOME").env("HOME", home);

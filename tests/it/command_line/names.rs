@@ -65,7 +65,8 @@ fn commands_take_names_and_formations_and_show_what_was_delivered() {
         other_records_have_names(&cluster);
 
         let exports = || json("audit count --action export_credentials")["count"].as_u64().unwrap();
-        let (before, gateway) = (exports(), json("formation gateway field"));
+        let before = exports();
+        let gateway = json("formation gateway field");
         assert_eq!(exports(), before);
         assert_eq!(gateway["gateway_id"], json("formation credentials field")["gateway_id"]);
         assert_eq!(exports(), before + 1);

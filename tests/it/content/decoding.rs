@@ -39,8 +39,8 @@ fn chosen_sinks_and_reads_get_plaintext_and_the_state_keeps_ciphertext() {
             "name": "plain", "sink_type": {"File": {"name": "plain"}}, "payload": "state", "redact": {"drop": ["ssn"]},
         });
         let sink = deliveries::text(&api.create("/orgs/acme/sinks", &sink).await, "sink_id");
-        let (device, stored) =
-            (fixture.device("a", &[&fixture.gateway]).await, json!({"value": ENCRYPTED}));
+        let device = fixture.device("a", &[&fixture.gateway]).await;
+        let stored = json!({"value": ENCRYPTED});
         put_fields(&device, "orders:1", &stored);
         // A receiver that has the key could read the dropped field.
         let status = format!("/orgs/acme/sinks/{sink}/status");

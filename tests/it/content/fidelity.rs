@@ -138,7 +138,8 @@ fn a_returning_device_does_not_roll_a_document_back() {
 fn an_unknown_version_marks_a_document_diverged_until_the_devices_agree() {
     const KEY: &str = "cells:alpha";
     with_gateway(async |fixture| {
-        let (old, new) = (json!({"v": "OLD"}), json!({"v": "NEW"}));
+        let old = json!({"v": "OLD"});
+        let new = json!({"v": "NEW"});
         let a = fixture.device("a", &[]).await;
         let b = fixture.device("b", &[&a.address()]).await;
         put(&a, KEY, "OLD");

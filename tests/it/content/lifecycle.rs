@@ -103,8 +103,8 @@ fn document_expires_when_the_last_device_has_dropped_it() {
 #[test]
 fn unheld_document_returns_with_its_device() {
     with_gateway(async |fixture| {
-        let (keys, device) =
-            (["orders:o", "tracks:t"], fixture.device("a", &[&fixture.gateway]).await);
+        let keys = ["orders:o", "tracks:t"];
+        let device = fixture.device("a", &[&fixture.gateway]).await;
         for key in keys {
             put(&device, key, "x");
             fixture.wait_content(key, &json!({"v": "x"})).await;
@@ -124,7 +124,8 @@ fn unheld_document_returns_with_its_device() {
 #[test]
 fn version_that_may_precede_an_erasure_is_withheld_until_an_operator_decides() {
     with_gateway(async |fixture| {
-        let (keys, away) = (["orders:o", "tracks:t"], fixture.device("a", &[]).await);
+        let keys = ["orders:o", "tracks:t"];
+        let away = fixture.device("a", &[]).await;
         for key in keys {
             put(&away, key, "SECRET");
             assert_eq!(
@@ -160,9 +161,8 @@ fn version_that_may_precede_an_erasure_is_withheld_until_an_operator_decides() {
 fn size_limit_counts_kept_versions_and_deletes_the_oldest() {
     with_gateway(async |fixture| {
         fixture.ok("formation policy set field tracks --keep-versions 7d");
-        let (device, value) = (fixture.device("a", &[&fixture.gateway]).await, |number| {
-            format!("{number}{}", "x".repeat(8000))
-        });
+        let device = fixture.device("a", &[&fixture.gateway]).await;
+        let value = |number| format!("{number}{}", "x".repeat(8000));
         for number in 0..20 {
             put(&device, "tracks:t", &value(number));
             fixture.wait_content("tracks:t", &json!({"v": value(number)})).await;
@@ -238,7 +238,8 @@ fn soft_deletions_and_ignored_collections_follow_their_policies() {
 fn erased_content_is_in_no_response_and_a_kept_copy_does_not_restore_it() {
     const KEY: &str = "orders:o";
     with_gateway(async |fixture| {
-        let (api, webhook) = (fixture.cluster.any(), Receiver::start().await);
+        let api = fixture.cluster.any();
+        let webhook = Receiver::start().await;
         webhook.reject(Some("SECRET"));
         let secret = format!("whsec_{}", "A".repeat(32));
         webhook.trust(&secret);
@@ -311,8 +312,8 @@ fn audit_chain_verifies_after_retention_has_removed_its_start() {
 
         fixture.ok("audit checkpoint");
         fixture.ok("audit verify");
-        let (url, file) =
-            (fixture.cluster.nodes[0].url(), fixture.cluster.directory().join("audit.jsonl"));
+        let url = fixture.cluster.nodes[0].url();
+        let file = fixture.cluster.directory().join("audit.jsonl");
         std::fs::write(
             &file,
             cli::run(&["audit", "export", "--org", "acme", "--url", &url]).stdout,

@@ -120,7 +120,8 @@ impl Fixture {
 
     /// Checks that the API and a replay of the sink both have `content`, which is null if deleted.
     async fn check(&self, key: &str, content: &Value, diverged: bool) -> Result<(), String> {
-        let (document, events) = (self.document(key).await?, self.events(key));
+        let document = self.document(key).await?;
+        let events = self.events(key);
         let last_diverged = events.last().is_some_and(|event| event["diverged"] == true);
         let in_api = document["content"] == *content && (document["diverged"] == true) == diverged;
         if in_api && replay(&events) == *content && last_diverged == diverged {

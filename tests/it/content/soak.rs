@@ -32,13 +32,15 @@ fn directory_kib(path: &Path) -> u64 {
 #[ignore = "run by .ci/document-soak"]
 fn memory_and_disk_level_off_over_a_million_documents() {
     with_gateway(async |fixture| {
-        let (api, node) = (fixture.cluster.any(), &fixture.cluster.nodes[0]);
+        let api = fixture.cluster.any();
+        let node = &fixture.cluster.nodes[0];
         // Otherwise the journal keeps delivered events until it reaches its own quota.
         api.patch("/cluster/settings", &json!({"journal_retention_ms": 0})).await;
         fixture.ok("formation policy set field messages --expire-after 1s --yes");
         let mut config =
             NodeConfig::new("bridge", "field", fixture.credentials.formation_secret().clone());
-        (config.peers, config.pacing) = (vec![fixture.gateway.clone()], Pacing::Unlimited);
+        config.peers = vec![fixture.gateway.clone()];
+        config.pacing = Pacing::Unlimited;
         let device = MeshNode::start(config).await.expect("the device starts");
         let wait_events = async |count: u64| {
             wait_for(&format!("{count} events"), Duration::from_secs(120), || async {
@@ -52,7 +54,8 @@ fn memory_and_disk_level_off_over_a_million_documents() {
             })
             .await
         };
-        let (started, mut peaks) = (Instant::now(), Vec::new());
+        let started = Instant::now();
+        let mut peaks = Vec::new();
         for part in 0..PARTS {
             let mut peak = [0, 0];
             for first in
@@ -71,8 +74,8 @@ fn memory_and_disk_level_off_over_a_million_documents() {
                 let now = [anonymous_kib(node.pid().unwrap()), directory_kib(&node.data)];
                 peak = [0, 1].map(|at| peak[at].max(now[at]));
             }
-            let (documents, [memory, disk]) =
-                ((part + 1) * DOCUMENTS / PARTS, peak.map(|kib| kib >> 10));
+            let documents = (part + 1) * DOCUMENTS / PARTS;
+            let [memory, disk] = peak.map(|kib| kib >> 10);
             println!(
                 "{documents} documents after {} s: memory {memory} MiB, disk {disk} MiB",
                 started.elapsed().as_secs()
@@ -88,7 +91,8 @@ fn memory_and_disk_level_off_over_a_million_documents() {
         for (at, name) in ["memory", "disk"].into_iter().enumerate() {
             let mut thirds =
                 peaks.rchunks(3).map(|parts| parts.iter().map(|peak| peak[at]).max().unwrap());
-            let (last, before) = (thirds.next().unwrap(), thirds.next().unwrap());
+            let last = thirds.next().unwrap();
+            let before = thirds.next().unwrap();
             assert!(
                 last * 100 <= before * (100 + GROWTH_PERCENT_MAX),
                 "{name} grew from {before} to {last} KiB"

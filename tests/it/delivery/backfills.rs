@@ -41,7 +41,8 @@ fn assert_ids_mean_the_same_bytes(receiver: &Receiver) {
 #[test]
 fn each_reason_for_a_missing_document_is_explained_and_backfilled() {
     run_in_bursts(1, async |fixture| {
-        let (receiver, put) = (Receiver::start().await, |key: &str| fixture.field.put(key, 1));
+        let receiver = Receiver::start().await;
+        let put = |key: &str| fixture.field.put(key, 1);
         let clock = fixture.create_with("--file clock");
         ["units:old", "units:older", "sites:old"].into_iter().for_each(put);
         wait_journal(&fixture, &clock, 3).await;
@@ -175,8 +176,8 @@ fn changed_fields_cause_a_warning_and_new_event_ids() {
         let mut sink = sink.clone();
         for (fields, is_same) in [("ssn", true), ("name", false)] {
             fixture.sink(&format!("delete {sink}")).failed(0);
-            let (id, count) =
-                (receiver.accepted().pop().expect("an event").0, receiver.accepted().len());
+            let id = receiver.accepted().pop().expect("an event").0;
+            let count = receiver.accepted().len();
             sink = fixture.webhook(
                 &receiver,
                 &format!("--payload state --keep-field {fields} --from-earliest"),
@@ -192,7 +193,8 @@ fn changed_fields_cause_a_warning_and_new_event_ids() {
 fn a_backfill_survives_a_failover_and_never_overwrites_a_newer_change() {
     const DOCUMENTS: u64 = 1500;
     run_in_bursts(3, async |mut fixture| {
-        let (receiver, clock) = (Receiver::start().await, fixture.create_with("--file clock"));
+        let receiver = Receiver::start().await;
+        let clock = fixture.create_with("--file clock");
         fixture.write(DOCUMENTS, 1);
         wait_journal(&fixture, &clock, DOCUMENTS).await;
         let sink = &fixture.webhook(&receiver, "--payload state");
@@ -207,8 +209,8 @@ fn a_backfill_survives_a_failover_and_never_overwrites_a_newer_change() {
 
         fixture.until(sink, "coverage", |coverage| coverage["backfills"] == json!([])).await;
         wait_delivered(&fixture, sink).await;
-        let (events, value) =
-            (receiver.events(), |number| json!({ "value": if number < 300 { 2 } else { 1 } }));
+        let events = receiver.events();
+        let value = |number| json!({ "value": if number < 300 { 2 } else { 1 } });
         let expected =
             (0..DOCUMENTS).map(|number| (format!("field/sensors:{number}"), value(number)));
         assert_eq!(last_afters(&events), expected.collect());

@@ -18,7 +18,8 @@ fn run(fixture: &Fixture, line: &str) -> cli::CommandOutput {
 
 #[test]
 fn sinks_and_backups_meet_the_demands_of_a_production_bucket() {
-    let (servers, folder) = (runtime(), tempfile::tempdir().expect("a directory"));
+    let servers = runtime();
+    let folder = tempfile::tempdir().expect("a directory");
     let Some(store) = servers.block_on(ObjectStore::start()) else { return };
     let front = servers.block_on(BucketFront::start(&store));
     let [bundle, keys] = ["ca.pem", "keys"].map(|name| folder.path().join(name));
@@ -32,7 +33,8 @@ fn sinks_and_backups_meet_the_demands_of_a_production_bucket() {
     fs::write(&bundle, &front.ca.pem).expect("a file");
     set_key("retired");
     front.set(Rules { is_locked: true, ..Rules::default() });
-    let (backups, kek) = (format!("s3://lake/backups?endpoint={PROXIED_URL}"), "ab".repeat(32));
+    let backups = format!("s3://lake/backups?endpoint={PROXIED_URL}");
+    let kek = "ab".repeat(32);
     let settings = [
         ("https_proxy", front.proxy.as_str()),
         ("AWS_CA_BUNDLE", text(&bundle)),

@@ -11,14 +11,16 @@ use crate::support::webhook::Receiver;
 /// Replays events as a receiver would, and returns each document's value. Asserts that no event is older than
 /// the receiver's state, and that no change follows a gap.
 pub(super) fn replayed(events: &[Value]) -> BTreeMap<String, Value> {
-    let (mut seen, mut positions, mut values) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let mut seen = BTreeMap::new();
+    let mut positions = BTreeMap::new();
+    let mut values = BTreeMap::new();
     for event in events {
         if let Some(first) = seen.insert(text(event, "event_id"), event) {
             assert_eq!(first, event, "a duplicate differs from the original");
             continue;
         }
-        let (document, position) =
-            (text(event, "document_id"), event["document_sequence"].as_u64().expect("a number"));
+        let document = text(event, "document_id");
+        let position = event["document_sequence"].as_u64().expect("a number");
         let before = positions.insert(document.clone(), position).unwrap_or(0);
         assert!(before <= position, "{event} is older than {before}");
         match text(event, "kind").as_str() {
@@ -93,7 +95,8 @@ fn a_rejected_snapshot_that_is_larger_than_a_command_becomes_a_dead_letter() {
 #[test]
 fn a_seek_redelivers_or_skips_and_a_filter_selects_by_kind_and_key() {
     run_scenario(1, async |fixture| {
-        let (receiver, filtered) = (Receiver::start().await, Receiver::start().await);
+        let receiver = Receiver::start().await;
+        let filtered = Receiver::start().await;
         let sink = fixture.webhook(&receiver, "--requests-max 1");
         let deletions = fixture.webhook(&filtered, "--kind Tombstone --key-prefix sensors:1");
         for value in 1..=4 {

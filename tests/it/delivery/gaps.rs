@@ -47,7 +47,8 @@ fn a_backfill_continues_after_a_chunk_that_is_entirely_rejected() {
 #[test]
 fn a_new_url_a_filter_without_snapshots_and_a_shared_folder_have_warnings() {
     run_in_bursts(1, async |fixture| {
-        let (old, new) = (Receiver::start().await, Receiver::start().await);
+        let old = Receiver::start().await;
+        let new = Receiver::start().await;
         let webhook = &fixture.webhook(&old, "");
         let kinds = &fixture.create_with("--file kinds --collection chat --kind change,tombstone");
         let apart = ["chat", "sensors"].map(|name| {

@@ -90,7 +90,9 @@ pub(super) async fn delete_records(kafka: &Server, topic: &str) {
 
 /// Allows the user `peat` an operation on a topic.
 pub(super) async fn allow(kafka: &Server, topic: &str, operation: Operation) {
-    let (resource_topic, literal, allowed) = ([2], [3], 3);
+    let resource_topic = [2];
+    let literal = [3];
+    let allowed = 3;
     let who = [string("User:peat"), string("*")].concat();
     let what = [operation as u8, allowed];
     let body = [&ONE[..], &resource_topic, &string(topic), &literal, &who, &what];

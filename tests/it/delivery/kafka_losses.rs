@@ -61,7 +61,8 @@ fn kafka_sinks_repair_recreated_and_restored_topics_even_if_other_records_hide_t
         }
         let own = sink_to(&fixture, kafka.port, "own.{app_id}", "");
         let shared = sink_to(&fixture, kafka.port, "shared", "");
-        let (sinks, others) = ([&own, &shared], "key|from another producer\n".repeat(100));
+        let sinks = [&own, &shared];
+        let others = "key|from another producer\n".repeat(100);
 
         // Neither other producers nor deleted records are losses. The counts of repairs below would show one.
         write_round(&fixture, &sinks, 1).await;
@@ -144,8 +145,8 @@ fn a_late_duplicate_never_stays_the_last_value_of_its_key() {
         let assert_repaired = async |fixture: &Fixture, count: usize, sequence: u64| {
             let status =
                 fixture.until(&late, "status", |status| repairs(status).len() >= count).await;
-            let (found, reason) =
-                (repairs(&status), format!("late duplicate of event {sequence},"));
+            let found = repairs(&status);
+            let reason = format!("late duplicate of event {sequence},");
             assert!(
                 found.len() == count && found.iter().any(|one| one.contains(&reason)),
                 "{found:?}"

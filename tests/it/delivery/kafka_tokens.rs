@@ -41,10 +41,11 @@ async fn start_relay(port: u16, log: Log) -> String {
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             let Ok(server) = TcpStream::connect(("127.0.0.1", port)).await else { continue };
-            let ((mut from_client, mut to_client), (mut from_server, mut to_server)) =
-                (client.into_split(), server.into_split());
+            let (mut from_client, mut to_client) = client.into_split();
+            let (mut from_server, mut to_server) = server.into_split();
             tokio::spawn(async move { tokio::io::copy(&mut from_server, &mut to_client).await });
-            let (log, mut buffer) = (Arc::clone(&log), vec![0; 4096]);
+            let log = Arc::clone(&log);
+            let mut buffer = vec![0; 4096];
             tokio::spawn(async move {
                 while let Ok(count @ 1..) = from_client.read(&mut buffer).await {
                     log.lock().expect("no panic under the lock").extend(&buffer[..count]);
@@ -59,7 +60,8 @@ async fn start_relay(port: u16, log: Log) -> String {
 #[test]
 fn a_rejected_token_is_replaced_and_has_its_audience_and_extensions() {
     run_scenario(1, async |fixture| {
-        let (kafka, secured) = (Server::prepare(Kind::Kafka), ports::free());
+        let kafka = Server::prepare(Kind::Kafka);
+        let secured = ports::free();
         let listeners =
             format!("PLAINTEXT://127.0.0.1:{},TOKENS://127.0.0.1:{secured}", kafka.port);
         let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
@@ -72,9 +74,10 @@ fn a_rejected_token_is_replaced_and_has_its_audience_and_extensions() {
             kafka.second_port
         );
         let Some(kafka) = kafka.started(&settings).await else { return };
-        let (forms, sent) = (Log::default(), Log::default());
-        let (issuer, broker) =
-            (start_issuer(Arc::clone(&forms)).await, start_relay(secured, Arc::clone(&sent)).await);
+        let forms = Log::default();
+        let sent = Log::default();
+        let issuer = start_issuer(Arc::clone(&forms)).await;
+        let broker = start_relay(secured, Arc::clone(&sent)).await;
         let login =
             fixture.file("login", &json!({ "user": "sink", "password": "secret" }).to_string());
         let create = format!(

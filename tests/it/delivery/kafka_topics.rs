@@ -26,7 +26,8 @@ struct Broker {
 
 async fn start() -> Option<Broker> {
     let kafka = Server::prepare(Kind::Kafka);
-    let (port, controller) = (kafka.port, kafka.second_port);
+    let port = kafka.port;
+    let controller = kafka.second_port;
     let [restricted, misadvertised, closed] = [(); 3].map(|()| ports::free());
     let correct = format!("PLAINTEXT://127.0.0.1:{port},USERS://127.0.0.1:{restricted}");
     let settings = format!(
@@ -159,7 +160,8 @@ async fn assert_intact_once_readable(fixture: &Fixture, sink: &str) {
 }
 
 async fn offsets_that_stay_unread_cause_a_warning(fixture: &Fixture, broker: &Broker) {
-    let (kafka, user) = (&broker.kafka, format!("--sasl PLAIN {}", login(fixture, "right")));
+    let kafka = &broker.kafka;
+    let user = format!("--sasl PLAIN {}", login(fixture, "right"));
     let warned_sink = async |topic: &str, (port, options): (u16, &str), others, cause: &str| {
         create_topic(kafka, topic, (1, 1), &[]).await;
         allow(kafka, topic, Operation::Write).await;
@@ -187,7 +189,8 @@ async fn offsets_that_stay_unread_cause_a_warning(fixture: &Fixture, broker: &Br
 }
 
 fn errors_name_a_remedy(fixture: &Fixture, broker: &Broker) {
-    let (open, restricted) = (broker.kafka.port, broker.restricted);
+    let open = broker.kafka.port;
+    let restricted = broker.restricted;
     for (port, options, password, remedy) in [
         (restricted, "--sasl PLAIN", "wrong", "check the sink's user, password"),
         (restricted, "--sasl SCRAM-SHA-256", "right", "a mechanism that the broker supports"),

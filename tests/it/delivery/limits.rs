@@ -41,7 +41,8 @@ fn a_sink_is_switched_off_after_five_days_and_loses_no_document() {
         let any = cluster.any();
         let field = DeviceFleet::start_paced(&any, Pacing::Unlimited).await;
         let mut fixture = Fixture { cluster, any, field };
-        let (down, rejecting) = (Receiver::start().await, Receiver::start().await);
+        let down = Receiver::start().await;
+        let rejecting = Receiver::start().await;
         down.fail(Some(StatusCode::SERVICE_UNAVAILABLE));
         rejecting.fail(Some(StatusCode::NOT_FOUND));
         let sinks = [fixture.webhook(&down, ""), fixture.webhook(&rejecting, "--payload state")];

@@ -10,7 +10,8 @@ use crate::support::{runtime, wait_for};
 
 #[test]
 fn streams_are_created_in_the_domain_with_the_required_limit() {
-    let (hub, leaf) = (Server::prepare(Kind::Nats), Server::prepare(Kind::Nats));
+    let hub = Server::prepare(Kind::Nats);
+    let leaf = Server::prepare(Kind::Nats);
     let link = format!("127.0.0.1:{}", hub.second_port);
     let hub_settings = format!(
         "server_name: hub\njetstream {{ domain: hub }}\nleafnodes {{ listen: {link} }}\nno_auth_user: peat
@@ -59,7 +60,8 @@ fn streams_are_created_in_the_domain_with_the_required_limit() {
 
 #[test]
 fn only_the_acknowledgment_of_the_sinks_own_domain_counts() {
-    let (hub, leaf) = (Server::prepare(Kind::Nats), Server::prepare(Kind::Nats));
+    let hub = Server::prepare(Kind::Nats);
+    let leaf = Server::prepare(Kind::Nats);
     let link = format!("127.0.0.1:{}", hub.second_port);
     let hub_settings =
         format!("server_name: hub\njetstream {{ domain: hub }}\nleafnodes {{ listen: {link} }}");

@@ -29,7 +29,8 @@ async fn recreate(server: &Server) {
 
 /// Asserts that the stream has the events `1..=head`, and that each document's last message is its latest event.
 async fn assert_complete(server: &Server, head: u64) {
-    let (mut last, mut all) = (BTreeMap::new(), BTreeMap::new());
+    let mut last = BTreeMap::new();
+    let mut all = BTreeMap::new();
     for event in server.events().await {
         let Ok(event) = serde_json::from_slice::<Value>(&event) else { continue };
         let sequence = event["sequence"].as_u64().expect("a sequence");
@@ -49,7 +50,8 @@ fn copy(from: &Path, to: &Path) {
 fn a_restored_or_deleted_stream_is_repaired_and_a_purged_one_is_not() {
     run_in_bursts(1, async |fixture| {
         let Some(mut nats) = Server::prepare(Kind::Nats).started("").await else { return };
-        let (data, backup) = (nats.directory().join("data"), nats.directory().join("backup"));
+        let data = nats.directory().join("data");
+        let backup = nats.directory().join("backup");
         let sink = fixture.create(json!({ "sink_type": Kind::Nats.sink_type(nats.port) })).await;
         fixture.write(20, 1);
         fixture.wait_cursor(&sink, 20, 0).await;

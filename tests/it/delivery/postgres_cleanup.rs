@@ -180,8 +180,8 @@ fn an_unfinished_migration_has_warnings_whose_statements_finish_it() {
         let Some(postgres) = Server::prepare(Kind::Postgres).started("fsync=off").await else {
             return;
         };
-        let (owner, user) =
-            (url("postgres", postgres.port, "postgres"), url("peat", postgres.port, "postgres"));
+        let owner = url("postgres", postgres.port, "postgres");
+        let user = url("peat", postgres.port, "postgres");
         let released = "ALTER TABLE old.events DROP collection; ALTER TABLE old.documents DROP collection; CREATE USER peat;
             GRANT USAGE ON SCHEMA old TO peat; GRANT SELECT, INSERT, UPDATE ON ALL TABLES IN SCHEMA old TO peat";
         psql(&owner, &format!("{} {released}", tables("old")));

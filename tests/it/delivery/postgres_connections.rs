@@ -63,7 +63,8 @@ fn follow_the_manual(server: &Server) {
 #[test]
 fn connection_strings_mean_what_they_mean_to_psql() {
     run_scenario(1, async |fixture| {
-        let (server, authority) = (Server::prepare(Kind::Postgres), TestCa::new("database"));
+        let server = Server::prepare(Kind::Postgres);
+        let authority = TestCa::new("database");
         let own = authority.sign_for(&[], 2100);
         server.write("own.key", &own.key);
         server.write("own.crt", &own.cert);
@@ -80,8 +81,10 @@ fn connection_strings_mean_what_they_mean_to_psql() {
         let bundle = fixture.file("bundle", &format!("{others}{}", authority.pem));
         assert!(others.len() > 256 << 10);
         let other = fixture.file("other", &TestCa::new("another").pem);
-        let (bundle, other) = (Some(bundle.as_str()), Some(other.as_str()));
-        let (port, closed) = (server.port, ports::free());
+        let bundle = Some(bundle.as_str());
+        let other = Some(other.as_str());
+        let port = server.port;
+        let closed = ports::free();
         let url = |login: &str, query: &str| {
             let (user, host) = login.split_once('@').unwrap_or((login, "127.0.0.1"));
             format!("postgresql://{user}:{PASSWORD}@{host}:{port}/postgres?{query}")

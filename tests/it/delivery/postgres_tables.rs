@@ -58,7 +58,8 @@ struct PgBouncer {
 impl PgBouncer {
     /// Starts a pooler that discards all session state after every transaction.
     async fn start(postgres: &Server) -> Option<Self> {
-        let (directory, port) = (tempfile::tempdir().expect("a directory"), ports::free());
+        let directory = tempfile::tempdir().expect("a directory");
+        let port = ports::free();
         let settings = "server_reset_query = DISCARD ALL\nserver_reset_query_always = 1\n";
         std::fs::write(directory.path().join("settings"), settings).expect("the settings");
         let mut command = Command::new(root().join(".ci/server"));

@@ -24,7 +24,9 @@ fn presence(events: impl IntoIterator<Item = Value>) -> Vec<Value> {
 fn brokers_and_cloudevents_carry_the_same_presence_events_and_verify_ignores_them() {
     run_scenario(1, async |fixture| {
         let Some(validator) = Validator::new(&fixture) else { return };
-        let (options, mut servers, mut sinks) = (json!({ "presence": true }), vec![], vec![]);
+        let options = json!({ "presence": true });
+        let mut servers = vec![];
+        let mut sinks = vec![];
         for kind in [Kind::Kafka, Kind::Nats, Kind::Redis] {
             let Some(server) = Server::prepare(kind).started("").await else { continue };
             for payload in PAYLOADS {
@@ -39,7 +41,8 @@ fn brokers_and_cloudevents_carry_the_same_presence_events_and_verify_ignores_the
         sink["options"] = options;
         fixture.create(sink).await;
 
-        let ([device], content) = (start_devices(&fixture, "north").await, json!({ "v": 1 }));
+        let [device] = start_devices(&fixture, "north").await;
+        let content = json!({ "v": 1 });
         let until = async |state: &str| {
             wait_for(state, TIMEOUT, || {
                 let events = cloud.receiver.events().into_iter().map(|mut one| one["data"].take());

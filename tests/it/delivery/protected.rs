@@ -20,8 +20,11 @@ const WRONG_PASSWORD: &str = "c4nary-wrong";
 
 /// Starts a protected server, and returns the server with the options for its sinks.
 async fn start(kind: Kind, authority: &TestCa) -> Option<(Server, Vec<String>)> {
-    let (server, own) = (Server::prepare(kind), authority.sign(2100));
-    let (port, controller, internal) = (server.port, server.second_port, ports::free());
+    let server = Server::prepare(kind);
+    let own = authority.sign(2100);
+    let port = server.port;
+    let controller = server.second_port;
+    let internal = ports::free();
     server.write("ca.pem", &authority.pem);
     server.write("own.pem", &(own.key + &own.cert));
     let (settings, sinks) = match kind {
@@ -29,7 +32,8 @@ async fn start(kind: Kind, authority: &TestCa) -> Option<(Server, Vec<String>)> 
             let mechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
             let users = [256, 512].map(|bits| format!("--add-scram SCRAM-SHA-{bits}=[name=peat,password={PASSWORD}]"));
             server.write("users", &users.join("\n"));
-            let (listener, modules) = ("listener.name.sasl_ssl", "sasl.jaas.config=org.apache.kafka.common.security");
+            let listener = "listener.name.sasl_ssl";
+            let modules = "sasl.jaas.config=org.apache.kafka.common.security";
             let settings = format!(
                 "listeners=SASL_SSL://127.0.0.1:{port},PLAINTEXT://127.0.0.1:{internal},CONTROLLER://127.0.0.1:{controller}
                  listener.security.protocol.map=SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
@@ -77,13 +81,12 @@ async fn start(kind: Kind, authority: &TestCa) -> Option<(Server, Vec<String>)> 
 
 /// Puts a mutual TLS proxy in front of a receiver, and returns its URL.
 async fn behind_tls(receiver: &Receiver, authority: &TestCa) -> String {
-    let (own, mut roots) = (authority.sign(2100), rustls::RootCertStore::empty());
+    let own = authority.sign(2100);
+    let mut roots = rustls::RootCertStore::empty();
     roots
         .add_parsable_certificates(pem::parse_certificates(authority.pem.as_bytes()).expect("PEM"));
-    let (chain, key) = (
-        pem::parse_certificates(own.cert.as_bytes()).expect("PEM"),
-        pem::parse_private_key(own.key.as_bytes()).expect("PEM"),
-    );
+    let chain = pem::parse_certificates(own.cert.as_bytes()).expect("PEM");
+    let key = pem::parse_private_key(own.key.as_bytes()).expect("PEM");
     let clients = WebPkiClientVerifier::builder(roots.into()).build().expect("a verifier");
     let tls = rustls::ServerConfig::builder()
         .with_client_cert_verifier(clients)
@@ -95,7 +98,8 @@ async fn behind_tls(receiver: &Receiver, authority: &TestCa) -> String {
     let behind = receiver.url.split('/').nth(2).expect("a host").to_owned();
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            let (client, server) = (acceptor.accept(client), TcpStream::connect(behind.clone()));
+            let client = acceptor.accept(client);
+            let server = TcpStream::connect(behind.clone());
             tokio::spawn(async move {
                 tokio::io::copy_bidirectional(&mut client.await?, &mut server.await?).await
             });
@@ -158,7 +162,8 @@ async fn exercise_sink(
 #[test]
 fn every_kind_of_sink_verifies_its_server_signs_in_and_never_shows_its_credentials() {
     // A trust bundle as the chart mounts it, under a name that isn't an OpenSSL hash.
-    let (authority, bundle) = (TestCa::new("sinks"), tempfile::tempdir().unwrap());
+    let authority = TestCa::new("sinks");
+    let bundle = tempfile::tempdir().unwrap();
     std::fs::write(bundle.path().join("ca-bundle.pem"), &authority.pem).unwrap();
     let trust = [("SSL_CERT_DIR", bundle.path().to_str().unwrap())];
     run_paced(1, Pacing::Stock, &trust, async |fixture| {

@@ -115,7 +115,8 @@ fn every_kind_of_event_satisfies_the_served_schemas_and_the_cloudevents_sdk() {
     run_scenario(1, async |fixture| {
         let Some(validator) = Validator::new(&fixture) else { return };
         let nats = Server::prepare(Kind::Nats).started("").await;
-        let (mut sinks, mut webhooks) = (Vec::new(), Vec::new());
+        let mut sinks = Vec::new();
+        let mut webhooks = Vec::new();
         for payload in ["patches", "state"] {
             for (settings, redact) in [
                 (json!({}), Value::Null),

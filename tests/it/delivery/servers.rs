@@ -29,8 +29,9 @@ fn kafka_stores_nothing_after_a_record_that_it_rejects_within_a_batch() {
         assert!(records.lines().count() >= 5, "{records}");
         for (head, event) in records.lines().map(|line| line.split_once('|').expect("two parts")) {
             let event: Value = serde_json::from_str(event).expect("JSON");
-            let (document, id, sequence) =
-                (text(&event, "document_id"), text(&event, "event_id"), &event["sequence"]);
+            let document = text(&event, "document_id");
+            let id = text(&event, "event_id");
+            let sequence = &event["sequence"];
             assert_eq!(
                 head,
                 format!(

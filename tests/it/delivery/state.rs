@@ -78,7 +78,9 @@ fn assert_every_version_arrived(receiver: &Receiver) {
         assert_eq!(bodies.len(), OPS.len(), "{bodies:#?}");
         let mut before = "null".to_owned();
         for (version, body) in bodies.into_iter().enumerate() {
-            let (op, after, event) = (OPS[version], content(key, version), json_of(body));
+            let op = OPS[version];
+            let after = content(key, version);
+            let event = json_of(body);
             let images = format!(r#""op":"{op}","before":{before},"after":{after},"#);
             assert!(body.contains(&images), "{body} lacks {images}");
             assert!(key.starts_with(&(text(&event, "collection") + ":")), "{body}");
@@ -111,7 +113,8 @@ fn images_are_as_of_the_event_and_identical_after_a_pause_a_failover_a_seek_and_
         }
         wait_delivered(&fixture, &live_sink).await;
         assert_every_version_arrived(live);
-        let (expected, delivered) = (bodies(live, 0), live.accepted().len());
+        let expected = bodies(live, 0);
+        let delivered = live.accepted().len();
 
         let events = expected.len() as u64;
         fixture.wait_cursor(&rejecting_sink, events, events / 2).await;
@@ -190,7 +193,8 @@ fn a_sink_that_starts_before_the_first_image_gets_images_rebuilt_from_the_journa
         let [(_, updated), (sink, earliest), (_, snapshot)] = start_late(&fixture, false).await;
         assert_began_with_snapshots(&snapshot);
         assert_every_version_arrived(&earliest);
-        let (expected, delivered) = (bodies(&earliest, 0), earliest.accepted().len());
+        let expected = bodies(&earliest, 0);
+        let delivered = earliest.accepted().len();
         // The sink whose payload was changed has other IDs for the events that it might have delivered as patches.
         let without_ids = |bodies: &BTreeMap<String, String>| -> BTreeSet<String> {
             bodies.iter().map(|(id, body)| body.replace(id, "")).collect()
@@ -300,8 +304,10 @@ fn json_table(text: &str) -> Table {
 /// Returns every document's content after a round. The formations use the same keys, but delete different ones.
 fn documents_of(round: usize) -> impl Iterator<Item = (&'static str, String, Value)> {
     (0..FORMATIONS.len() * DOCUMENTS).map(move |index| {
-        let (formation, number) = (index / DOCUMENTS, index % DOCUMENTS);
-        let (app, collection) = (FORMATIONS[formation], ["orders", "tracks"][number % 2]);
+        let formation = index / DOCUMENTS;
+        let number = index % DOCUMENTS;
+        let app = FORMATIONS[formation];
+        let collection = ["orders", "tracks"][number % 2];
         let is_deleted = round > 0 && (round + number + formation).is_multiple_of(5);
         let content =
             json!({ "app": app, "number": number, format!("round_{}", round % 3): round });
@@ -373,7 +379,8 @@ fn an_overtaken_state_stays_a_dead_letter_and_its_redrive_ends_with_the_current_
         fixture.sink(&format!("dead-letters redrive {sink} --all")).json();
         fixture.wait_cursor(&sink, 3, 0).await;
 
-        let (mut events, mut seen) = (receiver.events(), BTreeSet::new());
+        let mut events = receiver.events();
+        let mut seen = BTreeSet::new();
         events.retain(|event| seen.insert(text(event, "event_id")));
         let values: Vec<String> =
             events.iter().map(|event| text(&event["after"], "value")).collect();

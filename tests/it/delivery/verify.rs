@@ -53,7 +53,8 @@ async fn settle(fixture: &Fixture, sinks: &[String]) {
 
 /// Starts a verification, and returns the job's path.
 async fn start(fixture: &Fixture, sink: &str, repair: bool) -> String {
-    let (path, body) = (format!("/orgs/acme/sinks/{sink}/verify"), json!({ "repair": repair }));
+    let path = format!("/orgs/acme/sinks/{sink}/verify");
+    let body = json!({ "repair": repair });
     let response =
         fixture.any.send(Method::POST, &path, Some(&body), &[]).await.expect("a response");
     assert!(response.status < 300, "{}", response.body);

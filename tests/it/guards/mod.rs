@@ -24,9 +24,10 @@ async fn site() -> Site {
 /// Sends a request such as `GET /orgs`, and returns the result or the problem. A null body is omitted.
 async fn call(site: &Site, token: &str, request: &str, body: Value) -> Value {
     let (method, path) = request.split_once(' ').expect("a method and a path");
-    let (api, bearer) = (site.cluster.any(), format!("Bearer {token}"));
-    let (body, headers) =
-        (Some(&body).filter(|body| !body.is_null()), [("authorization", bearer.as_str())]);
+    let api = site.cluster.any();
+    let bearer = format!("Bearer {token}");
+    let body = Some(&body).filter(|body| !body.is_null());
+    let headers = [("authorization", bearer.as_str())];
     let response = api.send(method.parse().expect("a method"), path, body, &headers).await;
     serde_json::from_str(&response.expect("a response").body).unwrap_or_default()
 }

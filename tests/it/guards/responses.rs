@@ -46,7 +46,8 @@ async fn failures(site: &Site, token: &str, sinks: &[String]) -> String {
 #[test]
 fn a_quote_needs_the_permission_to_read_documents_and_ends_with_an_erasure() {
     run(async || {
-        let (site, url) = (site().await, quoting_receiver().await);
+        let site = site().await;
+        let url = quoting_receiver().await;
         ok(&site, &format!("PUT {FIELD}/application-key"), json!({ "key": APPLICATION_KEY })).await;
         let sinks = ["plain", "sealed"].map(|name| {
             sink(&site, &format!("--name {name} --collection {name} --webhook {url} --payload state --attempts-max 1"))

@@ -29,8 +29,8 @@ async fn target(site: &Site, name: &str) -> (OperatorShell, impl Sized + use<>, 
 fn a_token_that_is_revoked_during_a_move_works_on_neither_cluster() {
     run(async || {
         let site = site().await;
-        let (leaked, kept) =
-            (token(&site, "document-reader").await, token(&site, "org-viewer").await);
+        let leaked = token(&site, "document-reader").await;
+        let kept = token(&site, "org-viewer").await;
         let code = async |token: &str| {
             call(&site, token, "GET /orgs/acme", Value::Null).await["code"].clone()
         };

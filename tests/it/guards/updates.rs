@@ -44,7 +44,8 @@ fn an_update_changes_only_what_it_names() {
                 json!(172_800_000),
             ),
         ] {
-            let (mut expected, updated) = (site.json(create), site.json(update));
+            let mut expected = site.json(create);
+            let updated = site.json(update);
             let (parent, name) = pointer.rsplit_once('/').unwrap();
             expected.pointer_mut(parent).unwrap()[name] = value;
             for (name, value) in updated.as_object().unwrap() {
@@ -79,7 +80,8 @@ fn an_update_changes_only_what_it_names() {
 #[test]
 fn forwarding_keeps_its_credentials_only_for_the_same_destination() {
     run(async || {
-        let (site, siem) = (site().await, Receiver::start().await);
+        let site = site().await;
+        let siem = Receiver::start().await;
         let secret = "whsec_Y2FuYXJ5Y2FuYXJ5Y2FuYXJ5Y2FuYXJ5Y2FuYXJ5";
         siem.trust(secret);
         let credentials = json!({ "signing_secret": secret, "bearer_token": "kept" });

@@ -27,7 +27,8 @@ fn reads_survive_a_checkpoint_and_report_where_a_trimmed_history_starts() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let (fixture, writer) = Fixture::start(1).await;
-        let (api, url) = (fixture.cluster.any(), fixture.cluster.nodes[0].url());
+        let api = fixture.cluster.any();
+        let url = fixture.cluster.nodes[0].url();
         let changes = || {
             let command = ["document", "changes", "field", KEY, "--org", "acme", "-n", "1000"];
             run(&[&command[..], &["-o", "json", "--url", &url]].concat())
@@ -39,7 +40,8 @@ fn reads_survive_a_checkpoint_and_report_where_a_trimmed_history_starts() {
 
         fixture.update(&[(&writer, KEY)], SHORT..LONG).await;
         assert_eq!(early_responses(&fixture, &writer).await, expected);
-        let (whole, listed) = (fixture.document(&format!("{KEY}?fields=true")).await, changes());
+        let whole = fixture.document(&format!("{KEY}?fields=true")).await;
+        let listed = changes();
         assert!(whole.get("history_from").is_none() && listed.stderr.is_empty(), "{listed:?}");
         let listed = listed.json();
         assert_eq!(listed.as_array().map(Vec::len), Some(LONG));

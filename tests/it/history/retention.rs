@@ -61,7 +61,8 @@ async fn assert_invalid_settings_are_rejected(api: &Api) {
 /// Saves a backup, and replaces the fixture's node with one that is restored from it.
 async fn restore(fixture: &mut Fixture) {
     let node = &mut fixture.cluster.nodes[0];
-    let (file, data) = (node.data.with_extension("snapshot"), node.data.with_extension("restored"));
+    let file = node.data.with_extension("snapshot");
+    let data = node.data.with_extension("restored");
     run(&["snapshot", "save", text(&file), "--url", &node.url(), "-o", "json"]).json();
     node.stop();
     let restored = run(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);

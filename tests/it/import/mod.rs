@@ -74,8 +74,8 @@ fn assert_finding(report: &Value, what: &str, reason: &str) {
 async fn enroll(api: &Api, app: &str, label: &str) -> ApiResponse {
     let device = Device::new(format!("device-{}", fastrand::u64(..)));
     let body = device.request(&format!("acme/{app}"), None);
-    let (path, bearer) =
-        (format!("/orgs/acme/formations/{app}/enroll"), format!("Bearer {}", store::secret(label)));
+    let path = format!("/orgs/acme/formations/{app}/enroll");
+    let bearer = format!("Bearer {}", store::secret(label));
     api.send(Method::POST, &path, Some(&body), &[("authorization", &bearer)])
         .await
         .expect("a response")

@@ -73,7 +73,8 @@ fn a_redb_file_is_imported_with_a_report_of_everything_that_was_changed_or_left_
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
-        let (api, directory) = (cluster.any(), cluster.directory().join("old"));
+        let api = cluster.any();
+        let directory = cluster.directory().join("old");
         api.create("/orgs", &json!({"org_id": "taken", "display_name": "Someone else"})).await;
         let file = directory.join("gateway.redb");
         fs::create_dir(&directory).expect("a directory");

@@ -19,7 +19,8 @@ fn a_repeated_import_creates_no_duplicates_and_undoes_no_changes() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
-        let (api, file) = (cluster.any(), cluster.directory().join("gateway.redb"));
+        let api = cluster.any();
+        let file = cluster.directory().join("gateway.redb");
         let mut old = OldStore::default();
         old.organization("acme", json!({}));
         old.formation("acme", "field", "Controlled", Some(&locally_wrapped()));
@@ -134,7 +135,8 @@ fn an_import_never_fills_a_successor_of_what_it_created() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
-        let (api, file) = (cluster.any(), cluster.directory().join("gateway.redb"));
+        let api = cluster.any();
+        let file = cluster.directory().join("gateway.redb");
         let import = |old: &OldStore, code| {
             old.write_redb(&file);
             report(import_command(&cluster, &["--redb", text(&file)]), code)

@@ -137,7 +137,8 @@ impl OldStore {
     /// Adds an enrollment into the formation `field` at `THEN + number`.
     pub fn enrollment(&mut self, org: &str, number: u64, changes: Value) {
         // The order of the IDs differs from that of the times, as with random IDs.
-        let (id, time) = (format!("{:016x}", number.reverse_bits()), THEN + number);
+        let id = format!("{:016x}", number.reverse_bits());
+        let time = THEN + number;
         let record = json!({
             "audit_id": id, "org_id": org, "app_id": "field", "idp_id": "none", "subject": "anonymous",
             "decision": {"Approved": {"tier": "Endpoint", "permissions": 0}}, "timestamp_ms": time,

@@ -145,9 +145,11 @@ impl Fixture {
         let mut certificates = Vec::new();
         for node in ["a", "b"] {
             self.done("acme.field.req.peers.enroll.request", json!({ "peer_id": node })).await;
-            let (device, enroll) = (Device::new(node), format!("{field}/enroll"));
+            let device = Device::new(node);
+            let enroll = format!("{field}/enroll");
             assert_eq!(self.post(&enroll, device.request("acme/field", None)).await.0, 401);
-            let (path, body) = (approve(&device.public_key()), json!({ "node_id": node }));
+            let path = approve(&device.public_key());
+            let body = json!({ "node_id": node });
             certificates.push(self.api.create(&path, &body).await);
             assert_eq!(self.post(&enroll, device.request("acme/field", None)).await.0, 200);
         }
@@ -191,7 +193,8 @@ impl Fixture {
     }
 
     async fn results_reach_only_allowed_reply_subjects(&self) {
-        let (subject, payload) = ("acme._org.ctl.formations.suspend", r#"{"app_id": "other"}"#);
+        let subject = "acme._org.ctl.formations.suspend";
+        let payload = r#"{"app_id": "other"}"#;
         let mut foreign = self.nats.subscribe("rival.>").await.expect("a subscription");
         let mut headers = HeaderMap::new();
         headers.insert("Peat-Reply-To", "rival._org.ctl.formations.destroy");
@@ -203,7 +206,8 @@ impl Fixture {
         let inbox = self.nats.new_inbox();
         let mut replies = self.nats.subscribe(inbox.clone()).await.expect("a subscription");
         self.nats.publish_with_reply(subject, inbox, payload.into()).await.expect("a connection");
-        let (ack, result) = (next(&mut replies).await, next(&mut replies).await);
+        let ack = next(&mut replies).await;
+        let result = next(&mut replies).await;
         assert_eq!((&result["stream_sequence"], &result["status"]), (&ack["seq"], &json!("done")));
 
         self.nats.publish("rival.end", "0".into()).await.expect("a connection");

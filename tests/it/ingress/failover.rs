@@ -91,7 +91,8 @@ async fn the_default_role_cannot_destroy(cluster: &mut Cluster, nats: &Client) {
 
 /// Starts a protected server with the stream and the consumer of the single-node gateway, and a cluster.
 async fn start() -> Option<(Server, Cluster, Client)> {
-    let (server, authority) = (Server::prepare(Kind::Nats), TestCa::new("nats"));
+    let server = Server::prepare(Kind::Nats);
+    let authority = TestCa::new("nats");
     let own = authority.sign(2100);
     server.write("ca.pem", &authority.pem);
     server.write("cert.pem", &own.cert);
@@ -102,8 +103,8 @@ async fn start() -> Option<(Server, Cluster, Client)> {
          authorization {{ user: peat, password: \"{PASSWORD}\" }}"
     );
     let server = server.started(&settings).await?;
-    let (url, file) =
-        (format!("tls://127.0.0.1:{}", server.port), |name| server.directory().join(name));
+    let url = format!("tls://127.0.0.1:{}", server.port);
+    let file = |name| server.directory().join(name);
     rustls::crypto::ring::default_provider().install_default().ok();
     let options = ConnectOptions::with_user_and_password("peat".to_owned(), PASSWORD.to_owned())
         .add_root_certificates(file("ca.pem"))

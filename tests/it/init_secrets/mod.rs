@@ -73,7 +73,8 @@ impl Namespace {
         roots.add(der(ca)).expect("a CA");
         let provider = rustls::crypto::ring::default_provider().into();
         let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();
-        let (leaf, name) = (der(&self.value("api-tls", "tls.crt")), name.try_into());
+        let leaf = der(&self.value("api-tls", "tls.crt"));
+        let name = name.try_into();
         let verifier = verifier.expect("a verifier");
         verifier
             .verify_server_cert(&leaf, &[], &name.expect("a name"), &[], UnixTime::now())
@@ -105,7 +106,8 @@ fn helm_secret(days_left: i64) -> Value {
     ca.not_after = OffsetDateTime::now_utc() + Duration::days(days_left);
     let ca_pem = ca.self_signed(&key).expect("a CA").pem();
     // In PKCS #8, a P-256 key's SEC 1 structure follows a header of 29 bytes.
-    let (body, label) = (STANDARD.encode(&key.serialized_der()[29..]), "EC PRIVATE KEY");
+    let body = STANDARD.encode(&key.serialized_der()[29..]);
+    let label = "EC PRIVATE KEY";
     let sec1 = format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n");
     let leaf_key = KeyPair::generate().expect("a key");
     let leaf = CertificateParams::new(["gw", "localhost"].map(str::to_owned)).expect("names");

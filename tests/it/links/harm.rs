@@ -134,7 +134,8 @@ fn retired_device_is_not_dialed() {
         site.until_checked().await;
         site.disconnect().await;
         site.restart_device_without_peers().await;
-        let (path, client) = (format!("{FIELD}/devices/unit-7"), site.api.clone());
+        let path = format!("{FIELD}/devices/unit-7");
+        let client = site.api.clone();
         let retire = async |is_retired: bool| {
             let body = json!({"retired": is_retired});
             let response = client.send(Method::PATCH, &path, Some(&body), &[]).await;

@@ -162,7 +162,8 @@ fn run(shape: Shape, scenario: impl AsyncFnOnce(&mut Site)) {
 #[test]
 fn every_short_contact_makes_progress_until_the_backlog_is_complete() {
     let mut shape = Shape::radio(256_000, 0.05);
-    (shape.delay, shape.has_nat) = (Duration::from_millis(30), true);
+    shape.delay = Duration::from_millis(30);
+    shape.has_nat = true;
     run(shape, async |site| {
         site.fill("tracks", 1000);
         let mut counts = vec![0];

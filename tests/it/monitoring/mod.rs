@@ -41,7 +41,8 @@ fn the_reference_is_current() {
         );
         for metric @ Definition { name, reported_by, help, .. } in metrics {
             let labels: Vec<_> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
-            let (kind, labels) = (type_name(metric), labels.join(", "));
+            let kind = type_name(metric);
+            let labels = labels.join(", ");
             page += &format!("| `{name}` | {kind} | {labels} | {reported_by} | {help} |\n");
         }
     }

@@ -39,7 +39,8 @@ fn nodes_export_what_alerts_need_and_no_stale_series() {
         cluster.set("PEAT_CLIENT_CERTIFICATE_HEADER", "X-Forwarded-Client-Cert");
         cluster.start_all();
         cluster.wait_ready().await;
-        let (any, receiver) = (cluster.any(), Receiver::start().await);
+        let any = cluster.any();
+        let receiver = Receiver::start().await;
         let field = DeviceFleet::start_paced(&any, Pacing::Stock).await;
         let sink = create_rejecting_sink(&any, &receiver).await;
         field.put("sensors:1", 1);

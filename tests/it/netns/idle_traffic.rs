@@ -31,7 +31,8 @@ impl Unit {
     /// Starts the device with the formation's current secret, at the same address as before.
     async fn start(&mut self, site: &Site, network: &Network, key: &str) {
         self.device.take().into_iter().for_each(Device::switch_off);
-        let (name, bind) = (format!("unit-{}", self.number), self.link.device_bind());
+        let name = format!("unit-{}", self.number);
+        let bind = self.link.device_bind();
         site.export_credentials(&name);
         let gateway = self.link.route_to(site.mesh.parse().expect("an address")).expect("a route");
         let options = format!(
@@ -46,7 +47,8 @@ impl Unit {
 /// Waits for a sliding window in which every link stays below the ceiling.
 async fn assert_quiet(site: &Site, units: &[Unit], when: &str) {
     site.until("formation completeness", |all| all[0]["status"] == "complete").await;
-    let (mut samples, mut rates) = (Vec::<Vec<u64>>::new(), Vec::new());
+    let mut samples = Vec::<Vec<u64>>::new();
+    let mut rates = Vec::new();
     for second in 0..WINDOW_SECONDS + WINDOWS_MAX {
         samples.push(units.iter().map(|unit| unit.link.traffic().total()).collect());
         if let Some(start) = second.checked_sub(WINDOW_SECONDS) {
@@ -65,7 +67,8 @@ async fn assert_quiet(site: &Site, units: &[Unit], when: &str) {
 #[test]
 fn idle_devices_stay_below_the_ceiling_with_the_preset_and_through_a_rotation() {
     let test = "idle_devices_stay_below_the_ceiling_with_the_preset_and_through_a_rotation";
-    let (routed, mut nat) = (Shape::radio(256_000, 0.0), Shape::radio(256_000, 0.0));
+    let routed = Shape::radio(256_000, 0.0);
+    let mut nat = Shape::radio(256_000, 0.0);
     nat.has_nat = true;
     let shapes = [Shape::UNLIMITED, routed, nat, routed, nat];
     scenario(&format!("{}::{test}", module_path!()), shapes.len(), |network| async move {

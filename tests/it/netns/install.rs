@@ -85,7 +85,8 @@ async fn fill(api: &Api, entries: u64) {
     for number in 0..FILLERS {
         let org = format!("filler-{number}");
         api.create("/orgs", &json!({ "org_id": org, "display_name": "0" })).await;
-        let (api, goal) = (api.clone(), goal.clone());
+        let api = api.clone();
+        let goal = goal.clone();
         fillers.push(tokio::spawn(async move {
             let path = format!("/orgs/{org}");
             while goal.load(Ordering::Relaxed) > 0 {

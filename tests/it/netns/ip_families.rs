@@ -46,7 +46,8 @@ fn prepare(hosts: &[(String, Vec<String>)]) -> Cluster {
 
 /// Makes a node the leader with the CLI on its own host, then syncs a device through the advertised addresses.
 async fn lead_and_sync(cluster: &Cluster, position: usize) {
-    let (node, api) = (&cluster.nodes[position], cluster.api(position));
+    let node = &cluster.nodes[position];
+    let api = cluster.api(position);
     let name = format!("node-{}", position + 1);
     let lead = || {
         let mut transfer = wrapped(&node.wrapper);
@@ -110,7 +111,8 @@ fn the_ipv6_wildcard_serves_clients_peers_and_devices_on_every_kind_of_host() {
             (format!("[fd77::{node}]"), network.enter(node))
         });
 
-        let (mut ipv4, mut ipv6) = (prepare(&ipv4), prepare(&ipv6));
+        let mut ipv4 = prepare(&ipv4);
+        let mut ipv6 = prepare(&ipv6);
         // Otherwise each device would first wait for the followers' addresses to time out.
         for (number, node) in (1..).zip(&mut ipv4.nodes) {
             node.set("PEAT_MESH_ADVERTISE", &Network::address(number));

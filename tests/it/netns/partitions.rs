@@ -102,7 +102,8 @@ fn a_bridge_partition_keeps_one_leader_and_makes_progress() {
         // Worst case: the leader is in one half, and the bridge is one of its followers.
         let mut rest: Vec<_> = (1..=5).filter(|node| *node != leader).collect();
         let bridge = rest.remove(rng.usize(0..4));
-        let (left, right) = ([leader, rest[0]], [rest[1], rest[2]]);
+        let left = [leader, rest[0]];
+        let right = [rest[1], rest[2]];
         println!("leader {leader}, bridge {bridge}");
         network.partition(&left, &right);
         // The half without the leader now depends on the bridge node.

@@ -47,7 +47,8 @@ async fn wait_for_events(receiver: &Receiver, count: usize) {
 
 /// Checks that the leader and its term stay the same for longer than a transfer takes.
 async fn leadership_stays(cluster: &Cluster, nodes: &[usize]) {
-    let (first, began) = (leader_of(cluster, nodes).await, Instant::now());
+    let first = leader_of(cluster, nodes).await;
+    let began = Instant::now();
     while began.elapsed() < EVIDENCE_TIME {
         assert_eq!(leader_of(cluster, nodes).await, first);
         tokio::time::sleep(10 * POLL_INTERVAL).await;
@@ -60,8 +61,10 @@ fn leadership_moves_once_to_a_node_that_reaches_the_sink_and_never_for_what_no_n
         "leadership_moves_once_to_a_node_that_reaches_the_sink_and_never_for_what_no_node_reaches";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
         let cluster = start(&network, Cluster::relax_timeouts).await;
-        let (any, host) = (cluster.any(), Network::client());
-        let (receiver, dead) = (Receiver::start_at(&host).await, Receiver::start_at(&host).await);
+        let any = cluster.any();
+        let host = Network::client();
+        let receiver = Receiver::start_at(&host).await;
+        let dead = Receiver::start_at(&host).await;
         let fleet = DeviceFleet::start_at(&any, &host, 1, 0, 1).await;
         create_file_and_webhook(&any, &receiver).await;
         let sink = json!({ "sink_type": { "Webhook": { "url": dead.url } } });

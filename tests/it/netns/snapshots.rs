@@ -82,7 +82,8 @@ fn a_snapshot_shows_its_progress_and_resumes_after_its_connection_breaks() {
         })
         .await;
         cluster.start_all();
-        let (api, sender) = (cluster.api(BEHIND - 1), &cluster.nodes[leader - 1]);
+        let api = cluster.api(BEHIND - 1);
+        let sender = &cluster.nodes[leader - 1];
         wait_for("the status to show the transfer", TIMEOUT, || async {
             let status = cli::run(&["cluster", "status", "--url", &sender.url()]).stdout;
             if status.contains("receiving_snapshot") && status.contains("%)") {

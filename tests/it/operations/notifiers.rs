@@ -47,7 +47,8 @@ fn problems_are_sent_once_and_resolved_across_failovers_and_only_to_their_owner(
         let count = own.accepted().len();
         own.hold_after(count);
         received(&own, "a held message", |_| own.waiting() > 0).await;
-        let (leader, held) = (site.cluster.leader().await, own.accepted().pop().unwrap());
+        let leader = site.cluster.leader().await;
+        let held = own.accepted().pop().unwrap();
         site.cluster.nodes[leader].kill();
         own.release();
         received(&own, "the same message", |_| {

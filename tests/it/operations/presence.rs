@@ -57,7 +57,8 @@ fn an_overdue_device_is_silent_everywhere_and_a_failover_changes_no_state() {
                 .contains("at least 10000 ms")
         );
         site.json("device expect field --every 10s");
-        let (mut drone, mut truck) = (site.join("drone", ""), site.join("truck", ""));
+        let mut drone = site.join("drone", "");
+        let mut truck = site.join("truck", "");
         received(&presence, "both devices", |all| {
             history(all, "drone").len() + history(all, "truck").len() == 2
         })

@@ -53,8 +53,8 @@ fn what_expires_or_waits_is_in_the_list_the_metrics_and_the_notifiers() {
             let sent = notified(&notifier, "raised", kind).await;
             assert!(sent["link"].as_str().unwrap().contains("/_/"), "{sent}");
             let listed = wait_for(kind, TIMEOUT, || async {
-                let (all, metrics) =
-                    (api.get_json("/problems").await?, api.get("/metrics").await?.body);
+                let all = api.get_json("/problems").await?;
+                let metrics = api.get("/metrics").await?.body;
                 let series = format!("peat_problems{{kind=\"{kind}\"}} ");
                 let is_counted = metrics
                     .lines()

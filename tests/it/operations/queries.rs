@@ -76,8 +76,9 @@ fn any_node_answers_a_query_and_exports_it_with_one_audit_entry() {
         assert_eq!(export("ndjson").lines().count(), 2);
 
         let api = site.cluster.api(0);
-        let (mut path, mut pages) =
-            (Some("/orgs/acme/formations/field/query?collection=units&limit=10".to_owned()), 0);
+        let mut path =
+            Some("/orgs/acme/formations/field/query?collection=units&limit=10".to_owned());
+        let mut pages = 0;
         while let Some(next) = path {
             let cursor = api.read(&next).await["next_cursor"].as_str().map(str::to_owned);
             path = cursor.map(|cursor| {
@@ -128,7 +129,8 @@ fn a_policy_keeps_versions_across_a_failover_until_they_expire_or_are_erased() {
             [json!([6, 5, 4, 3]), json!([6, 5, 4, 3])]
         );
 
-        let (api, formation) = (site.cluster.any(), "/orgs/acme/formations/field");
+        let api = site.cluster.any();
+        let formation = "/orgs/acme/formations/field";
         let at = async |time: u64| {
             api.read(&format!(
                 "{formation}/query?at={time}&filter=@collection+ne+%22certificates%22"
@@ -178,11 +180,13 @@ fn a_policy_keeps_versions_across_a_failover_until_they_expire_or_are_erased() {
 fn a_full_history_document_has_a_past_without_a_policy_until_it_is_erased() {
     run(async || {
         let site = Site::start(1, Vec::new()).await;
-        let (mut device, mut times) = (site.join("truck", ""), Vec::new());
+        let mut device = site.join("truck", "");
+        let mut times = Vec::new();
         for step in 1..4 {
             times.push(drive(&site, &mut device, ("orders:c", "fields"), step).await);
         }
-        let (api, formation) = (site.cluster.any(), "/orgs/acme/formations/field");
+        let api = site.cluster.any();
+        let formation = "/orgs/acme/formations/field";
         let document = |time: u64| format!("{formation}/documents/orders:c?at={time}");
         assert_eq!(api.read(&document(times[1] - 1)).await["content"]["step"], 1);
         for (time, steps) in [(times[0] - 1, json!([])), (times[1], json!([2]))] {

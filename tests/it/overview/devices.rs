@@ -8,7 +8,8 @@ use crate::support::device::Device;
 
 /// Reads all pages of a list as the platform administrator.
 pub(super) async fn pages(fixture: &Fixture, first: &str) -> Value {
-    let (mut rows, mut next) = (Vec::new(), Some(first.to_owned()));
+    let mut rows = Vec::new();
+    let mut next = Some(first.to_owned());
     while let Some(path) = next {
         let response = fixture.any.get(&path).await.expect("a response");
         rows.extend(column(&response.json(), ""));
@@ -26,10 +27,8 @@ pub(super) async fn the_inbox_spans_formations(fixture: &Fixture) {
         [("acme", "drone-70"), ("acme", "drone-7"), ("acme", "stray"), ("rival", "drone-9")]
     {
         let device = Device::new(name);
-        let (path, body) = (
-            format!("/orgs/{org}/formations/depot/enroll"),
-            device.request(&format!("{org}/depot"), None),
-        );
+        let path = format!("/orgs/{org}/formations/depot/enroll");
+        let body = device.request(&format!("{org}/depot"), None);
         assert_eq!(
             fixture
                 .any

@@ -34,7 +34,8 @@ fn backups_are_encrypted_and_retained_and_only_an_intact_one_restores() {
             let names = snapshots.as_array().expect("a list").iter();
             names.map(|one| one["name"].as_str().expect("a name").to_owned()).collect::<Vec<_>>()
         };
-        let (names, copy) = (listed(&site), store.download().join("peat"));
+        let names = listed(&site);
+        let copy = store.download().join("peat");
         let mut stored: Vec<_> =
             fs::read_dir(&copy).unwrap().map(|one| one.unwrap().file_name()).collect();
         stored.sort();

@@ -44,14 +44,16 @@ fn the_runbook_locks_a_lost_device_out_with_a_failover_at_every_step() {
             Site::start(3, vec![("PEAT_BACKUP_DIR", text(backups.path()).to_owned())]).await;
         site.json("certificate certify unit-3 --formation field");
         site.export_credentials("old");
-        let (mut enrolled, mut lost) = (site.join("unit-1", ""), site.join("unit-2", ""));
+        let mut enrolled = site.join("unit-1", "");
+        let mut lost = site.join("unit-2", "");
         let mut derived = site.with_credentials("unit-3", "old");
         for (device, key) in
             [(&mut enrolled, "orders:1"), (&mut lost, "orders:2"), (&mut derived, "orders:3")]
         {
             site.receives(device, key).await;
         }
-        let (before, old_secret) = (site.json("formation get field"), site.secret_of("unit-1"));
+        let before = site.json("formation get field");
+        let old_secret = site.secret_of("unit-1");
         let [revoke, rotate, settings, status, finish] = &blocks("lost-device.md")[..] else {
             panic!("five steps")
         };
@@ -69,7 +71,8 @@ fn the_runbook_locks_a_lost_device_out_with_a_failover_at_every_step() {
         assert!(site.cli("formation rotate field --org acme").failed(4).contains("in progress"));
 
         drop((enrolled, lost));
-        let (mut enrolled, lost) = (site.join("unit-1", "--renew"), site.join("unit-2", "--renew"));
+        let mut enrolled = site.join("unit-1", "--renew");
+        let lost = site.join("unit-2", "--renew");
         site.receives(&mut enrolled, "orders:new-enrolled").await;
         lost.wait_logged("failed to renew").await;
         assert!(site.secret_of("unit-1") != old_secret && site.secret_of("unit-2") == old_secret);
@@ -111,13 +114,15 @@ fn the_runbook_locks_a_lost_device_out_with_a_failover_at_every_step() {
 fn an_emergency_ends_the_old_secret_and_authority_at_once_and_needs_a_second_person() {
     run(async || {
         let site = Site::start(1, Vec::new()).await;
-        let (mut over_http, mut joined) = (site.enroll_over_http("drone"), site.join("truck", ""));
+        let mut over_http = site.enroll_over_http("drone");
+        let mut joined = site.join("truck", "");
         site.receives(&mut over_http, "orders:1").await;
         site.receives(&mut joined, "orders:2").await;
         let issuer = |name: &str| {
             site.json(&format!("certificate get {name} --formation field"))["issuer"].clone()
         };
-        let (old_secret, old_issuer) = (site.secret_of("truck"), issuer("truck"));
+        let old_secret = site.secret_of("truck");
+        let old_issuer = issuer("truck");
         assert!(old_issuer.is_string());
 
         let rotation = site.json("formation rotate field --secret --authority --emergency");

@@ -56,7 +56,8 @@ async fn crash(cluster: &mut Cluster) {
 fn an_organization_moves_under_load_with_a_crash_at_each_step() {
     run(async || {
         let Some(postgres) = Server::prepare(Kind::Postgres).started("").await else { return };
-        let (mut site, receiver) = (Site::start(3, Vec::new()).await, Receiver::start().await);
+        let mut site = Site::start(3, Vec::new()).await;
+        let receiver = Receiver::start().await;
         let mut target = Cluster::prepare(1);
         target.relax_timeouts();
         // This stands for the DNS name that the operator points at the target.
@@ -90,7 +91,8 @@ fn an_organization_moves_under_load_with_a_crash_at_each_step() {
             blocks("move.md").try_into().unwrap();
         site.operator.run("peat-gateway org move start acme - --yes | head -c 100 > torn.snapshot");
         assert_ne!(site.cli("snapshot restore torn.snapshot --data-dir moved").code, 0);
-        let (delivered, written) = (receiver.accepted().len(), file_lines(&site.cluster.sinks));
+        let delivered = receiver.accepted().len();
+        let written = file_lines(&site.cluster.sinks);
         site.operator.run(&start);
         assert!(site.cli("formation create late --org acme").stderr.contains("is being moved"));
         site.operator.run("peat-gateway formation create other --org staying");
@@ -133,7 +135,8 @@ fn an_organization_moves_under_load_with_a_crash_at_each_step() {
             "the source delivered after it stopped"
         );
 
-        let (source, moved) = (site.cluster.any(), target.any());
+        let source = site.cluster.any();
+        let moved = target.any();
         assert_eq!(
             moved.read("/orgs/acme/formations/field/certificates").await,
             certificates,
@@ -178,7 +181,8 @@ async fn check_deliveries(target: &Cluster, receiver: &Receiver, written: &[Vec<
         Ok(())
     })
     .await;
-    let (continued, mut bodies) = (file_lines(&target.sinks), BTreeMap::new());
+    let continued = file_lines(&target.sinks);
+    let mut bodies = BTreeMap::new();
     let sequence =
         |line: &Vec<u8>| serde_json::from_slice::<Value>(line).expect("JSON")["sequence"].as_u64();
     assert!(

@@ -45,7 +45,8 @@ fn a_backup_restores_with_the_replica_while_the_first_region_is_down() {
         else {
             return;
         };
-        let (key, kms) = (kms.make_key().await, Arc::new(kms));
+        let key = kms.make_key().await;
+        let kms = Arc::new(kms);
         let mut site = Site::start(1, region(&kms, &key, "us-east-1").await).await;
         let credentials = site.json("formation credentials field")["credentials"].clone();
         site.operator.run("peat-gateway snapshot save today.snapshot");

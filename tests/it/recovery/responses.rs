@@ -64,7 +64,8 @@ fn a_restore_replays_the_recovery_log_or_stays_held() {
         wait_problem(&site, "recovery_log", true).await;
         fs::remove_file(&log).unwrap();
         wait_problem(&site, "recovery_log", false).await;
-        let (secret, files) = (shared_key(&site), || fs::read_dir(backups.path()).unwrap().count());
+        let secret = shared_key(&site);
+        let files = || fs::read_dir(backups.path()).unwrap().count();
         let file = fs::read_dir(&log).unwrap().next().unwrap().unwrap().path();
         let written = fs::read(&file).unwrap();
         assert!(!written.windows(7).any(|part| part == b"orders:"), "the log is encrypted");
@@ -124,7 +125,8 @@ fn without_a_log_a_restore_keeps_the_new_secret_from_a_lost_device() {
         let secret = |name: &str| {
             fs::read(site.operator.folder.join(name).join("formation.secret")).unwrap()
         };
-        let (old, _lost) = (secret("lost"), site.join("lost", "--renew"));
+        let old = secret("lost");
+        let _lost = site.join("lost", "--renew");
         site.until("certificate get lost --formation field", |one| one["generation"] == 2).await;
         site.json("certificate confirm steady --formation field");
         site.receives(&mut site.join("steady", "--renew"), "orders:later").await;

@@ -161,7 +161,8 @@ impl RecordedCluster {
         self.canaries.push(
             Canary::unstored("an API token", random_part(&token)).shown_by(&["api-token create"]),
         );
-        let (any, bearer) = (self.cluster.any(), format!("Bearer {token}"));
+        let any = self.cluster.any();
+        let bearer = format!("Bearer {token}");
         let opened = any
             .send(Method::POST, "/session", None, &[("authorization", &bearer)])
             .await

@@ -43,7 +43,8 @@ impl Tap {
             let tap = self.clone();
             tokio::spawn(async move {
                 let Ok(server) = TcpStream::connect(("127.0.0.1", target)).await else { return };
-                let (client, server) = (client.into_split(), server.into_split());
+                let client = client.into_split();
+                let server = server.into_split();
                 tokio::join!(tap.copy(client.0, server.1), tap.copy(server.0, client.1));
             });
         }

@@ -34,7 +34,8 @@ impl Fixture {
     }
 
     async fn a_callback_is_valid_once_and_only_in_the_initiating_browser(&self) {
-        let (mut bob, mut eve) = (Browser::new(), Browser::new());
+        let mut bob = Browser::new();
+        let mut eve = Browser::new();
         for elsewhere in ["//localhost/_/", "/orgs", "/_/../orgs", "http://localhost/_/"] {
             let path = format!("/session/login/sso?return_to={elsewhere}");
             assert_response(&self.open(&bob, 0, &path).await, 400, "return_to");
@@ -103,7 +104,8 @@ impl Fixture {
     }
 
     async fn another_node_completes_a_sign_in_that_a_dead_node_started(&mut self) {
-        let (leader, mut ann) = (self.cluster.leader().await, Browser::new());
+        let leader = self.cluster.leader().await;
+        let mut ann = Browser::new();
         let login = self.url(leader, "/session/login/sso");
         let mut callback = ann.until_callback(&login, &[("login", "ann")]).await;
         self.cluster.nodes[leader].kill();

@@ -120,7 +120,8 @@ fn a_large_crl_is_downloaded_in_bounded_memory_and_an_unusable_one_admits_nobody
 
         // The download belongs to no request, and resumes after the connection breaks.
         let large = issuer.crl(entries, -30, DAY_S);
-        let (memory_kib, started) = (peak_memory_kib(&cluster), Instant::now());
+        let memory_kib = peak_memory_kib(&cluster);
+        let started = Instant::now();
         issuer.serve(Serving::Half(large.clone()));
         let configured = json!({"crl_urls": [issuer.url]});
         api.send(Method::PATCH, PROVIDER, Some(&configured), &[]).await.unwrap();
@@ -184,7 +185,8 @@ fn an_imported_crl_reaches_a_node_that_was_down_and_a_revocation_outlives_it() {
         let issuer = CardIssuer::start().await;
         let mut cluster = site(3, &issuer).await;
         let leader = cluster.leader().await;
-        let (other, down) = ((leader + 1) % 3, (leader + 2) % 3);
+        let other = (leader + 1) % 3;
+        let down = (leader + 2) % 3;
         cluster.nodes[down].kill();
         let [good, first, last] = [GOOD, 0, 49_999].map(|number| issuer.card(number));
 

@@ -24,9 +24,11 @@ fn dex_signs_people_in_and_its_access_tokens_are_accepted() {
         let installed = installed.expect("the script can be run");
         assert!(installed.status.success(), "{installed:?}");
         let cluster = Cluster::start(1).await;
-        let (api, gateway) = (cluster.api(0), cluster.nodes[0].url());
+        let api = cluster.api(0);
+        let gateway = cluster.nodes[0].url();
         let address = format!("127.0.0.1:{}", ports::free());
-        let (issuer, callback) = (format!("http://{address}"), format!("{gateway}/session/callback/dex"));
+        let issuer = format!("http://{address}");
+        let callback = format!("{gateway}/session/callback/dex");
         let config = json!({
             "issuer": issuer, "web": {"http": address}, "storage": {"type": "memory"},
             "oauth2": {"skipApprovalScreen": true},

@@ -192,7 +192,8 @@ impl Keycloak {
             .bearer_auth(self.token("master", &fields).await)
             .header("content-type", "application/json");
         let response = request.send().await.expect("a response");
-        let (status, body) = (response.status(), response.text().await.expect("a body"));
+        let status = response.status();
+        let body = response.text().await.expect("a body");
         assert!(status.is_success(), "{path}: {status} {body}");
         body
     }

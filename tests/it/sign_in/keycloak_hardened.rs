@@ -10,7 +10,8 @@ use crate::support::cli::finish;
 use crate::support::cluster::Cluster;
 
 pub(super) async fn run(keycloak: &Keycloak, cluster: &Cluster) {
-    let (api, issuer) = (cluster.api(0), format!("{}/realms/gw", keycloak.url));
+    let api = cluster.api(0);
+    let issuer = format!("{}/realms/gw", keycloak.url);
     let key = rcgen::KeyPair::generate().expect("a key").serialize_pem();
     let provider = json!({
         "idp_id": "signed", "issuer_url": issuer, "client_id": "signed", "client_auth": "private_key_jwt",

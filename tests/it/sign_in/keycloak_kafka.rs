@@ -19,14 +19,15 @@ pub(super) async fn run(keycloak: &Keycloak, cluster: &Cluster) {
     keycloak.administer("/gw/clients", client).await;
     let endpoints = format!("{}/realms/gw/protocol/openid-connect", keycloak.url);
 
-    let (kafka, secured) = (Server::prepare(Kind::Kafka), ports::free());
+    let kafka = Server::prepare(Kind::Kafka);
+    let secured = ports::free();
     kafka.write(
         "java-options",
         &format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={endpoints}/certs"),
     );
     let listeners = format!("PLAINTEXT://127.0.0.1:{},TOKENS://127.0.0.1:{secured}", kafka.port);
-    let (prefix, package) =
-        ("listener.name.tokens.oauthbearer.sasl", "org.apache.kafka.common.security.oauthbearer");
+    let prefix = "listener.name.tokens.oauthbearer.sasl";
+    let package = "org.apache.kafka.common.security.oauthbearer";
     let settings = format!(
         "listeners={listeners},CONTROLLER://127.0.0.1:{}
          advertised.listeners={listeners}
@@ -40,7 +41,8 @@ pub(super) async fn run(keycloak: &Keycloak, cluster: &Cluster) {
     );
     let Some(kafka) = kafka.started(&settings).await else { return };
 
-    let (api, url) = (cluster.any(), cluster.nodes[0].url());
+    let api = cluster.any();
+    let url = cluster.nodes[0].url();
     let field = DeviceFleet::start(&api, 1, 0, 1).await;
     let file = cluster.directory().join("client");
     let sink = |line: &str| {

@@ -45,7 +45,8 @@ impl Fixture {
     }
 
     async fn bodies_of_the_earlier_gateway_work_and_bad_ones_are_explained(&self) {
-        let (api, body) = (self.cluster.api(0), self.provider.body());
+        let api = self.cluster.api(0);
+        let body = self.provider.body();
         let create = || api.send(Method::POST, IDPS, Some(&body), &[("idempotency-key", "once")]);
         let created = create().await.expect("a response");
         assert_response(&created, 201, &self.provider.url);

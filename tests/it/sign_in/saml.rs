@@ -58,7 +58,8 @@ impl Site {
         cluster.any().create("/orgs", &json!({"org_id": "acme", "display_name": "Acme"})).await;
         let site = Self { cluster, published: Arc::default(), fetches: Arc::default() };
 
-        let (published, fetches) = (site.published.clone(), site.fetches.clone());
+        let published = site.published.clone();
+        let fetches = site.fetches.clone();
         let app = axum::Router::new().fallback(move |headers: HeaderMap| {
             let is_probe = headers["user-agent"] == "peat-gateway-probe";
             fetches.fetch_add(usize::from(!is_probe), Ordering::SeqCst);
@@ -91,7 +92,8 @@ impl Site {
         self.assert_signs_in(0, new).await;
         assert_eq!(self.cluster.any().read(PROVIDER).await, created);
 
-        let (before, started) = (self.fetches.load(Ordering::SeqCst), Instant::now());
+        let before = self.fetches.load(Ordering::SeqCst);
+        let started = Instant::now();
         for _ in 0..6 {
             assert_response(
                 &self.sign_in(1, |xml| response(&old.sign(xml))).await,
@@ -200,8 +202,8 @@ impl Site {
         assert!(started.elapsed() >= Duration::from_millis(500), "the rejection is delayed");
         assert_response(&self.public("request", "?id=_x&state=%22%3E").await, 400, "sign in again");
 
-        let (file, exported) =
-            (self.cluster.directory().join("acme.yaml"), self.run("export --org acme").stdout);
+        let file = self.cluster.directory().join("acme.yaml");
+        let exported = self.run("export --org acme").stdout;
         assert!(
             exported.contains("metadata_url") && !exported.contains("client_secret"),
             "{exported}"
@@ -258,7 +260,8 @@ impl Site {
     }
 
     async fn post(&self, node: usize, route: &str, body: Value) -> ApiResponse {
-        let (api, path) = (self.cluster.api(node), format!("/session/{route}/acme:corp"));
+        let api = self.cluster.api(node);
+        let path = format!("/session/{route}/acme:corp");
         api.send(Method::POST, &path, Some(&body), &[]).await.expect("a response")
     }
 
@@ -270,7 +273,8 @@ impl Site {
     async fn request(&self, begun: &Value) -> Vec<u8> {
         let url: Url = string(&begun["url"]).parse().expect("a URL");
         if let Some((_, deflated)) = url.query_pairs().find(|(name, _)| name == "SAMLRequest") {
-            let (deflated, mut xml) = (STANDARD.decode(&*deflated).expect("base64"), Vec::new());
+            let deflated = STANDARD.decode(&*deflated).expect("base64");
+            let mut xml = Vec::new();
             flate2::read::DeflateDecoder::new(&deflated[..])
                 .read_to_end(&mut xml)
                 .expect("DEFLATE");

@@ -28,8 +28,10 @@ struct OldDevice {
 impl OldDevice {
     fn new(number: u8, authority: u8, age_hours: u64) -> Self {
         let key = SigningKey::from_bytes(&[number; 32]);
-        let (name, issued) = (format!("old-{number}"), now_ms() - age_hours * HOUR_MS);
-        let (subject, expires) = (key.verifying_key().to_bytes(), issued + 24 * HOUR_MS);
+        let name = format!("old-{number}");
+        let issued = now_ms() - age_hours * HOUR_MS;
+        let subject = key.verifying_key().to_bytes();
+        let expires = issued + 24 * HOUR_MS;
         let certificate = genesis(authority)
             .issue_certificate(subject, &name, Tier::Regional, Permissions::RELAY, issued, expires)
             .expect("a certificate");
@@ -51,7 +53,8 @@ impl OldDevice {
     async fn start(&self, peers: &[PeerAddress], profile: PeerProfile) -> MeshNode {
         let mut config = NodeConfig::new(self.name(), "field", genesis(1).formation_secret());
         config.endpoint_key = Some(SecretKey::from_bytes(&self.key.to_bytes()));
-        (config.peers, config.habits) = (peers.to_vec(), profile);
+        config.peers = peers.to_vec();
+        config.habits = profile;
         let node = MeshNode::start(config).await.expect("a device starts");
         certificates::publish(&node, &self.certificate, now_ms()).expect("published");
         let fields = [("a", 1), ("b", 2)].map(|(name, value)| (name.to_owned(), json!(value)));
@@ -99,7 +102,8 @@ fn valid_certificates_are_adopted_on_first_contact_and_revoked_ones_never() {
         let new = json!({"node_id": "new", "public_key": Device::new("new").public_key(), "tier": "Endpoint"});
         api.create(&format!("{FIELD}/certificates"), &new).await;
         let [late, stock, dialed, by_name, by_key] = [3, 4, 5, 6, 7].map(|number| OldDevice::new(number, 1, 0));
-        let (forged, expired) = (OldDevice::new(8, 9, 0), OldDevice::new(9, 1, 25));
+        let forged = OldDevice::new(8, 9, 0);
+        let expired = OldDevice::new(9, 1, 25);
         let key = hex::encode(by_key.key.verifying_key().to_bytes());
         assert_eq!(post(&api, "certificates/old-6/revoke", &json!({})).await.status, 200);
         assert_eq!(post(&api, "certificates/old-7/revoke", &json!({"public_key": key})).await.status, 200);

@@ -16,15 +16,18 @@ fn unsigned_enrollment_is_opt_in_limited_and_audited_and_old_fields_are_present(
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start_relaxed(1).await;
-        let (api, url) = (cluster.any(), cluster.nodes[0].url());
+        let api = cluster.any();
+        let url = cluster.nodes[0].url();
         let gateway = |line: &str| cli::run(&line.split(' ').chain(["--url", &url]).collect::<Vec<_>>());
         take_over(&api).await;
         let token = api.create("/orgs/acme/tokens", &json!({"app_id": "field", "label": "a"})).await;
-        let (id, secret) = (token["token_id"].as_str().unwrap(), token["token"].as_str().unwrap());
+        let id = token["token_id"].as_str().unwrap();
+        let secret = token["token"].as_str().unwrap();
         let device = Device::new("old");
         let body = json!({"public_key": device.public_key(), "node_id": "old", "firmware": "ignored"});
         let enroll = async |body: &Value, bearer: &str| {
-            let (path, bearer) = (format!("{FIELD}/enroll"), format!("Bearer {bearer}"));
+            let path = format!("{FIELD}/enroll");
+            let bearer = format!("Bearer {bearer}");
             api.send(Method::POST, &path, Some(body), &[("authorization", &bearer)]).await.unwrap()
         };
 

@@ -68,7 +68,8 @@ impl Browser {
                 (name, value) => self.cookies.insert(name.to_owned(), value.to_owned()),
             };
         }
-        let (status, headers) = (response.status().as_u16(), response.headers().clone());
+        let status = response.status().as_u16();
+        let headers = response.headers().clone();
         ApiResponse { status, headers, body: response.text().await.expect("a body") }
     }
 

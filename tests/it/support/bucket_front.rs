@@ -48,7 +48,9 @@ pub struct BucketFront {
 impl BucketFront {
     pub async fn start(store: &ObjectStore) -> Self {
         let bind = async || TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let (front, proxy, mut tasks) = (bind().await, bind().await, JoinSet::new());
+        let front = bind().await;
+        let proxy = bind().await;
+        let mut tasks = JoinSet::new();
         let [address, proxy_address] =
             [&front, &proxy].map(|one| one.local_addr().expect("an address"));
         let shared = Arc::new(Shared {
@@ -76,13 +78,14 @@ impl BucketFront {
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(tls.expect("a configuration")));
         tasks.spawn(async move {
             while let Ok((client, _)) = proxy.accept().await {
-                let (mut client, acceptor) = (BufReader::new(client), acceptor.clone());
+                let mut client = BufReader::new(client);
+                let acceptor = acceptor.clone();
                 tokio::spawn(async move {
                     let mut head = String::new();
                     while !head.ends_with("\r\n\r\n") && client.read_line(&mut head).await? > 0 {}
                     client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
-                    let (mut client, mut front) =
-                        (acceptor.accept(client).await?, TcpStream::connect(address).await?);
+                    let mut client = acceptor.accept(client).await?;
+                    let mut front = TcpStream::connect(address).await?;
                     tokio::io::copy_bidirectional(&mut client, &mut front).await
                 });
             }

@@ -102,7 +102,8 @@ impl Cluster {
         let (members, extras): (Vec<_>, Vec<_>) = (1..=count)
             .map(|number| {
                 let NodeLocation { host, data, wrapper } = location(root.path(), number);
-                let (name, mesh_ports) = (format!("node-{number}"), PortRange::claim());
+                let name = format!("node-{number}");
+                let mesh_ports = PortRange::claim();
                 let mut member = Member::new(&name, &host, ports::free(), ports::free(), data);
                 member.mesh_port = mesh_ports.first;
                 (member, (wrapper, mesh_ports))

@@ -97,7 +97,8 @@ impl Vault {
             .stdout(Stdio::null())
             .spawn()
             .expect("vault starts");
-        let (url, tls_url) = (format!("http://{address}"), format!("https://{tls_address}"));
+        let url = format!("http://{address}");
+        let tls_url = format!("https://{tls_address}");
         let vault = Self { url, tls_url, authority, process: Process(child), home };
         wait_for("vault", START_TIMEOUT, || vault.try_call(Method::GET, "sys/health", Value::Null))
             .await;

@@ -174,7 +174,8 @@ fn index(response: &ApiResponse) -> u64 {
 
 impl Shared {
     fn record(&self, began: Duration, register: usize, action: Action) {
-        let (began, ended) = (began.as_nanos(), self.start.elapsed().as_nanos());
+        let began = began.as_nanos();
+        let ended = self.start.elapsed().as_nanos();
         let operation = Operation { began, ended, register, action };
         self.operations.lock().unwrap_or_else(PoisonError::into_inner).push(operation);
     }

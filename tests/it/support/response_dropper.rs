@@ -54,7 +54,9 @@ async fn relay(
     let mut server = TcpStream::connect(("127.0.0.1", server)).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let (mut request, mut response, mut should_drop) = (vec![0; 1 << 16], vec![0; 1 << 16], false);
+    let mut request = vec![0; 1 << 16];
+    let mut response = vec![0; 1 << 16];
+    let mut should_drop = false;
     loop {
         tokio::select! {
             read = client.read(&mut request) => {

@@ -31,8 +31,8 @@ pub fn run(scenario: impl AsyncFnOnce()) {
 impl Site {
     /// The nodes and the operator's shell both get `variables`.
     pub async fn start(nodes: usize, mut variables: Vec<(&'static str, String)>) -> Self {
-        let (mut cluster, home) =
-            (Cluster::prepare(nodes), tempfile::tempdir().expect("a directory"));
+        let mut cluster = Cluster::prepare(nodes);
+        let home = tempfile::tempdir().expect("a directory");
         let mesh = cluster.nodes[0].mesh_address().to_owned();
         variables.push(("PEAT_MESH_BIND", mesh.clone()));
         cluster.relax_timeouts();

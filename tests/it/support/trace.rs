@@ -215,7 +215,8 @@ fn call(text: &str, lines: (usize, usize), times: (u128, u128)) -> Option<Call> 
 
 fn microseconds(text: &str) -> Option<u128> {
     let (seconds, fraction) = text.split_once('.')?;
-    let (seconds, fraction): (u128, u128) = (seconds.parse().ok()?, fraction.parse().ok()?);
+    let seconds: u128 = seconds.parse().ok()?;
+    let fraction: u128 = fraction.parse().ok()?;
     Some(seconds * 1_000_000 + fraction)
 }
 

@@ -62,7 +62,8 @@ impl Collector {
         let url = format!("http://{}", listener.local_addr().expect("its address"));
         let app = Router::new().route("/v1/traces", post(record)).with_state(exported.clone());
         tokio::spawn(async move { axum::serve(listener, app).await });
-        let (grpc_port, http_port) = (ports::free(), ports::free());
+        let grpc_port = ports::free();
+        let http_port = ports::free();
         let process = Command::new(binary)
             .env_clear()
             .args(["start", "--batch-timeout", "20ms", "--otlp-exporter-endpoint", &url])
@@ -155,7 +156,8 @@ pub(super) struct TlsProxy {
 impl TlsProxy {
     pub(super) async fn start(authority: &TestCa, port: u16) -> Self {
         let certificates = |text: &str| pem::parse_certificates(text.as_bytes()).expect("PEM");
-        let (own, mut roots) = (authority.sign(2100), rustls::RootCertStore::empty());
+        let own = authority.sign(2100);
+        let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates(certificates(&authority.pem));
         let clients = WebPkiClientVerifier::builder(roots.into()).build().expect("a verifier");
         let key = pem::parse_private_key(own.key.as_bytes()).expect("PEM");
@@ -168,7 +170,8 @@ impl TlsProxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("https://{}", listener.local_addr().expect("its address"));
         let proxy = Self { url, received: Recorded::default(), connections: Arc::default() };
-        let (received, connections) = (proxy.received.clone(), proxy.connections.clone());
+        let received = proxy.received.clone();
+        let connections = proxy.connections.clone();
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 connections.fetch_add(1, Ordering::SeqCst);

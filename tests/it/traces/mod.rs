@@ -54,7 +54,8 @@ fn writes_and_changes_are_traced_across_nodes_and_into_sinks() {
 async fn start_cluster(collector: &Collector) -> (Cluster, TlsProxy) {
     let mut cluster = Cluster::prepare(3);
     cluster.relax_timeouts();
-    let (authority, directory) = (TestCa::new("collector"), cluster.directory().to_owned());
+    let authority = TestCa::new("collector");
+    let directory = cluster.directory().to_owned();
     let client = authority.sign(2100);
     for (option, text) in [
         ("CERTIFICATE", &authority.pem),
@@ -118,11 +119,12 @@ fn of_request(spans: &[Span], id: &str) -> Option<Span> {
 async fn writes_continue_the_callers_trace(cluster: &Cluster, collector: &Collector) {
     let mut forwarded = 0;
     for position in 0..cluster.nodes.len() {
-        let (api, trace) = (cluster.api(position), format!("{:032x}", position + 1));
+        let api = cluster.api(position);
+        let trace = format!("{:032x}", position + 1);
         let traceparent = format!("00-{trace}-{CALLER}-01");
         let index = wait_for("an acknowledged write", LIMIT, || async {
-            let (body, headers) =
-                (json!({ "display_name": CANARY }), [("traceparent", &*traceparent)]);
+            let body = json!({ "display_name": CANARY });
+            let headers = [("traceparent", &*traceparent)];
             let response = api.send(Method::PATCH, "/orgs/acme", Some(&body), &headers).await?;
             let index = response.header("x-peat-index").filter(|_| response.status == 200);
             index.map(str::to_owned).ok_or_else(|| response.body.clone())
@@ -138,7 +140,8 @@ async fn writes_continue_the_callers_trace(cluster: &Cluster, collector: &Collec
                 (line[0].parent == CALLER).then_some((line, commit))
             })
             .await;
-        let (request, apply) = (&line[0], &line[line.len() - 1]);
+        let request = &line[0];
+        let apply = &line[line.len() - 1];
         let names: Vec<_> = line[1..].iter().map(|span| span.name.as_str()).collect();
         let node = |span: &Span| span.attributes["service.instance.id"].clone();
         if node(apply) == node(request) {
@@ -167,7 +170,8 @@ async fn writes_continue_the_callers_trace(cluster: &Cluster, collector: &Collec
 }
 
 async fn only_valid_and_sampled_parents_are_continued(cluster: &Cluster, collector: &Collector) {
-    let (api, trace) = (cluster.api(2), "4bf92f3577b34da6a3ce929d0e0e4736");
+    let api = cluster.api(2);
+    let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
     get(&api, &[&format!("00-{trace}-{CALLER}-00")]).await;
     assert!(logs(cluster).contains(&format!("trace_id={trace}")), "unsampled requests log the ID");
     for path in [format!("/{CANARY}"), format!("/orgs/{CANARY}?token={CANARY}")] {
@@ -192,7 +196,8 @@ async fn changes_are_followed_to_each_sink(
     collector: &Collector,
     device: &DeviceFleet,
 ) {
-    let (api, receiver) = (cluster.any(), Receiver::start().await);
+    let api = cluster.any();
+    let receiver = Receiver::start().await;
     let sinks = create_file_and_webhook(&api, &receiver).await;
     // A new leader doesn't know the traces of earlier changes, so every poll writes new ones.
     let written = Cell::new(0);
@@ -229,7 +234,8 @@ async fn changes_are_followed_to_each_sink(
         let names: Vec<_> = line.iter().map(|span| span.name.as_str()).collect();
         assert_eq!(names, ["mesh.receive", "journal.append", "sink.deliver"]);
         assert_eq!(line[0].attributes["peat.app.id"], "field");
-        let (delivery, requests) = (&line[2], receiver.requests());
+        let delivery = &line[2];
+        let requests = receiver.requests();
         let traceparent = format!("00-{}-{}-01", delivery.trace, delivery.id);
         let sent = requests.iter().find(|sent| sent.0.get("traceparent") == Some(&traceparent));
         let (_, body) = sent.expect("the webhook has the span's context");
@@ -240,7 +246,8 @@ async fn changes_are_followed_to_each_sink(
     let failed = collector
         .wait_for("a failed delivery that is logged with its span", |spans| {
             write();
-            let (logs, mut deliveries) = (logs(cluster), named(spans, "sink.deliver"));
+            let logs = logs(cluster);
+            let mut deliveries = named(spans, "sink.deliver");
             deliveries.find(|span| span.is_error && logs.contains(&span.id)).cloned()
         })
         .await;

@@ -405,7 +405,8 @@ pub(super) async fn adopt_locally(
     core: &Core,
     cluster_id: [u8; 16],
 ) -> Result<[u8; 16], StartError> {
-    let (identity, store) = (core.identity.clone(), core.store.clone());
+    let identity = core.identity.clone();
+    let store = core.store.clone();
     let adopted = blocking(move || identity.adopt(&store, cluster_id)).await;
     match adopted {
         Ok(bound_to) => bound_to.map_err(StartError::Bootstrap),

@@ -146,7 +146,8 @@ impl Bootstrapper<'_> {
     /// Sends a join request to each address once. The inner error describes what is missing.
     async fn request_join(&self, addresses: &[String]) -> Result<Result<(), String>, StartError> {
         // A member's response is more informative than a failure to reach another address.
-        let (mut responded, mut missing) = (None, String::new());
+        let mut responded = None;
+        let mut missing = String::new();
         for address in addresses {
             let found = match self.handshakes.identify(address).await {
                 Ok(found) => found,

@@ -132,7 +132,8 @@ async fn next_leader_completes_joint_membership_left_by_a_dead_leader() {
     let own = parts.core.node_id().0;
     // Holding this lock keeps the leader from finishing the change before it is killed.
     let held = parts.membership.changing.lock().await;
-    let (old, mut new) = (context.voters(), context.voters());
+    let old = context.voters();
+    let mut new = context.voters();
     new.remove(&own);
     let nodes: BTreeMap<_, _> =
         context.membership.nodes().map(|(node, member)| (*node, member.clone())).collect();

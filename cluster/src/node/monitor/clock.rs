@@ -124,7 +124,8 @@ async fn pass_leadership_on(core: &SharedCore) {
 
 /// Raises or clears the alarms about the cluster's own clock.
 async fn update_jump_alarms(core: &SharedCore) {
-    let (shared, wall_ms) = (core.clone(), core.clocks.now_ms());
+    let shared = core.clone();
+    let wall_ms = core.clocks.now_ms();
     let read = blocking(move || {
         let view = shared.store.view();
         // A node that is catching up has an old state, and one with a wrong clock has its own alarm.

@@ -27,7 +27,9 @@ const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Keeps `storage_stalled` and `storage_error` up to date. Never returns.
 pub(crate) async fn watch(core: &SharedCore, stall: Duration, scrub: ScrubTrigger) {
-    let (mut errors, mut failed_at, mut stopped_at) = (0, None, None);
+    let mut errors = 0;
+    let mut failed_at = None;
+    let mut stopped_at = None;
     loop {
         sleep(INTERVAL).await;
         let store = core.store.clone();
@@ -100,7 +102,8 @@ pub(crate) async fn reclaim(core: &Core) {
         while core.store.is_in_use(&garbage) {
             sleep(INTERVAL).await;
         }
-        let (store, began) = (core.store.clone(), Instant::now());
+        let store = core.store.clone();
+        let began = Instant::now();
         if let Ok(Err(error)) = blocking(move || store.reclaim(garbage, is_full)).await {
             tracing::warn!(error = chain(&error), "could not reclaim the space of deleted rows");
         }

@@ -29,7 +29,8 @@ const SLOW_ROUNDS: u32 = 3;
 /// Measures the round trips until Raft shuts down.
 pub(crate) async fn measure_round_trips(core: &Core) {
     let mut roles = RoleWatch::new(core);
-    let (mut previous, mut slow_rounds) = (BTreeMap::new(), 0);
+    let mut previous = BTreeMap::new();
+    let mut slow_rounds = 0;
     loop {
         let membership = core.membership();
         let others: Vec<_> =

@@ -79,7 +79,8 @@ async fn pass(
     bytes_per_second: u64,
     shutdown: &CancellationToken,
 ) -> Option<String> {
-    let (store, stopped) = (core.store.clone(), shutdown.clone());
+    let store = core.store.clone();
+    let stopped = shutdown.clone();
     let begin = Instant::now();
     let passed = blocking(move || {
         let stop = || stopped.is_cancelled();

@@ -64,9 +64,11 @@ pub(crate) async fn run(
 /// Measures the free space, raises or clears the alarm, and creates or deletes the ballast.
 async fn check_local(core: &Core, checks: &Checks, root: &Path, limits: &StorageLimits) {
     // `statvfs` can hang on a stuck file system, so the call runs on a blocking thread.
-    let (path, directory) = (root.to_owned(), core.store.directory().clone());
-    let (bytes_min, percent, ballast) =
-        (limits.free_bytes_min, limits.free_percent_min, limits.ballast_bytes_max);
+    let path = root.to_owned();
+    let directory = core.store.directory().clone();
+    let bytes_min = limits.free_bytes_min;
+    let percent = limits.free_percent_min;
+    let ballast = limits.ballast_bytes_max;
     let injected = checks.injected_space();
     let measured = blocking(move || {
         let space = injected.map_or_else(|| measure(&path), Ok)?;

@@ -98,7 +98,8 @@ mod tests {
 
     #[tokio::test]
     async fn reads_that_arrive_during_a_request_all_share_the_result_of_the_next() {
-        let (permits, mut requests) = (Arc::new(Semaphore::new(0)), watch::channel(0));
+        let permits = Arc::new(Semaphore::new(0));
+        let mut requests = watch::channel(0);
         let rounds = Rounds::start(Numbered { permits: permits.clone(), requests: requests.0 });
         let deadline = Instant::now() + Duration::from_secs(60);
         let read = || {

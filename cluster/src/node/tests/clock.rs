@@ -27,7 +27,8 @@ async fn write_with_retries(handle: &Handle, name: &str) {
 async fn with_a_wrong_follower() -> (Cluster, [usize; 3]) {
     let cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
-    let (wrong, right) = ((leader + 1) % 3, (leader + 2) % 3);
+    let wrong = (leader + 1) % 3;
+    let right = (leader + 2) % 3;
     let handle = cluster.handle(wrong);
     inject(&handle, HOUR);
     alarms_are(&handle, &["clock_wrong"]).await;

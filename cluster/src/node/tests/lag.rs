@@ -107,7 +107,8 @@ const STALL: Duration = Duration::from_secs(1);
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn snapshot_sender_waits_until_loading_completes() {
     let cluster = Cluster::of_three().await;
-    let (leader, to) = (cluster.leader().await, cluster.follower().await);
+    let leader = cluster.leader().await;
+    let to = cluster.follower().await;
     write(&cluster.handle(leader), "before").await.unwrap();
     cluster.wait_agreement().await;
     let hold = cluster.handle(to).parts.core.store.hold_loading().await;

@@ -7,7 +7,8 @@ use crate::support::{Cluster, TIMEOUT, create};
 #[tokio::test(flavor = "multi_thread")]
 async fn stopped_follower_reports_shutdown_instead_of_looking_for_a_leader() {
     let mut cluster = Cluster::of_three().await;
-    let (leader, follower) = (cluster.leader().await, cluster.follower().await);
+    let leader = cluster.leader().await;
+    let follower = cluster.follower().await;
     let handle = cluster.handle(follower);
     // The follower stops first, so it still considers the leader current after the leader has stopped.
     cluster.stop(follower).await;

@@ -18,7 +18,8 @@ async fn every_node_stays_ready_and_accepts_writes_during_leadership_transfer() 
     let ended = Arc::new(AtomicBool::new(false));
     let watchers: Vec<_> = (0..3)
         .map(|node| {
-            let (handle, ended) = (cluster.handle(node), ended.clone());
+            let handle = cluster.handle(node);
+            let ended = ended.clone();
             tokio::spawn(async move {
                 while !ended.load(Ordering::Relaxed) {
                     assert_eq!(handle.check_readiness(), Ok(()), "node {node}");

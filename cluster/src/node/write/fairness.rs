@@ -440,7 +440,8 @@ mod tests {
         let seed = getrandom::u64().unwrap();
         let mut random = fastrand::Rng::with_seed(seed);
         let permits = FairPermits::new(limits());
-        let (mut held, mut turns) = (Vec::new(), Vec::new());
+        let mut held = Vec::new();
+        let mut turns = Vec::new();
         for _ in 0..20_000 {
             let before: HashMap<Key, usize> = {
                 let state = permits.lock();

@@ -50,7 +50,8 @@ mod tests {
 
     #[test]
     fn occasional_writes_are_never_delayed() {
-        let (commits, start) = (GroupCommits::default(), Instant::now());
+        let commits = GroupCommits::default();
+        let start = Instant::now();
         for now in (0..1000).map(|number| start + INTERVAL * number) {
             assert_eq!(commits.join(now), now);
         }
@@ -58,7 +59,8 @@ mod tests {
 
     #[test]
     fn sustained_writes_share_commits_until_the_next_quiet_period() {
-        let (commits, start) = (GroupCommits::default(), Instant::now());
+        let commits = GroupCommits::default();
+        let start = Instant::now();
         let mut starts = BTreeSet::new();
         for now in (0..10_000).map(|ms| start + Duration::from_millis(ms)) {
             let starts_at = commits.join(now);

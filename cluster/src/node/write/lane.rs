@@ -89,7 +89,8 @@ impl ProposalLane {
     /// Opens the lane, which closes when the last clone is dropped or Raft shuts down.
     pub(crate) fn open(core: &Core) -> Self {
         let (commands, waiting) = mpsc::channel(LANE_COMMANDS_MAX);
-        let (raft, clocks) = (core.raft.clone(), core.clocks.clone());
+        let raft = core.raft.clone();
+        let clocks = core.clocks.clone();
         tokio::spawn(run(raft.clone(), waiting, Stamps::new(core)));
         Self { commands, raft, clocks, peers: core.peers.clone() }
     }

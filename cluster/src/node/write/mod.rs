@@ -236,7 +236,8 @@ impl Proposals<'_> {
 fn encode(envelope: &Envelope) -> Result<Bytes, ProposeError> {
     let bytes = codec::encode(envelope);
     if bytes.len() > ENVELOPE_BYTES_MAX {
-        let (bytes, limit) = (bytes.len(), ENVELOPE_BYTES_MAX);
+        let bytes = bytes.len();
+        let limit = ENVELOPE_BYTES_MAX;
         return Err(ProposeError::TooLarge { bytes, limit });
     }
     Ok(bytes.into())

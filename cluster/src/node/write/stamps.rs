@@ -28,7 +28,9 @@ pub(super) struct Stamps {
 
 impl Stamps {
     pub(super) fn new(core: &Core) -> Self {
-        let (clocks, jumps, store) = (core.clocks.clone(), core.jumps.clone(), core.store.clone());
+        let clocks = core.clocks.clone();
+        let jumps = core.jumps.clone();
+        let store = core.store.clone();
         Self { clocks, jumps, store, actor: core.own_actor(), checked_ms: 0 }
     }
 

@@ -34,7 +34,8 @@ impl Invariant for CommittedOnQuorum {
             if committed.leader_id.term != node.term || led == Some((node.term, committed.index)) {
                 continue;
             }
-            let (index, term) = (committed.index, committed.leader_id.term);
+            let index = committed.index;
+            let term = committed.leader_id.term;
             let on_disk: BTreeSet<u64> = seen
                 .nodes
                 .iter()

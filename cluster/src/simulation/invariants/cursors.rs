@@ -19,7 +19,8 @@ impl Invariant for Cursors {
 
     fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running() {
-            let (applied, cursor) = (node.applied, node.cursor);
+            let applied = node.applied;
+            let cursor = node.cursor;
             if cursor > node.journal_last {
                 return Err(format!(
                     "node {} at index {applied}: the cursor is {cursor}, the journal ends at {}",

@@ -35,7 +35,8 @@ impl Invariant for ElectionSafety {
             }
             // A committed vote only records a quorum's choice; this node may have voted otherwise.
             if let Some(vote) = node.vote.filter(|vote| !vote.committed) {
-                let (term, candidate) = (vote.leader_id.term, vote.leader_id.voted_for);
+                let term = vote.leader_id.term;
+                let candidate = vote.leader_id.voted_for;
                 let known = *self.votes.entry((node.node_id, term)).or_insert(candidate);
                 if known != candidate {
                     return Err(format!(

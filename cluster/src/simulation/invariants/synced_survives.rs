@@ -24,7 +24,8 @@ impl Invariant for SyncedSurvives {
             let held = node.durable.filter(|id| node.holds(id.index, id.leader_id.term));
             let before = self.before.insert(node.node_id, (node.starts, held));
             let Some((starts, Some(durable))) = before else { continue };
-            let (index, term) = (durable.index, durable.leader_id.term);
+            let index = durable.index;
+            let term = durable.leader_id.term;
             // A newer leader may have replaced the entry between the last observation and the crash. A
             // higher term at that index proves this, because a node that has just started has
             // received no entries yet.

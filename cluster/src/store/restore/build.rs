@@ -124,7 +124,8 @@ pub(crate) fn build(
     let tables = target.join("tables");
     fs::create_dir(&tables).map_err(StoreError::file("create", &tables))?;
     let mut hash = StateHash::default();
-    let (mut rows, mut carried) = (0, None);
+    let mut rows = 0;
+    let mut carried = None;
     let mut restoration = Restoration::new(plan.facts.clone());
     load_rows(&database, &columns, 0, &tables, |add| {
         fill(&mut |family, key, value| {
@@ -143,7 +144,8 @@ pub(crate) fn build(
     })?;
     fs::remove_dir_all(&tables).map_err(StoreError::file("remove", &tables))?;
     let Plan { facts, node_id, .. } = plan;
-    let (cluster_id, term) = (facts.cluster_id, facts.term);
+    let cluster_id = facts.cluster_id;
+    let term = facts.term;
     let index = restoration.index();
     finish_rows(&database, &mut hash, |overlay| match carried.take() {
         Some(carried) => transit::arrive(overlay, carried, &facts, index).map(|()| false),

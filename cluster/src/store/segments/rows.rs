@@ -48,14 +48,16 @@ impl SegmentRows {
             if let Some(part) = &self.part
                 && let Some([start, end]) = part.starts.get(self.next..self.next + 2)
             {
-                let (start, end) = (*start, *end);
+                let start = *start;
+                let end = *end;
                 if start < self.begin || end - self.begin > self.bytes.len() as u32 {
                     let last = part.starts[self.next + 1..].iter().copied();
                     let until = last.take_while(|end| end - start <= READ_BYTES).last();
                     let mut bytes = vec![0; (until.unwrap_or(end) - start) as usize];
                     let read = part.file.file.read_exact_at(&mut bytes, start.into());
                     read.map_err(StoreError::file("read", &part.file.path))?;
-                    (self.bytes, self.begin) = (bytes.into(), start);
+                    self.bytes = bytes.into();
+                    self.begin = start;
                 }
                 let record =
                     self.bytes.slice((start - self.begin) as usize..(end - self.begin) as usize);
@@ -65,7 +67,9 @@ impl SegmentRows {
                 return Ok(Some((entry, bytes.len())));
             }
             self.part = self.parts.next();
-            (self.next, self.begin, self.bytes) = (0, 0, Bytes::new());
+            self.next = 0;
+            self.begin = 0;
+            self.bytes = Bytes::new();
             if self.part.is_none() {
                 return Ok(None);
             }

@@ -43,7 +43,8 @@ impl Segment {
 
     /// Returns whether the next record, of the given size, should go into a new file.
     pub(super) fn is_full(&self, bytes: u64) -> bool {
-        let (end, has_entries) = (u64::from(self.records.end), !self.records.starts.is_empty());
+        let end = u64::from(self.records.end);
+        let has_entries = !self.records.starts.is_empty();
         end > SEGMENT_BYTES || has_entries && end + bytes > SEGMENT_BYTES
     }
 

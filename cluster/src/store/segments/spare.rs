@@ -34,7 +34,8 @@ impl Spares {
         }
         files.is_creating = true;
         files.names += 1;
-        let (folder, name) = (files.folder.clone(), files.names);
+        let folder = files.folder.clone();
+        let name = files.names;
         let files = self.files.clone();
         let maker = std::thread::Builder::new().name("log-files".into()).spawn(move || {
             let created = make_file(&folder, name);

@@ -225,7 +225,8 @@ fn lose_power(folder: &Path, disk: &Path, random: &mut fastrand::Rng) {
             fs::remove_file(&file).unwrap();
             continue;
         }
-        let (mut left, mut synced) = (fs::read(&file).unwrap(), synced.unwrap_or_default());
+        let mut left = fs::read(&file).unwrap();
+        let mut synced = synced.unwrap_or_default();
         synced.resize(left.len(), 0);
         for (left, synced) in left.chunks_mut(512).zip(synced.chunks(512)) {
             if random.bool() {
@@ -251,7 +252,8 @@ fn segment_that_was_dropped_never_comes_back() {
     let (segments, all) = synced(folder.path(), 60);
     let files = segments.files();
     let first = &files.live[0];
-    let (kept, lost) = (first.records.starts.len() - 2, first.records.starts.len());
+    let kept = first.records.starts.len() - 2;
+    let lost = first.records.starts.len();
     // A power failure lost the end of the first segment, but kept the second.
     first.file.file.write_all_at(&[0; 300], first.records.starts[kept].into()).unwrap();
     drop(files);

@@ -31,7 +31,8 @@ const TRAILER_BYTES: usize = 8 + blake3::OUT_LEN;
 
 /// Rejects a snapshot whose format or cluster version this build can't read.
 pub(super) fn check_format(header: &proto::SnapshotHeader) -> Result<(), StoreError> {
-    let (format, version) = (header.format, header.cluster_version);
+    let format = header.format;
+    let version = header.cluster_version;
     if format != FORMAT {
         return Err(StoreError::Snapshot(format!(
             "its format is {format}, but this version of peat-gateway reads {FORMAT}"

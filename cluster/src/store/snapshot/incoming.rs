@@ -86,7 +86,9 @@ impl IncomingSnapshot {
         }
         let exclusive = snapshots.loading.clone().lock_owned().await;
         let position = position_of(header, core.view().position().generation + 1)?;
-        let (core, snapshots, generation) = (core.clone(), snapshots.clone(), position.generation);
+        let core = core.clone();
+        let snapshots = snapshots.clone();
+        let generation = position.generation;
         let loaded = LoadedSnapshot::new(core.clone(), position, exclusive);
         off_thread(move || {
             // A snapshot that could not be removed may have left column families of this generation.

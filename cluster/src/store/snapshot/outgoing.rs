@@ -69,7 +69,8 @@ impl OutgoingSnapshot {
         let families = &Family::ALL;
         #[cfg(any(test, feature = "mutants"))]
         let families = crate::bugs::snapshot_families();
-        let (first, mut encoded) = (space_of(key).map(|space| space.family()), Vec::new());
+        let first = space_of(key).map(|space| space.family());
+        let mut encoded = Vec::new();
         for family in families.iter().copied().filter(|family| Some(*family) >= first) {
             let after = if Some(family) == first { key } else { &[] };
             self.view.rows_after(family, after, |key, value| {

@@ -54,7 +54,8 @@ pub(in crate::store) fn stream_organization(
     org: &OrgId,
     to: &mut dyn Write,
 ) -> Result<(), StoreError> {
-    let (mut header, mut hash) = (header_of(core, view)?, StateHash::default());
+    let mut header = header_of(core, view)?;
+    let mut hash = StateHash::default();
     let unreadable = |error: ReadError| StoreError::Snapshot(chain(&error));
     transit::each_row(view, org, &mut |space, key, value| {
         hash.add(space, key, value);

@@ -111,7 +111,8 @@ pub(crate) fn unwrapped<'r>(from: impl Read + 'r) -> Result<Box<dyn Read + 'r>, 
     if reader.header().cluster_version != WRAPPER_VERSION {
         return Ok(Box::new(reader.rewind()));
     }
-    let (hasher, chunks) = (Some(blake3::Hasher::new()), Cursor::default());
+    let hasher = Some(blake3::Hasher::new());
+    let chunks = Cursor::default();
     Ok(Box::new(Unwrapper { reader, hasher, chunks, rows: 0 }))
 }
 
@@ -129,13 +130,15 @@ impl<R: Read> Unwrapper<R> {
         let Some((_, block)) = self.reader.next_block(&mut hasher)? else {
             return self.reader.check_trailer(hasher, self.rows);
         };
-        let (mut rest, mut chunks) = (&block[..], Vec::new());
+        let mut rest = &block[..];
+        let mut chunks = Vec::new();
         // The real snapshot's own checks catch a chunk that is missing or out of order.
         while let Some((_, chunk)) = take_row(&mut rest) {
             chunks.extend_from_slice(chunk);
             self.rows += 1;
         }
-        (self.hasher, self.chunks) = (Some(hasher), Cursor::new(chunks));
+        self.hasher = Some(hasher);
+        self.chunks = Cursor::new(chunks);
         Ok(())
     }
 }

@@ -8,7 +8,8 @@ use crate::store::layout::{META, state_column};
 impl Store {
     /// Stops or resumes writes, as RocksDB does when level 0 has too many files and no compaction removes them.
     pub(crate) fn stop_writes(&self, is_stopped: bool) {
-        let (database, files) = (&self.core.database, if is_stopped { "1" } else { "2000" });
+        let database = &self.core.database;
+        let files = if is_stopped { "1" } else { "2000" };
         if is_stopped {
             self.flush_now();
         }
@@ -27,7 +28,8 @@ impl Store {
 
     /// Runs a compaction that can't create its output, because directories have the names of the next files.
     pub(crate) fn fail_compaction(&self) {
-        let (database, folder) = (&self.core.database, self.core.directory.database());
+        let database = &self.core.database;
+        let folder = self.core.directory.database();
         for number in 0..500 {
             // The names of existing files are never used again.
             std::fs::create_dir(folder.join(format!("{number:06}.sst"))).ok();

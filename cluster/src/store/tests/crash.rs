@@ -25,7 +25,8 @@ async fn kill_nine_never_loses_an_acknowledged_entry_or_vote() {
     let seed = getrandom::u64().unwrap();
     eprintln!("seed {seed}");
     let mut random = fastrand::Rng::with_seed(seed);
-    let (mut entry, mut term) = (0, 0);
+    let mut entry = 0;
+    let mut term = 0;
     for round in 0..KILLS {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args([
@@ -60,7 +61,8 @@ async fn kill_nine_never_loses_an_acknowledged_entry_or_vote() {
         child.wait().unwrap();
         for line in reader.join().unwrap() {
             let mut words = line.split(' ');
-            let (kind, number) = (words.next(), words.next());
+            let kind = words.next();
+            let number = words.next();
             let Some(number) = number.and_then(|number| number.parse::<u64>().ok()) else {
                 continue;
             };
@@ -90,7 +92,8 @@ async fn kill_nine_never_loses_an_acknowledged_entry_or_vote() {
 
 async fn write_until_killed(data: &std::path::Path) {
     let store = open(data);
-    let (mut log, mut machine) = (store.log(), store.machine());
+    let mut log = store.log();
+    let mut machine = store.machine();
     let mut next = last_index(&mut log).await.unwrap_or(0) + 1;
     let mut reader = log.get_log_reader().await;
     let mut term = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);

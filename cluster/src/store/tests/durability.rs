@@ -36,7 +36,8 @@ async fn restart_keeps_vote_log_committed_applied_membership_and_hash() {
 
     let opened = Store::open(directory.path()).unwrap();
     assert!(!opened.was_new);
-    let (store, mut log) = (opened.store.clone(), opened.store.log());
+    let store = opened.store.clone();
+    let mut log = opened.store.log();
     assert_eq!(store.identity(), identity);
     assert_eq!(store.state_hash(), hash);
     assert_eq!(store.changes().borrow().applied, 20);

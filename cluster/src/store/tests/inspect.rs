@@ -22,7 +22,10 @@ pub(crate) struct LogObservation {
 impl Store {
     pub(crate) fn log_seen(&self) -> LogObservation {
         let log = self.core.log();
-        let (vote, purged, last, committed) = (log.vote, log.purged, log.last_id(), log.committed);
+        let vote = log.vote;
+        let purged = log.purged;
+        let last = log.last_id();
+        let committed = log.committed;
         drop(log);
         LogObservation { vote, purged, last, committed, applied: self.view().position().applied }
     }

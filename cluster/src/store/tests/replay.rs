@@ -31,7 +31,8 @@ async fn log_of_an_earlier_build_gives_the_state_hash_that_it_recorded() {
         assert!(done.unwrap().success(), "tar unpacks {}", fixture.display());
         let recorded = fs::read_to_string(fixture.join("state")).unwrap();
         let (index, hash) = recorded.trim().split_once(' ').unwrap();
-        let (index, hash): (u64, &str) = (index.parse().unwrap(), hash);
+        let index: u64 = index.parse().unwrap();
+        let hash: &str = hash;
 
         // The directory holds the state that the old build reported, or a state a few entries
         // newer.

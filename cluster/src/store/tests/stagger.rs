@@ -52,7 +52,8 @@ async fn voter(data: &Path, rank: u64) -> Store {
 async fn written_at(rank: u64) -> [f64; 2] {
     let data = tempfile::tempdir().unwrap();
     let store = voter(data.path(), rank).await;
-    let (mut machine, mut next) = (store.machine(), 3);
+    let mut machine = store.machine();
+    let mut next = 3;
     let mut written = [0.0; 2];
     for written in &mut written {
         let mut before = 0;

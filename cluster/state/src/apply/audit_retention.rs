@@ -42,8 +42,8 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, actor: &Actor, command: &TrimAud
         return Ok(Outcome::Done);
     };
     let before = query::audit_floor(&work.rows, chain)?;
-    let (mut floor, numbers) =
-        (before, before.number + 1..last.min(before.number + TRIMMED_ENTRIES_MAX) + 1);
+    let mut floor = before;
+    let numbers = before.number + 1..last.min(before.number + TRIMMED_ENTRIES_MAX) + 1;
     // An entry that doesn't verify is evidence of tampering, so it stays, with all that follow it.
     query::scan_audit(&work.rows, chain, numbers, false, &mut |entry| {
         let is_intact = AuditFault::of(&entry, floor).is_none();

@@ -35,7 +35,9 @@ pub(super) fn retention_time(overlay: &Overlay<'_>, now: u64) -> Result<u64, Rea
 }
 
 pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangeClock) -> Decided {
-    let (key, jump, now) = (OwnedRow::ClockJump.key(None), clock_jump(&work.rows)?, work.entry.now);
+    let key = OwnedRow::ClockJump.key(None);
+    let jump = clock_jump(&work.rows)?;
+    let now = work.entry.now;
     let is_ahead = now > work.entry.stamp.saturating_add(ClockJump::TOLERANCE_MS);
     match command {
         // The first jump counts. A leader that hadn't applied the latest entries yet may have seen one that isn't there.
@@ -58,6 +60,7 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangeClock) -> Decid
             clock_reset::set_back(work, to)?;
         }
     }
-    (work.effects.settings, work.effects.configuration) = (true, true);
+    work.effects.settings = true;
+    work.effects.configuration = true;
     Ok(Outcome::Done)
 }

@@ -48,8 +48,8 @@ pub(super) fn set_back(work: &mut ApplyContext<'_>, to: u64) -> Decided<()> {
     })?;
     for (_, provider) in all::<Provider>(work, Space::Provider)? {
         if let Some(trust) = query::directory_trust(&work.rows, &provider.name)? {
-            let (contacted_at, disabled_at) =
-                (trust.contacted_at.min(to), trust.disabled_at.min(to));
+            let contacted_at = trust.contacted_at.min(to);
+            let disabled_at = trust.disabled_at.min(to);
             let trust = DirectoryTrust { contacted_at, disabled_at, ..trust };
             work.rows.put_record(
                 Space::DirectoryIndex,

@@ -18,7 +18,8 @@ pub(super) fn compact(work: &mut ApplyContext<'_>, command: CompactDocument) -> 
     if open.record.deleted {
         return reject(Message::DocumentDeleted { document: document.clone() });
     }
-    let (base, last) = (open.record.base_sequence, open.record.document_sequence);
+    let base = open.record.base_sequence;
+    let last = open.record.document_sequence;
     if through <= base || through > last {
         return reject(Message::StaleCompaction { through, base, last });
     }

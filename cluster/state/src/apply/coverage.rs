@@ -125,7 +125,8 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportCoverage) -> De
             else {
                 return Ok(Outcome::Done);
             };
-            (running.position, running.sent) = (position, sent);
+            running.position = position;
+            running.sent = sent;
             if running.position.is_none() {
                 let scope: BackfillScope = coverage.backfills.remove(0).scope;
                 // The filter may have been changed since the backfill began, so that it has sent nothing.
@@ -156,7 +157,8 @@ fn forget_discards(
     sink: &Sink,
     is_sent: &dyn Fn(&AppId, &DocumentKey, u64) -> bool,
 ) -> Decided<()> {
-    let (range, mut sent) = (keys::discarded_range(&sink.org_id, &sink.sink_id), Vec::new());
+    let range = keys::discarded_range(&sink.org_id, &sink.sink_id);
+    let mut sent = Vec::new();
     let mut visit = |row: &[u8], (sequence, _): (u64, u64)| {
         if let Some((app, rest)) = row.strip_prefix(range.0.as_slice()).and_then(take_text)
             && let Some((key, _)) = take_text(rest)

@@ -67,7 +67,9 @@ fn decide_repair(
     let after = if let RepairFrom::After(sequence) = from { sequence } else { 0 };
     coverage.skip(SkipReason::Lost, (after, cursor.highest()), work.entry.now);
     coverage.repair = None;
-    (cursor.round, cursor.checkpoint, cursor.trouble) = (Some(work.entry.index), checkpoint, None);
+    cursor.round = Some(work.entry.index);
+    cursor.checkpoint = checkpoint;
+    cursor.trouble = None;
     cursors::write(work, (&sink.org_id, &sink.sink_id), cursor)?;
     Ok(coverage)
 }

@@ -62,7 +62,8 @@ pub(super) fn set_position(
     to: SeekTarget,
     counters: &OrganizationCounters,
 ) -> Decided<()> {
-    let (trimmed, last) = (counters.journal_trimmed, counters.journal_last);
+    let trimmed = counters.journal_trimmed;
+    let last = counters.journal_last;
     (cursor.acknowledged, cursor.by_content_through) = match to {
         SeekTarget::Start(SinkStart::Now) => (last, None),
         SeekTarget::Start(SinkStart::Earliest) => (trimmed, None),

@@ -29,7 +29,8 @@ pub(super) fn record(
     if version::current(&work.rows)? < COVERAGE_FROM {
         return Ok(());
     }
-    let (mut live, mut rows) = (Vec::new(), 0);
+    let mut live = Vec::new();
+    let mut rows = 0;
     query::scan_records(&work.rows, Space::Document, range, false, &mut |key, head: Document| {
         rows += 1;
         live.extend(
@@ -74,7 +75,8 @@ pub(super) fn send_deletions(
     range: KeyRange,
     rows_max: u64,
 ) -> Decided<Option<Vec<u8>>> {
-    let (prefix, mut leftovers) = (keys::leftover_range(org, app).0, Vec::new());
+    let prefix = keys::leftover_range(org, app).0;
+    let mut leftovers = Vec::new();
     query::scan_records(&work.rows, Space::EventIndex, &range, false, &mut |row, last: u64| {
         let key = row.strip_prefix(prefix.as_slice()).and_then(take_text);
         leftovers.extend(key.map(|(key, _)| (DocumentKey::from_trusted(key), last)));
@@ -98,13 +100,14 @@ pub(super) fn erase(
     if !query::has_organization(&work.rows, org)? {
         return Ok(());
     }
-    let (key, sequence) =
-        (keys::leftover(org, app, document), query::counters(&work.rows, org)?.journal_last + 1);
+    let key = keys::leftover(org, app, document);
+    let sequence = query::counters(&work.rows, org)?.journal_last + 1;
     if let Some(last) = work.rows.record(Space::EventIndex, &key)? {
         work.rows.delete(Space::EventIndex, key)?;
         append_deletions(work, (org, app), DeletionReason::Erased, &[(document.clone(), last)])?;
     }
-    let (app_id, document) = (app.clone(), document.clone());
+    let app_id = app.clone();
+    let document = document.clone();
     erasure::begin(work, org, vec![Erasure { app_id, document, sequence, done_through: 0 }])
 }
 
@@ -117,7 +120,8 @@ fn append_deletions(
 ) -> Decided<()> {
     let mut counters = query::counters(&work.rows, org)?;
     // A cluster that a restore has replaced may have assigned the next document sequences.
-    let (actor, floor) = (reason.actor(), restore_state(&work.rows)?.floor);
+    let actor = reason.actor();
+    let floor = restore_state(&work.rows)?.floor;
     let event = RunEvent {
         change_hash: sha256([actor.as_bytes(), &work.entry.index.to_be_bytes()]),
         patches: b"[]".to_vec(),
@@ -135,8 +139,8 @@ fn append_deletions(
             events: vec![event.clone()],
             provenance: Some(Provenance::default()),
         };
-        let (first_sequence, runs) =
-            (counters.journal_last + 1, documents.iter().map(deletion).collect());
+        let first_sequence = counters.journal_last + 1;
+        let runs = documents.iter().map(deletion).collect();
         let row = codec::encode(&JournalRow { first_sequence, unused: [], runs });
         counters.journal_last += documents.len() as u64;
         counters.journal_bytes = counters.journal_bytes.saturating_add(row.len() as u64);

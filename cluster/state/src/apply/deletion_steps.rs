@@ -150,8 +150,8 @@ fn remove_rows(
             so_far.rows < budget.rows && so_far.bytes < bytes_max
         })?;
         work.rows.released_bytes += deleted.bytes + deleted.rows * range.0.len() as u64;
-        (budget.rows, budget.bytes) =
-            (budget.rows.saturating_sub(deleted.rows), budget.bytes.saturating_sub(deleted.bytes));
+        budget.rows = budget.rows.saturating_sub(deleted.rows);
+        budget.bytes = budget.bytes.saturating_sub(deleted.bytes);
         if budget.rows == 0 || budget.bytes == 0 {
             return Ok(Some((space.byte(), deleted.last_key.unwrap_or_default())));
         }

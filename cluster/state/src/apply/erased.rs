@@ -140,7 +140,8 @@ pub(super) fn accept(
 /// Writes the records of the documents that were erased before cluster version 10, as far as they are remembered.
 pub(super) fn remember_all(work: &mut ApplyContext<'_>) -> Decided<()> {
     for formation in crate::internal::all_formations(&work.rows)? {
-        let (owner, mut deleted) = ((&formation.org_id, &formation.app_id), Vec::new());
+        let owner = (&formation.org_id, &formation.app_id);
+        let mut deleted = Vec::new();
         if query::document_totals(&work.rows, owner.0, owner.1)?.deleted > 0 {
             query::scan_documents(&work.rows, owner, "", None, &mut |document, head: Document| {
                 deleted.extend(head.deleted.then_some((document, head.last_modified)));

@@ -48,7 +48,8 @@ fn step(work: &mut ApplyContext<'_>, org: &OrgId, erasures: Vec<Erasure>) -> Dec
     let (current, waiting): (Vec<_>, Vec<_>) =
         erasures.into_iter().partition(|one| one.done_through == after);
     let done_through = rewrite_journal(work, org, &current, after)?;
-    let (mut finished, mut left) = (Vec::new(), Vec::new());
+    let mut finished = Vec::new();
+    let mut left = Vec::new();
     for erasure in current {
         let is_finished = past::erase(work, ((org, &erasure.app_id), &erasure.document))?
             && done_through >= erasure.sequence
@@ -78,11 +79,11 @@ fn rewrite_journal(
 ) -> Decided<u64> {
     let mut counters = query::counters(&work.rows, org)?;
     let newest = erasures.iter().map(|erasure| erasure.sequence).max().unwrap_or(0);
-    let (start, end) = (
-        keys::journal(org, after.max(counters.journal_trimmed) + 1),
-        keys::organization_range(org).1,
-    );
-    let (mut rows, mut bytes, mut through) = (Vec::new(), 0, newest.max(after));
+    let start = keys::journal(org, after.max(counters.journal_trimmed) + 1);
+    let end = keys::organization_range(org).1;
+    let mut rows = Vec::new();
+    let mut bytes = 0;
+    let mut through = newest.max(after);
     work.rows.scan(Space::Journal, &start, &end, false, &mut |key, value| {
         let last = keys::journal_last_sequence(key).unwrap_or(u64::MAX);
         bytes += value.len();

@@ -39,7 +39,8 @@ pub(super) fn record_accesses(work: &mut ApplyContext<'_>, command: RecordAccess
 /// Appends a checkpoint, and stores the signing key that comes with the first checkpoint.
 pub(super) fn sign(work: &mut ApplyContext<'_>, actor: &Actor, command: &SignAudit) -> Decided {
     let SignAudit { org_id, checkpoint, new_key } = command;
-    let (chain, head) = (org_id.as_ref(), checkpoint.head);
+    let chain = org_id.as_ref();
+    let head = checkpoint.head;
     if let Some(org) = chain {
         relocation::check_running(work, org)?;
     }
@@ -70,7 +71,8 @@ pub(super) fn set_forwarding(work: &mut ApplyContext<'_>, command: SetForwarding
     }
     let before = query::forwarding(&work.rows, owner)?;
     check_revision(expected_revision, before.as_ref().map_or(0, |before| before.revision))?;
-    let (key, secret_key) = (keys::audit_head(owner), keys::audit_secret(owner));
+    let key = keys::audit_head(owner);
+    let secret_key = keys::audit_secret(owner);
     match credentials {
         Some(sealed) => work.rows.put_record(Space::ForwardingCredentials, secret_key, &sealed)?,
         None => work.rows.delete(Space::ForwardingCredentials, secret_key)?,

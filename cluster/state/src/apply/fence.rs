@@ -27,7 +27,8 @@ pub(super) fn check(
     let newest = query::epoch(overlay)?.map(|newest| newest.epoch);
     if fence.epoch != newest {
         let number = |epoch: Option<crate::ids::Epoch>| epoch.map_or(0, |epoch| epoch.0);
-        let (proposed, current) = (number(fence.epoch), number(newest));
+        let proposed = number(fence.epoch);
+        let current = number(newest);
         return Ok(Some(Message::StaleEpoch { proposed, current }));
     }
     Ok(None)

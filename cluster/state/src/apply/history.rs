@@ -53,7 +53,8 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, command: TrimHistory) -> Decided
     let TrimHistory { org_id, app_id, document, floor: sequence, base, .. } = command;
     check_retention(work, &org_id)?;
     let mut open = existing(work, &org_id, &app_id, &document)?;
-    let (base_sequence, newest) = (open.record.base_sequence, open.record.document_sequence);
+    let base_sequence = open.record.base_sequence;
+    let newest = open.record.document_sequence;
     let first = || Floor { exact_after: newest, ..Floor::default() };
     let mut floor = open.record.floor.clone().unwrap_or_else(first);
     if sequence < floor.sequence.max(1) || sequence > newest {
@@ -104,7 +105,8 @@ fn is_one_step(
     if to.saturating_sub(from) <= HISTORY_ROWS_MAX as u64 {
         return Ok(true);
     }
-    let (head, mut rows) = (keys::document(org, app, document), 0);
+    let head = keys::document(org, app, document);
+    let mut rows = 0;
     let [start, end] = [from, to].map(|sequence| keys::document_change(&head, sequence + 1));
     work.rows.scan(Space::DocumentChange, &start, &end, false, &mut |_, _| {
         rows += 1;
@@ -122,7 +124,8 @@ pub(super) fn forget(work: &mut ApplyContext<'_>, command: &ForgetChanges) -> De
     if !is_below_floor || hashes.len() > HISTORY_ROWS_MAX {
         return stale(document);
     }
-    let (row, pinned) = (keys::document(org_id, app_id, document), record.pinned_hashes());
+    let row = keys::document(org_id, app_id, document);
+    let pinned = record.pinned_hashes();
     for hash in hashes.iter().filter(|hash| !pinned.contains(hash)) {
         let sequence = query::change_sequence(&work.rows, org_id, app_id, document, hash)?;
         if sequence.is_none_or(|sequence| sequence > *through) {

@@ -41,7 +41,8 @@ pub(super) fn resource(
         // The formation may have been replaced by another mesh, which the token must not admit devices to.
         let formation = work.parent_formation(&token.org_id, &token.app_id)?;
         if Some(formation.mesh_id) != mesh_id {
-            let (org, app) = (echo(token.org_id.as_str()), echo(token.app_id.as_str()));
+            let org = echo(token.org_id.as_str());
+            let app = echo(token.app_id.as_str());
             return reject(Message::ParentFormationNotFound { org, app });
         }
     }
@@ -67,7 +68,8 @@ pub(super) fn resource(
 pub(super) fn audit_entries(work: &mut ApplyContext<'_>, command: ImportAudit) -> Decided {
     let ImportAudit { source, entries } = command;
     check_organization(work, &source)?;
-    let (org, now) = (&source.org_id, work.entry.now);
+    let org = &source.org_id;
+    let now = work.entry.now;
     for ImportedEntry { audit_id, time, app_id, subject, approved, mut details } in entries {
         let key = ImportKey::AuditEntry(audit_id.clone());
         if query::import_mark(&work.rows, &source, &key)?.is_some() {

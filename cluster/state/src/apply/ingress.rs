@@ -64,7 +64,8 @@ pub(super) fn record_verdict(
 ) -> Result<(), ReadError> {
     let Ok(outcome) = verdict else { return Ok(()) };
     command.state = IngressState::Applied { index: entry.index, outcome: codec::encode(outcome) };
-    (command.failure, command.changed_at) = (None, entry.now);
+    command.failure = None;
+    command.changed_at = entry.now;
     overlay.put_record(Space::IngressQueue, key, &*command)
 }
 
@@ -93,14 +94,16 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportIngress) -> Dec
                 message.position.stored_at_ns.max(cursor.position.stored_at_ns);
             work.rows.put_record(Space::IngressCursor, keys::organization(&org), &cursor)?;
             let state = if failure.is_some() { IngressState::Failed } else { IngressState::Queued };
-            let (id, changed_at) = (work.entry.index, work.entry.now);
+            let id = work.entry.index;
+            let changed_at = work.entry.now;
             let accepted = IngressCommand { id, message, state, attempts: 0, failure, changed_at };
             store(work, &org, &accepted)?;
         }
         (Some(org), IngressUpdate::Fail { id, attempt, failure, is_final }) => {
             let queued = queued(work, &org, id)?;
             if let Some(mut command) = queued.filter(|one| one.state == IngressState::Queued) {
-                (command.attempts, command.changed_at) = (attempt, work.entry.now);
+                command.attempts = attempt;
+                command.changed_at = work.entry.now;
                 command.failure = Some(failure);
                 if is_final {
                     command.state = IngressState::Failed;
@@ -149,7 +152,8 @@ fn store(work: &mut ApplyContext<'_>, org: &OrgId, command: &IngressCommand) -> 
         request_id: format!("ingress-{}", command.id),
         method: None,
     };
-    let (target, result) = (&command.message.subject, &failure.code);
+    let target = &command.message.subject;
+    let result = &failure.code;
     let new = NewEntry { actor: &actor, action: AuditAction::Refused, target, result, count: 1 };
     Ok(append(&mut work.rows, &work.entry, Some(org), new)?)
 }
@@ -181,8 +185,10 @@ pub(super) fn change(
     for mut command in selected {
         work.rows.delete(Space::IngressLetter, keys::ingress_command(&org, command.id))?;
         if replays {
-            (command.state, command.failure) = (IngressState::Queued, None);
-            (command.attempts, command.changed_at) = (0, work.entry.now);
+            command.state = IngressState::Queued;
+            command.failure = None;
+            command.attempts = 0;
+            command.changed_at = work.entry.now;
             store(work, &org, &command)?;
         }
     }

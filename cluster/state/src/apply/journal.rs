@@ -81,7 +81,8 @@ pub(super) fn append_erasure(
     formation: Formation,
     document: &DocumentKey,
 ) -> Decided {
-    let (org, app_id) = (formation.org_id.clone(), formation.app_id.clone());
+    let org = formation.org_id.clone();
+    let app_id = formation.app_id.clone();
     let hash = sha256([&b"erased"[..], &work.entry.index.to_be_bytes()]);
     let event = NewEvent::of_deletion(hash, &Deletion::by_gateway(DeletionReason::Erased), None);
     let events = vec![SequencedEvent::Inline(event)];
@@ -105,7 +106,8 @@ fn append_batches(
         true => Some(query::counters(&work.rows, org)?.journal_last),
         false => None,
     };
-    let (runs, erasures) = (Vec::new(), Vec::new());
+    let runs = Vec::new();
+    let erasures = Vec::new();
     let mut batch = Batch { organization, formations, runs, known: 0, newest, version, erasures };
     for events in batches {
         append_document(work, &mut batch, org, events)?;
@@ -161,7 +163,8 @@ fn append_document(
     let mut open = OpenDocument::open(work, org, &app_id, &document)?;
     open.continue_predecessors(work)?;
     let before = if open.existed { Status::of(&open.record) } else { Status::default() };
-    let (has_provenance, erasures) = (batch.version >= DIVERGENCE_FROM, batch.erasures.len());
+    let has_provenance = batch.version >= DIVERGENCE_FROM;
+    let erasures = batch.erasures.len();
     if let Some(sender) = sender {
         open.record_arrival(Arrival { at: work.entry.now, sender });
     }
@@ -182,7 +185,8 @@ fn append_document(
         let NewEvent { change_hash, actor, mut patches, body, wrapping, too_deep, mut images } =
             event;
         let id = || event_id(org, &app_id, &document, kind, &change_hash);
-        let (mut versions, superseded) = (None, past::current(&open.record));
+        let mut versions = None;
+        let superseded = past::current(&open.record);
         let added = match body {
             EventBody::Change { deps, bytes } => {
                 open.add_change(work, change_hash, &deps, bytes)?
@@ -211,8 +215,9 @@ fn append_document(
             patches = b"[]".to_vec();
         }
         if reason == Some(DeletionReason::Erased) {
-            let (app_id, document, sequence) =
-                (app_id.clone(), document.clone(), batch.newest.unwrap_or(0));
+            let app_id = app_id.clone();
+            let document = document.clone();
+            let sequence = batch.newest.unwrap_or(0);
             batch.erasures.push(Erasure { app_id, document, sequence, done_through: 0 });
             // A `before` image would carry the content to the sinks once more.
             images = Some(Images::default());
@@ -253,7 +258,8 @@ fn append_document(
         return Ok(());
     }
     batch.runs.append(&mut runs);
-    let (after, existed) = (Status::of(&open.record), open.existed);
+    let after = Status::of(&open.record);
+    let existed = open.existed;
     open.close(work)?;
     if batch.version < POLICIES_FROM {
         return count_document(work, batch, &app_id, [!existed, !existed, false]);
@@ -323,7 +329,8 @@ fn staged_event(work: &ApplyContext<'_>, id: Hash32, bytes: &[u8]) -> Decided<Ne
     let Ok(event) = codec::decode_exact::<NewEvent>(bytes) else {
         return reject(Message::StagedEventMalformed { id });
     };
-    let (needed, version) = (event.minimum_version(), version::current(&work.rows)?);
+    let needed = event.minimum_version();
+    let version = version::current(&work.rows)?;
     if needed > version {
         return reject(Message::StagedEventTooNew { id, needed, version });
     }

@@ -31,7 +31,9 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: &ReportLinks) -> Deci
             };
             // Nodes of the previous release don't store these fields.
             if !work.has_version(DEVICE_KEYS_FROM)? {
-                (report.undelivered, report.excess_since, report.moved_at) = (None, None, None);
+                report.undelivered = None;
+                report.excess_since = None;
+                report.moved_at = None;
             }
             work.rows.put_record(
                 Space::Peer,

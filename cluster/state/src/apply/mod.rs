@@ -203,7 +203,8 @@ pub fn apply(
     if let Command::InitializeCluster(command) = &envelope.command
         && command.settings.version < FIRST_VERSION
     {
-        let (index, version) = (position.index, command.settings.version);
+        let index = position.index;
+        let version = command.settings.version;
         return Err(ApplyError::TooOld { index, version });
     }
     let now = clock::advance(overlay, position.time_ms)?;

@@ -18,7 +18,8 @@ pub(super) fn set(work: &mut ApplyContext<'_>, command: SetNotifier) -> Decided 
     }
     let before = query::notifier(&work.rows, owner, &name)?;
     check_revision(expected_revision, before.as_ref().map_or(0, |before| before.revision))?;
-    let (key, secret_key) = (keys::notifier(owner, &name), keys::notifier_secret(owner, &name));
+    let key = keys::notifier(owner, &name);
+    let secret_key = keys::notifier_secret(owner, &name);
     let Some((settings, secret)) = settings else {
         found(before, || Message::NotifierNotFound { name: echo(&name) })?;
         work.rows.delete(Space::Cluster, key)?;
@@ -59,7 +60,8 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportNotifier) -> De
             notifier.open = open;
         }
         (NotifierUpdate::Delivered(index), Some(pending)) if index == pending => {
-            (notifier.pending, notifier.failure) = (None, None);
+            notifier.pending = None;
+            notifier.failure = None;
             notifier.delivered_at = Some(work.entry.now);
         }
         (NotifierUpdate::Failed(reason), Some(_)) => {

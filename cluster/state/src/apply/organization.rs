@@ -37,7 +37,8 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateOrganization) -
         if let Some(other) = find_case_variant(work, &org_id)? {
             return reject(Message::OrganizationDiffersInCase { other });
         }
-        let (name, id) = (keys::organization_name(&org_id), org_id.as_str().as_bytes().to_vec());
+        let name = keys::organization_name(&org_id);
+        let id = org_id.as_str().as_bytes().to_vec();
         work.rows.put(Space::OrganizationName, name, id)?;
     }
     // The record of a predecessor that was handed over to another cluster.
@@ -49,7 +50,8 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateOrganization) -
         // The cluster that this one was restored from may have had the organization.
         let floor = restore_state(&work.rows)?.floor;
         if counters.journal_last < floor {
-            (counters.journal_last, counters.journal_trimmed) = (floor, floor);
+            counters.journal_last = floor;
+            counters.journal_trimmed = floor;
         }
     }
     let key = keys::organization(&org_id);
@@ -95,8 +97,8 @@ pub(super) fn set_retention(work: &mut ApplyContext<'_>, command: &SetHistoryRet
     if let Some(bytes) = retention.bytes.filter(|bytes| *bytes < HISTORY_BYTES_MIN) {
         return reject(Message::HistoryBytesTooFew { bytes });
     }
-    let (key, before) =
-        (keys::OwnedRow::VersionLimit.key(Some(&command.org_id)), organization.history_retention);
+    let key = keys::OwnedRow::VersionLimit.key(Some(&command.org_id));
+    let before = organization.history_retention;
     match (retention.bytes, before.and_then(|before| before.bytes)) {
         (None, _) => work.rows.delete(Space::Cluster, key)?,
         // A limit from before the upgrade didn't cover kept versions, so only a stricter one may delete them.

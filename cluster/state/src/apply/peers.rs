@@ -21,7 +21,8 @@ pub(super) fn remember(work: &mut ApplyContext<'_>, command: RecordPeers) -> Dec
         return reject(Message::TooManyPeers { count: peers.len() });
     }
     work.parent_formation(&org_id, &app_id)?;
-    let (mut met_new, has_contacts) = (false, version::current(&work.rows)? >= PRESENCE_FROM);
+    let mut met_new = false;
+    let has_contacts = version::current(&work.rows)? >= PRESENCE_FROM;
     for mut peer in peers {
         check(&peer)?;
         // A timestamp in the future would exempt the peer from eviction indefinitely.

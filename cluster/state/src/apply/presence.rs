@@ -20,7 +20,8 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangePresence) -> De
     let ChangePresence { org_id: org, app_id: app, device, changes } = command;
     work.parent_formation(&org, &app)?;
     let mut settings = query::presence_settings(&work.rows, &org, &app)?;
-    let (formation, mut own) = ((&org, &app), DevicePresence::default());
+    let formation = (&org, &app);
+    let mut own = DevicePresence::default();
     let device = device.map(|key| current_key(&work.rows, formation, &key)).transpose()?;
     if let Some(key) = device {
         device_keys::check_known(work, formation, &key)?;
@@ -78,7 +79,8 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportPresence) -> De
     work.parent_formation(&org, &app)?;
     let mut runs = Vec::new();
     for transition in transitions {
-        let (device, state) = (&transition.device, transition.state);
+        let device = &transition.device;
+        let state = transition.state;
         let key = keys::device_presence(&org, &app, device);
         let before = query::device_presence(&work.rows, (&org, &app), device)?;
         if state.is_none() {

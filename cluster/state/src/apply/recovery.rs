@@ -63,10 +63,12 @@ fn replay(work: &mut ApplyContext<'_>, record: RecoveryRecord) -> Decided<()> {
 fn unblock(work: &mut ApplyContext<'_>, replayed_to: Option<u64>) -> Decided<RestoreState> {
     let mut state = restore_state(&work.rows)?;
     if is_held(&work.rows)? {
-        (state.awaits_log, state.checks_rotations) = (false, false);
+        state.awaits_log = false;
+        state.checks_rotations = false;
         state.replayed_to = state.replayed_to.max(replayed_to);
         work.rows.put_record(Space::Cluster, OwnedRow::RestoreState.key(None), &state)?;
-        (work.effects.configuration, work.effects.settings) = (true, true);
+        work.effects.configuration = true;
+        work.effects.settings = true;
     }
     Ok(state)
 }

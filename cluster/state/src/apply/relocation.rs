@@ -35,7 +35,9 @@ pub(super) fn step(work: &mut ApplyContext<'_>, command: MoveOrganization) -> De
         Some(next) => work.rows.put_record(Space::Cluster, key, &next)?,
         None => work.rows.delete(Space::Cluster, key)?,
     }
-    (work.effects.configuration, work.effects.formations, work.effects.sinks) = (true, true, true);
+    work.effects.configuration = true;
+    work.effects.formations = true;
+    work.effects.sinks = true;
     Ok(Outcome::Done)
 }
 
@@ -88,7 +90,8 @@ pub(super) fn confirm_stop(work: &mut ApplyContext<'_>, command: &ConfirmStop) -
             key,
             &Relocation { phase: Phase::Stopped, ..stored },
         )?;
-        (work.effects.configuration, work.effects.sinks) = (true, true);
+        work.effects.configuration = true;
+        work.effects.sinks = true;
     }
     Ok(Outcome::Done)
 }

@@ -147,7 +147,8 @@ fn convert(
         }
         Space::ApiToken if ends_tokens => {
             let mut token: ApiToken = codec::decode_exact(value).map_err(corrupt)?;
-            (token.secret.until, token.previous) = (token.stamp.changed_at, None);
+            token.secret.until = token.stamp.changed_at;
+            token.previous = None;
             codec::encode(&token)
         }
         Space::Directory if ends_tokens => {

@@ -104,8 +104,10 @@ fn end_pass(work: &mut ApplyContext<'_>, actor: &Actor, rewrap: &mut KeyRewrap) 
     }
     rewrap.pass = rewrap.pass.saturating_add(1);
     rewrap.pass_began_at = now;
-    (rewrap.looked_at, rewrap.found) = (0, 0);
-    (rewrap.failed, rewrap.failure) = (0, None);
+    rewrap.looked_at = 0;
+    rewrap.found = 0;
+    rewrap.failed = 0;
+    rewrap.failure = None;
     Ok(())
 }
 

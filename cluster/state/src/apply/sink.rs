@@ -218,7 +218,8 @@ fn write_credentials(
     credentials: SealedSecret,
 ) -> Decided<()> {
     record.credentials_set_at = work.last_change()?.map(|change| change.at);
-    let (org, sink) = (&record.org_id, &record.sink_id);
+    let org = &record.org_id;
+    let sink = &record.sink_id;
     let stored = query::sink_credentials(&work.rows, org, sink)?;
     let next = stored.map_or(1, |stored| stored.record_version.saturating_add(1));
     if credentials.record_version != next {

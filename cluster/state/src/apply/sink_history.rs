@@ -32,7 +32,8 @@ pub(super) fn forget_responses(work: &mut ApplyContext<'_>, sink: &Sink) -> Deci
     let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
     let mut history = query::sink_history(&work.rows, org_id, sink_id)?;
     let forget = |text: &mut String| {
-        let (before, after) = (text.len(), without_response(text).len());
+        let before = text.len();
+        let after = without_response(text).len();
         text.truncate(after);
         after < before
     };

@@ -17,7 +17,8 @@ pub(super) fn existing(work: &ApplyContext<'_>, org: &OrgId, sink: &SinkId) -> D
 pub(super) fn reopen(work: &mut ApplyContext<'_>, sink: Sink) -> Decided<()> {
     let key = keys::sink(&sink.org_id, &sink.sink_id);
     work.rows.put_record(Space::Sink, key, &Sink { revision: work.entry.index, ..sink })?;
-    (work.effects.sinks, work.effects.configuration) = (true, true);
+    work.effects.sinks = true;
+    work.effects.configuration = true;
     Ok(())
 }
 

@@ -34,14 +34,12 @@ pub fn each_row<E: From<ReadError>>(
         }
         .into());
     };
-    let (record_key, record) = (
-        OwnedRow::Relocation.key(Some(org)),
-        codec::encode(&Relocation {
-            phase: RelocationPhase::InTransit,
-            revoked_at: None,
-            ..stopped
-        }),
-    );
+    let record_key = OwnedRow::Relocation.key(Some(org));
+    let record = codec::encode(&Relocation {
+        phase: RelocationPhase::InTransit,
+        revoked_at: None,
+        ..stopped
+    });
     let spaces = Family::ALL
         .into_iter()
         .flat_map(|family| Space::ALL.iter().filter(move |space| space.family() == family));
@@ -67,7 +65,8 @@ pub fn each_row<E: From<ReadError>>(
 /// needs a decision.
 fn ranges(space: Space, org: &OrgId) -> Vec<KeyRange> {
     use Space::*;
-    let (own, of_platform) = (keys::organization_range(org), keys::audit_range(None));
+    let own = keys::organization_range(org);
+    let of_platform = keys::audit_range(None);
     match space {
         // Stored responses belong to callers, and may describe other organizations.
         RemovedNode | NodeKeys | Idempotency | IdempotencyExpiry | Session | SessionSecret

@@ -17,7 +17,8 @@ const MANAGES_PROVIDERS: super::Permission = Role(Operation::ChangeProvider);
 
 pub(super) fn describe(command: &ChangeAccess) -> Description<'_> {
     use ChangeAccess::*;
-    let (idp, owner) = (|id| Target::scoped("idp", id), command.owner());
+    let idp = |id| Target::scoped("idp", id);
+    let owner = command.owner();
     let stored = |action, record| (As(action), Target::stored(record));
     match command {
         PutProvider(c) => {

@@ -119,7 +119,8 @@ pub fn describe(command: &Command) -> Description<'_> {
             client(Grows, (As(Action::RenewCertificate), target), Credential, Never)
         }
         RevokeCertificate(c) => {
-            let (app_id, node_id) = (c.app_id.clone(), c.node_id.clone());
+            let app_id = c.app_id.clone();
+            let node_id = c.node_id.clone();
             let (action, approval) = match c.eject {
                 true => (Action::EjectNode, InApply(GuardedAction::EjectNode { app_id, node_id })),
                 false => (Action::RevokeCertificate, Never),
@@ -181,8 +182,8 @@ pub fn describe(command: &Command) -> Description<'_> {
                 Some(_) => (ExposesData, As(Action::ChangeForwarding)),
                 None => (EndsAccess, Named(Action::ChangeForwarding, Name::StopForwarding)),
             };
-            let (target, approval) =
-                (Target::chain(c.org_id.as_ref()), Reviewed(Change::Forwarding(c)));
+            let target = Target::chain(c.org_id.as_ref());
+            let approval = Reviewed(Change::Forwarding(c));
             client(effect, (audit, target), Role(Operation::ForwardAudit), approval)
         }
         StartJob(c) => start_job(c),
@@ -197,7 +198,8 @@ pub fn describe(command: &Command) -> Description<'_> {
             let Description { mut proposer, .. } = describe(&c.create);
             match &mut proposer {
                 Proposer::Client(request) => {
-                    (request.permission, request.approval) = (Role(Operation::Import), Never);
+                    request.permission = Role(Operation::Import);
+                    request.approval = Never;
                     Description { effect: Grows, proposer }
                 }
                 // `apply` rejects this.

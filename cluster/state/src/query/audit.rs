@@ -147,7 +147,8 @@ pub fn creation_entry(reader: &dyn Reader, org: &OrgId) -> Result<Option<AuditEn
 
 /// Returns the organizations that have a chain, deleted ones included. For background work only.
 pub fn audited_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadError> {
-    let (mut found, (start, end)) = (Vec::new(), keys::full_range());
+    let mut found = Vec::new();
+    let (start, end) = keys::full_range();
     // Counters outlive their organization, as its chain does.
     reader.scan(Space::OrganizationCounters, &start, &end, false, &mut |key, _| {
         found.extend(keys::organization_id(key));

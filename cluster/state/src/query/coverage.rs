@@ -32,7 +32,8 @@ pub fn discarded_event(
 
 /// Returns the IDs of an organization's formations that were deleted since cluster version 9, and not created again.
 pub fn deleted_formations(reader: &dyn Reader, org: &OrgId) -> Result<Vec<AppId>, ReadError> {
-    let (range, mut found) = (keys::deleted_formation_range(org), Vec::new());
+    let range = keys::deleted_formation_range(org);
+    let mut found = Vec::new();
     scan_records(reader, Space::EventIndex, &range, false, &mut |key, _: u64| {
         let id = key.strip_prefix(range.0.as_slice()).and_then(take_text);
         found.extend(id.map(|(id, _)| AppId::from_trusted(id)));

@@ -44,7 +44,8 @@ pub fn all_former_keys(
     reader: &dyn Reader,
     formation: Formation<'_>,
 ) -> Result<BTreeMap<PublicKey, FormerKeys>, ReadError> {
-    let (range, mut found) = (keys::former_keys_range(formation), BTreeMap::new());
+    let range = keys::former_keys_range(formation);
+    let mut found = BTreeMap::new();
     scan_records(reader, Space::Peer, &range, false, &mut |key, former| {
         found.extend(key.last_chunk().map(|current| (PublicKey(*current), former)));
         true

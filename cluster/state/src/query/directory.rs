@@ -147,7 +147,8 @@ fn choose(
     provider: &ScopedId,
     matches: impl Iterator<Item = Result<Vec<DirectoryEntry>, ReadError>>,
 ) -> Result<Provisioning, ReadError> {
-    let (mut removed, mut removed_at) = (None, 0);
+    let mut removed = None;
+    let mut removed_at = 0;
     for users in matches {
         let (active, others): (Vec<_>, Vec<_>) =
             users?.into_iter().partition(|user| user.content.is_active);

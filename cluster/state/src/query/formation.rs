@@ -34,7 +34,8 @@ pub fn formations(
 
 /// Returns the formations that the leader observes: the active ones of all organizations that aren't moving.
 pub fn active_formations(reader: &dyn Reader) -> Result<Vec<Formation>, ReadError> {
-    let (mut active, moving) = (Vec::new(), super::moving_organizations(reader)?);
+    let mut active = Vec::new();
+    let moving = super::moving_organizations(reader)?;
     let range = keys::full_range();
     scan_records(reader, Space::Formation, &range, false, &mut |_, formation: Formation| {
         if formation.status == FormationStatus::Active && !moving.contains(&formation.org_id) {

@@ -137,7 +137,8 @@ fn scan_rows(
     let mut start = keys::document_change(&row, base_sequence + 1);
     if from > base_sequence + 1 {
         // A row is keyed by its first event, so the last row that starts by `from` may contain that event.
-        let (lowest, end) = (start.clone(), keys::document_change(&row, from.saturating_add(1)));
+        let lowest = start.clone();
+        let end = keys::document_change(&row, from.saturating_add(1));
         reader.scan(Space::DocumentChange, &lowest, &end, true, &mut |key, _| {
             start = key.to_vec();
             false

@@ -22,7 +22,8 @@ pub fn jobs(reader: &dyn Reader, owner: Option<&OrgId>) -> Result<Vec<Job>, Read
 
 /// Returns the running jobs of all owners that aren't moving. Reads every job, so it is for background work only.
 pub fn running_jobs(reader: &dyn Reader) -> Result<Vec<Job>, ReadError> {
-    let (mut running, moving) = (Vec::new(), super::moving_organizations(reader)?);
+    let mut running = Vec::new();
+    let moving = super::moving_organizations(reader)?;
     scan_records(reader, Space::Job, &keys::full_range(), false, &mut |_, job: Job| {
         let is_moving = job.org_id.as_ref().is_some_and(|org| moving.contains(org));
         running.extend((job.finished_at.is_none() && !is_moving).then_some(job));

@@ -84,7 +84,8 @@ pub fn journal_events(
     let Some(from) = after.checked_add(1).filter(|_| events_max > 0) else {
         return Ok(found);
     };
-    let (mut bytes, bound_from) = (0usize, bound_ids_from(reader)?);
+    let mut bytes = 0usize;
+    let bound_from = bound_ids_from(reader)?;
     // Rows are keyed by their last sequence, so the first row at or above `from` contains it.
     let range = (keys::journal(org, from), keys::organization_range(org).1);
     let erasures = super::erasures(reader, org)?;

@@ -27,7 +27,8 @@ pub fn is_being_deleted(
 
 /// Returns the organizations with a deletion that can continue. The journal of one that is moving can't grow.
 pub fn deleting_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadError> {
-    let (mut pending, mut found) = (Vec::new(), Vec::new());
+    let mut pending = Vec::new();
+    let mut found = Vec::new();
     scan_records(reader, Space::Cluster, &OwnedRow::Deletions.range(), false, &mut |key,
                                                                                     all: Vec<
         PendingDeletion,

@@ -50,7 +50,8 @@ pub fn next_with_past_versions(
     formation: (&OrgId, &AppId),
     after: Option<&DocumentKey>,
 ) -> Result<Option<(DocumentKey, u64)>, ReadError> {
-    let (mut range, mut found) = (keys::past_version_range(formation, None), None);
+    let mut range = keys::past_version_range(formation, None);
+    let mut found = None;
     if after.is_some() {
         range.0 = keys::past_version_range(formation, after).1;
     }

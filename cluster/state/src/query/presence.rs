@@ -33,7 +33,8 @@ pub fn device_presences(
     org: &OrgId,
     app: &AppId,
 ) -> Result<BTreeMap<PublicKey, DevicePresence>, ReadError> {
-    let (range, mut found) = (keys::device_presence_range(org, app), BTreeMap::new());
+    let range = keys::device_presence_range(org, app);
+    let mut found = BTreeMap::new();
     scan_records(reader, Space::Peer, &range, false, &mut |key, presence| {
         found.extend(key.last_chunk().map(|device| (PublicKey(*device), presence)));
         true

@@ -29,7 +29,8 @@ pub fn erased_after(
     formation: (&OrgId, &AppId),
     index: u64,
 ) -> Result<BTreeSet<DocumentKey>, ReadError> {
-    let (range, mut found) = (keys::recovery::erased_document_range(formation), BTreeSet::new());
+    let range = keys::recovery::erased_document_range(formation);
+    let mut found = BTreeSet::new();
     scan_records(reader, Space::Cluster, &range, false, &mut |key, erased: ErasedDocument| {
         let document = keys::recovery::erased_document_of(key).filter(|_| erased.index > index);
         found.extend(document.map(|(_, _, document)| document));
@@ -69,7 +70,9 @@ pub fn recovery_records(reader: &dyn Reader) -> Result<Vec<RecoveryRecord>, Read
 }
 
 fn facts_of(reader: &dyn Reader, formation: &Formation) -> Result<Vec<RecoveryFact>, ReadError> {
-    let (org, app, mut facts) = (&formation.org_id, &formation.app_id, Vec::new());
+    let org = &formation.org_id;
+    let app = &formation.app_id;
+    let mut facts = Vec::new();
     let rotation = query::rotation(reader, org, app)?;
     if rotation.generation > 0
         && let Some(genesis) = query::genesis(reader, org, app)?

@@ -66,7 +66,8 @@ pub fn unconfirmed_certificates(
     reader: &dyn Reader,
     formation @ (org, app): (&OrgId, &AppId),
 ) -> Result<Vec<Certificate>, ReadError> {
-    let (generation, mut subjects) = (rotation(reader, org, app)?.secret_generation, Vec::new());
+    let generation = rotation(reader, org, app)?.secret_generation;
+    let mut subjects = Vec::new();
     if generation > 0 {
         let range = keys::recovery::unconfirmed_range(formation);
         scan_records(reader, Space::Peer, &range, false, &mut |key, entitled: u64| {

@@ -276,7 +276,8 @@ impl Coverage {
             self.merge_oldest();
         }
         self.restart_backfills();
-        let (except, filled) = (None, Vec::new());
+        let except = None;
+        let filled = Vec::new();
         self.skips.push(Skip { reason, after, through, except, at, is_accepted: true, filled });
         self.skips.last_mut()
     }
@@ -318,7 +319,8 @@ impl Coverage {
             if old != SinkFilter::default()
                 && let Some(skip) = self.skip(SkipReason::Filtered, (after, through), at)
             {
-                (skip.except, skip.is_accepted) = (Some(old), false);
+                skip.except = Some(old);
+                skip.is_accepted = false;
             }
             self.restart_backfills();
         }
@@ -416,7 +418,8 @@ mod tests {
     #[test]
     fn a_document_that_the_destination_lacks_always_has_a_skip() {
         for seed in 0..500 {
-            let (mut random, mut model) = (fastrand::Rng::with_seed(seed), Model::default());
+            let mut random = fastrand::Rng::with_seed(seed);
+            let mut model = Model::default();
             model.open();
             for step in 0..120 {
                 let collection = format!("c{}", random.u8(..3));
@@ -428,8 +431,8 @@ mod tests {
                         model.open();
                     }
                     2 => {
-                        (model.destination, model.received) =
-                            (model.destination + 1, BTreeMap::new());
+                        model.destination = model.destination + 1;
+                        model.received = BTreeMap::new();
                         model.open();
                     }
                     3 => {
@@ -442,8 +445,8 @@ mod tests {
                         model.send(|_, _, sequence| sequence > after);
                     }
                     5 => {
-                        let (collection, document) =
-                            (random.bool().then_some(collection), random.bool().then_some(key));
+                        let collection = random.bool().then_some(collection);
+                        let document = random.bool().then_some(key);
                         let scope = BackfillScope { app_id: None, collection, document };
                         model.send(|model, key, _| {
                             scope.contains(&app(), key) && model.skip_of(key).is_some()

@@ -195,7 +195,8 @@ pub struct Erasure {
 impl JournalRow {
     /// Removes the content that these erasures cover. Returns whether there was any.
     pub(crate) fn erase(&mut self, erasures: &[Erasure]) -> bool {
-        let (mut sequence, mut is_changed) = (self.first_sequence, false);
+        let mut sequence = self.first_sequence;
+        let mut is_changed = false;
         for run in &mut self.runs {
             // A run has one kind and one actor, so it lies wholly before or after an erasure's own deletion.
             if erasures.iter().any(|one| {
@@ -211,7 +212,8 @@ impl JournalRow {
 
 /// Turns a run's events into deletions without content. Returns `false` if an earlier erasure has done so.
 fn blank(run: &mut EventRun) -> bool {
-    let (actor, provenance) = (DeletionReason::Erased.actor(), Some(Provenance::default()));
+    let actor = DeletionReason::Erased.actor();
+    let provenance = Some(Provenance::default());
     if (run.kind, &run.actor, &run.provenance) == (EventKind::Tombstone, &actor, &provenance) {
         return false;
     }
@@ -223,6 +225,8 @@ fn blank(run: &mut EventRun) -> bool {
             images: Some(Images::default()),
         };
     }
-    (run.kind, run.actor, run.provenance) = (EventKind::Tombstone, actor, provenance);
+    run.kind = EventKind::Tombstone;
+    run.actor = actor;
+    run.provenance = provenance;
     true
 }

@@ -47,7 +47,8 @@ impl Splice {
     /// Returns the smallest splice that turns `from` into `to`.
     pub fn between(from: &[u8], to: &[u8]) -> Self {
         let prefix = from.iter().zip(to).take_while(|(a, b)| a == b).count();
-        let (from, to) = (from.split_at(prefix).1, to.split_at(prefix).1);
+        let from = from.split_at(prefix).1;
+        let to = to.split_at(prefix).1;
         let suffix = from.iter().rev().zip(to.iter().rev()).take_while(|(a, b)| a == b).count();
         Self { prefix, middle: to.split_at(to.len() - suffix).0.to_vec(), suffix }
     }

@@ -79,7 +79,8 @@ impl JournalEvent {
     pub fn bind_id(&mut self, sequence: u64, from_ms: u64) {
         if self.observed_at >= from_ms {
             let sender = self.provenance.as_ref().and_then(|from| from.received_from.as_deref());
-            let (sequence, time) = (sequence.to_be_bytes(), self.observed_at.to_be_bytes());
+            let sequence = sequence.to_be_bytes();
+            let time = self.observed_at.to_be_bytes();
             let occurrence = [&sequence[..], &time, sender.unwrap_or_default().as_bytes()].concat();
             self.event_id = derived_event_id(&self.event_id, &occurrence);
         }

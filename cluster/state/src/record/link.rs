@@ -85,7 +85,8 @@ pub struct LinkSettings {
 impl LinkSettings {
     /// Returns the settings that are in effect for a device.
     pub fn of(&self, device: &PublicKey) -> DeviceLinkSettings {
-        let (all, own) = (self.formation, self.devices.get(device).copied().unwrap_or_default());
+        let all = self.formation;
+        let own = self.devices.get(device).copied().unwrap_or_default();
         DeviceLinkSettings {
             hourly_budget_bytes: own.hourly_budget_bytes.or(all.hourly_budget_bytes),
             check_requested_at: own.check_requested_at.max(all.check_requested_at),

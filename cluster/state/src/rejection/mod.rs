@@ -56,7 +56,8 @@ pub struct StoredRejection {
 
 impl From<Message> for StoredRejection {
     fn from(message: Message) -> Self {
-        let (kind, code) = (message.kind(), message.code().to_owned());
+        let kind = message.kind();
+        let code = message.code().to_owned();
         Self { kind, code, legacy_text: String::new(), message: Some(Box::new(message)) }
     }
 }

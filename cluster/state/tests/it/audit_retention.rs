@@ -67,8 +67,8 @@ fn altered_entry_is_kept_as_evidence() {
 #[test]
 fn chain_of_a_deleted_organization_is_trimmed_but_a_successor_inherits_no_retention() {
     for is_set_before in [true, false] {
-        let (mut cluster, mut commands) =
-            (Cluster::with_acme(), [retain(60_000), make::delete_organization("acme")]);
+        let mut cluster = Cluster::with_acme();
+        let mut commands = [retain(60_000), make::delete_organization("acme")];
         commands.rotate_left(usize::from(!is_set_before));
         commands.into_iter().for_each(|command| drop(cluster.done(command)));
         assert!(trim_after(&mut cluster, 100_000) >= 4);

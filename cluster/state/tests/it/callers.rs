@@ -58,7 +58,8 @@ fn rule(enabled: bool) -> ChangeAccess {
 
 /// One of each kind of change, ordered so that all succeed if a second person approves.
 pub(crate) fn story() -> Vec<ChangeAccess> {
-    let (name, grantee) = (id("acme:login"), Grantee::group(id("acme:login"), "staff"));
+    let name = id("acme:login");
+    let grantee = Grantee::group(id("acme:login"), "staff");
     vec![
         ChangeAccess::PutProvider(PutProvider {
             ends_sessions: false,
@@ -124,7 +125,8 @@ fn by(cluster: &mut Cluster, principal: &str, command: impl Into<Command>) -> St
 
 #[test]
 fn every_access_change_needs_version_seven_and_all_but_usage_updates_are_audited() {
-    let (mut old, mut cluster) = (Cluster::with_acme_at(IDENTITY_FROM - 1), Cluster::with_acme());
+    let mut old = Cluster::with_acme_at(IDENTITY_FROM - 1);
+    let mut cluster = Cluster::with_acme();
     for change in story() {
         assert_eq!(old.rejected(change.clone().into()), code::VERSION_NOT_ENABLED);
         let entries = cluster.rows.of(Space::Audit).len();
@@ -255,7 +257,9 @@ fn only_a_stricter_history_retention_needs_approval() {
 
 #[test]
 fn dangerous_action_needs_another_persons_unexpired_approval_of_the_same_action() {
-    let (org_id, app_id, node_id) = (org("acme"), app("alpha"), MeshNodeId::from_trusted("drone"));
+    let org_id = org("acme");
+    let app_id = app("alpha");
+    let node_id = MeshNodeId::from_trusted("drone");
     let export = ExportCredentials { org_id: org_id.clone(), app_id: app_id.clone() };
     let eject = RevokeCertificate {
         org_id,

@@ -18,7 +18,8 @@ fn change(change: ChangeClock) -> Command {
 
 /// Does what the leader does when its clock has jumped.
 fn jump(cluster: &mut Cluster) {
-    let (from, to) = (cluster.now, cluster.now + YEAR_MS);
+    let from = cluster.now;
+    let to = cluster.now + YEAR_MS;
     cluster.done(change(ChangeClock::RecordJump(ClockJump { from, to })));
     cluster.now = to;
 }

@@ -35,7 +35,8 @@ fn churn(cluster: &mut Cluster, numbers: std::ops::Range<u32>) {
 }
 
 fn totals(cluster: &Cluster) -> (u32, u32) {
-    let (rows, read) = (&cluster.rows, "rows in memory are read");
+    let rows = &cluster.rows;
+    let read = "rows in memory are read";
     let formation =
         query::formation(rows, &org("acme"), &app("alpha")).expect(read).expect("it exists");
     (
@@ -79,7 +80,8 @@ fn deleted_documents_stop_counting_with_the_upgrade_to_version_9() {
 
 #[test]
 fn rows_level_off_however_many_documents_have_ended() {
-    let (mut cluster, limit) = (with_quota(9, 1), DocumentTotals::deleted_max(1));
+    let mut cluster = with_quota(9, 1);
+    let limit = DocumentTotals::deleted_max(1);
     let rows = |cluster: &Cluster| {
         [Space::Document, Space::ChangeIndex, Space::EventIndex, Space::DocumentBase]
             .map(|space| cluster.rows.of(space).len())

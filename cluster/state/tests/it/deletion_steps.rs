@@ -87,7 +87,8 @@ fn documents(cluster: &Cluster, org_id: &str) -> usize {
 #[test]
 fn steps_remove_exactly_the_rows_that_one_entry_did() {
     for delete in [make::delete_organization("acme"), make::delete_formation("acme", "alpha")] {
-        let (mut old, mut new) = (populated(DELETION_STEPS_FROM - 1), populated(VERSION));
+        let mut old = populated(DELETION_STEPS_FROM - 1);
+        let mut new = populated(VERSION);
         old.done(delete.clone());
         assert!(!is_deleting(&old));
         assert!(send_bounded(&mut new, delete));

@@ -13,7 +13,8 @@ use crate::support::make::{self, org};
 use crate::support::{Cluster, enroll};
 
 fn each_request(mut check: impl FnMut(&Command, Effect, Request<'_>)) {
-    let (commands, mut count) = (all_commands(), 0);
+    let commands = all_commands();
+    let mut count = 0;
     for command in &commands {
         let description = describe(command);
         let effect = description.effect;
@@ -51,7 +52,8 @@ fn running() -> Cluster {
 fn moving() -> [Cluster; 3] {
     let mut stopped = running();
     let receipt = stop(&mut stopped).receipt([9; 16]);
-    let (arrived, mut handed_over) = (arrive(&stopped, [9; 16]), stopped.clone());
+    let arrived = arrive(&stopped, [9; 16]);
+    let mut handed_over = stopped.clone();
     handed_over.done(hand_over(&receipt));
     [stopped, arrived, handed_over]
 }
@@ -76,7 +78,8 @@ fn rejection(cluster: &Cluster, command: &Command) -> Option<String> {
 
 #[test]
 fn ending_access_works_in_every_condition() {
-    let (running, mut count) = (running(), 0);
+    let running = running();
+    let mut count = 0;
     let conditions: Vec<_> = moving().into_iter().chain([held()]).collect();
     each_request(|command, effect, request| {
         if revokes(&request) || effect == Effect::EndsAccess {

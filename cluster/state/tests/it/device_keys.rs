@@ -52,7 +52,9 @@ fn keys_are_linked_only_at_version_10_and_only_if_both_are_known() {
 
 #[test]
 fn successor_inherits_the_settings_that_it_lacks_and_is_found_by_any_key() {
-    let (mut cluster, org, app) = (cluster_with_devices(10), org("acme"), app("alpha"));
+    let mut cluster = cluster_with_devices(10);
+    let org = org("acme");
+    let app = app("alpha");
     let budget = LinkChange::SetBudget(Some(7));
     let budget = ChangeLinks::new((org.clone(), app.clone()), Some(key(0)), budget);
     cluster.done(Extension::ChangeLinks(budget).into());
@@ -79,7 +81,8 @@ fn successor_inherits_the_settings_that_it_lacks_and_is_found_by_any_key() {
 /// The leader reports a revoked device as removed within seconds, which is usually before its successor is known.
 #[test]
 fn successor_inherits_the_same_whenever_the_leader_reports_the_removal() {
-    let (id, old) = ((org("acme"), app("alpha")), enroll::key(1));
+    let id = (org("acme"), app("alpha"));
+    let old = enroll::key(1);
     let formation = (&id.0, &id.1);
     let report = |cluster: &Cluster, state| {
         let transitions = vec![Transition::new(old, state, Some(5))];
@@ -121,7 +124,8 @@ proptest! {
         steps in prop::collection::vec((0..5_usize, 0..KEYS, 0..KEYS), 0..60),
     ) {
         use PresenceChange::{Rekey, Replace, Unlink};
-        let (mut cluster, formation) = (cluster_with_devices(10), (&org("acme"), &app("alpha")));
+        let mut cluster = cluster_with_devices(10);
+        let formation = (&org("acme"), &app("alpha"));
         for (kind, old, new) in steps {
             cluster.send(change(new, [Replace, Replace, Rekey, Rekey, Unlink][kind](key(old))));
             let mut linked = BTreeSet::new();

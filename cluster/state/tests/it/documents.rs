@@ -232,7 +232,8 @@ fn a_compaction_may_end_within_a_row_of_changes() {
         let now = content(&cluster);
         let left: Vec<_> = left.iter().map(|name| name.as_bytes().to_vec()).collect();
         assert_eq!(change_bytes(&now), left, "after a compaction through {through}");
-        let (changes, bytes) = (now.document.changes as usize, now.document.bytes as usize);
+        let changes = now.document.changes as usize;
+        let bytes = now.document.bytes as usize;
         assert_eq!((changes, bytes), (left.len(), left.len() + b"saved".len()));
     }
 }
@@ -285,7 +286,8 @@ fn compaction_that_covers_nothing_new_or_too_much_is_rejected() {
 #[test]
 fn versions_mark_a_document_diverged_and_leave_its_changes_intact() {
     let mut cluster = Cluster::with_acme();
-    let (one, other) = (PublicKey([1; 32]), PublicKey([2; 32]));
+    let one = PublicKey([1; 32]);
+    let other = PublicKey([2; 32]);
     let alternative = Alternative { heads: sorted(&["x"]), holders: vec![other], content: None };
     let divergence = Divergence { holders: vec![one], alternatives: vec![alternative] };
     let versions = |name: &str, divergence: Divergence| NewEvent {

@@ -10,7 +10,8 @@ use crate::support::make::{self, org};
 
 /// Returns one command of each kind, built for an organization's current state.
 pub(crate) fn commands(cluster: &Cluster, fence: Fence, id: &str) -> [Command; 7] {
-    let (rows, owner) = (&cluster.rows, || Some(org(id)));
+    let rows = &cluster.rows;
+    let owner = || Some(org(id));
     let read = "rows in memory are read";
     let access = AccessRecord {
         organization: query::organization(rows, &org(id))

@@ -62,18 +62,26 @@ fn base_at(head: &str, replaces: u64) -> TrimmedBase {
 }
 
 fn trim(cluster: &Cluster, floor: u64, base: Option<TrimmedBase>) -> Command {
-    let (fence, org_id, app_id) = (cluster.fence(), org("acme"), app("alpha"));
+    let fence = cluster.fence();
+    let org_id = org("acme");
+    let app_id = app("alpha");
     Command::TrimHistory(TrimHistory { fence, org_id, app_id, document: doc("a"), floor, base })
 }
 
 fn forget(cluster: &Cluster, through: u64, names: &[&str]) -> Command {
-    let (fence, org_id, app_id, document) = (cluster.fence(), org("acme"), app("alpha"), doc("a"));
+    let fence = cluster.fence();
+    let org_id = org("acme");
+    let app_id = app("alpha");
+    let document = doc("a");
     let hashes = hashes(names);
     Command::ForgetChanges(ForgetChanges { fence, org_id, app_id, document, through, hashes })
 }
 
 fn purge(cluster: &Cluster) -> Command {
-    let (fence, org_id, app_id, document) = (cluster.fence(), org("acme"), app("alpha"), doc("a"));
+    let fence = cluster.fence();
+    let org_id = org("acme");
+    let app_id = app("alpha");
+    let document = doc("a");
     Command::PurgeReplacedChanges(PurgeReplacedChanges { fence, org_id, app_id, document })
 }
 
@@ -87,7 +95,10 @@ fn report(cluster: &Cluster) -> Command {
 }
 
 fn compact(cluster: &Cluster, through: u64) -> Command {
-    let (fence, org_id, app_id, document) = (cluster.fence(), org("acme"), app("alpha"), doc("a"));
+    let fence = cluster.fence();
+    let org_id = org("acme");
+    let app_id = app("alpha");
+    let document = doc("a");
     let saved = SavedForm::Inline(b"saved".to_vec());
     Command::CompactDocument(CompactDocument { fence, org_id, app_id, document, through, saved })
 }
@@ -142,8 +153,10 @@ fn the_setting_is_validated_audited_and_removed_by_a_setting_without_limits() {
 #[test]
 fn every_command_needs_version_8() {
     let mut cluster = Cluster::with_acme_at(CHECKPOINTS_FROM - 1);
-    let (set, checkpoint) = (retain(Some(1000), None), checkpoint(&cluster, 1));
-    let (trim, forget) = (trim(&cluster, 1, None), forget(&cluster, 1, &[]));
+    let set = retain(Some(1000), None);
+    let checkpoint = checkpoint(&cluster, 1);
+    let trim = trim(&cluster, 1, None);
+    let forget = forget(&cluster, 1, &[]);
     for command in [set, checkpoint, trim, forget, purge(&cluster), report(&cluster)] {
         assert_eq!(cluster.rejected(command), "version_not_enabled");
     }
@@ -257,7 +270,9 @@ fn a_change_that_is_restored_while_it_is_being_forgotten_keeps_its_row_and_arriv
     cluster.done(retain(None, None));
     cluster.now += 1000;
     append(&mut cluster, vec![restoring(&["1", "2"])]);
-    let (heads, deps, changes) = (hashes(&["4"]), hashes(&["2"]), b"3 and 4".to_vec());
+    let heads = hashes(&["4"]);
+    let deps = hashes(&["2"]);
+    let changes = b"3 and 4".to_vec();
     let body = EventBody::Extension { heads, deps, hashes: hashes(&["3", "4"]), changes };
     append(&mut cluster, vec![NewEvent { body, ..make::snapshot("extension", b"") }]);
     assert_eq!(cluster.rejected(in_flight.clone()), STALE);

@@ -45,7 +45,8 @@ fn a_batch_becomes_one_row_with_sequences_for_the_organization_and_for_each_docu
     assert_eq!(sequences(&cluster), expected);
     assert_eq!(cluster.rows.of(Space::Journal).len(), 1);
 
-    let (acme, alpha) = (org("acme"), app("alpha"));
+    let acme = org("acme");
+    let alpha = app("alpha");
     let formation = query::formation(&cluster.rows, &acme, &alpha).unwrap().unwrap();
     assert_eq!((formation.documents, formation.revision), (2, 4));
     let row = cluster.rows.of(Space::Journal)[0].1.len() as u64;
@@ -82,7 +83,9 @@ fn events_can_be_read_starting_at_any_sequence() {
         let rest = query::journal_events(&cluster.rows, &org("acme"), after as u64, 99, 1 << 20);
         let rest = rest.expect("rows are read");
         let found = rest.iter().map(|found| {
-            let (event, acme, alpha) = (&found.event, org("acme"), app("alpha"));
+            let event = &found.event;
+            let acme = org("acme");
+            let alpha = app("alpha");
             let id = event_id(&acme, &alpha, &event.document, event.kind, &event.change_hash);
             assert_eq!(event.event_id, bound(id, found.sequence, event.observed_at));
             (found.sequence, event.document.to_string(), event.change_hash)

@@ -56,7 +56,9 @@ fn a_row_that_shares_a_key_space_has_its_own_kind() {
     use peat_gateway_state::internal::row_kind;
 
     use crate::support::make::{app, org, sink_id};
-    let (org, app, sink) = (org("acme"), app("links"), sink_id("S1"));
+    let org = org("acme");
+    let app = app("links");
+    let sink = sink_id("S1");
     for (space, key, kind) in [
         (Space::Peer, keys::collection_policies(&org, &app), "collection_policies"),
         (Space::Genesis, keys::application_key(&org, &app), "application_key"),
@@ -76,7 +78,9 @@ fn the_end_of_a_prefix_carries_over_full_bytes() {
 
 #[test]
 fn parts_of_keys_are_read_back() {
-    let (org, app, doc) = (org("acme"), app("alpha"), doc("notes:1"));
+    let org = org("acme");
+    let app = app("alpha");
+    let doc = doc("notes:1");
     assert_eq!(keys::document_key(&keys::document(&org, &app, &doc)), Some(doc.clone()));
     assert_eq!(keys::document_key(b"junk"), None);
     assert_eq!(keys::journal_last_sequence(&keys::journal(&org, 77)), Some(77));

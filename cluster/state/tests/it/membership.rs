@@ -18,7 +18,8 @@ fn record(cluster: &Cluster, change: MembershipChange) -> Command {
 #[test]
 fn every_membership_change_has_one_entry_in_the_clusters_chain() {
     let mut cluster = Cluster::new();
-    let (joins, old) = (make::member_record(8), make::member_record(7));
+    let joins = make::member_record(8);
+    let old = make::member_record(7);
     let changes = [
         (MembershipChange::Add(joins.clone()), AuditAction::AddMember, "node/0000000000000008"),
         (

@@ -23,7 +23,8 @@ fn listings_continue_after_the_last_key_of_a_page() {
     cluster.done(make::create_formation("ab", "x", "0000000A"));
     cluster.done(make::create_sink("ab", "x"));
     let rows = &cluster.rows;
-    let (a, x) = (org("a"), app("x"));
+    let a = org("a");
+    let x = app("x");
 
     let page = |after: Option<&str>, limit| {
         let after = after.map(org);

@@ -141,7 +141,8 @@ fn requests() -> Vec<Case> {
         (code::TOO_MANY_REFUSALS, Invalid, make::rejections(&[None; 257])),
     ];
     for (url, prefix) in [("http://x", "p"), ("", ""), ("", "a..b"), ("nats://x", "a.*")] {
-        let (url, subject_prefix) = (url.into(), prefix.into());
+        let url = url.into();
+        let subject_prefix = prefix.into();
         let nats = SinkKind::Nats { url, subject_prefix };
         cases.push((code::INVALID_SINK_TYPE, Invalid, kind(nats)));
     }
@@ -150,7 +151,9 @@ fn requests() -> Vec<Case> {
 
 fn stale_revisions() -> Vec<Case> {
     let expected_revision = Some(1);
-    let (org_id, app_id, sink_id) = (org("acme"), app("alpha"), SinkId::from_trusted("S1"));
+    let org_id = org("acme");
+    let app_id = app("alpha");
+    let sink_id = SinkId::from_trusted("S1");
     let commands = [
         Command::UpdateOrganization(UpdateOrganization {
             org_id: org_id.clone(),

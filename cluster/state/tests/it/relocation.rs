@@ -74,7 +74,8 @@ pub(crate) fn arrive(source: &Cluster, cluster_id: [u8; 16]) -> Cluster {
 
 /// Returns the rows whose keys start with an organization's ID.
 pub(crate) fn owned(rows: &Rows, id: &str) -> Rows {
-    let ((start, end), mut owned) = (keys::organization_range(&org(id)), rows.clone());
+    let (start, end) = keys::organization_range(&org(id));
+    let mut owned = rows.clone();
     owned.0.retain(|(_, key), _| (&start..&end).contains(&key));
     owned
 }
@@ -120,7 +121,8 @@ proptest! {
             Space::Organization, Space::Formation, Space::Audit, Space::AuditHead, Space::Revocation, Space::SinkCredentials,
             Space::EventIndex, Space::ChangeIndex, Space::Certificate, Space::EnrollmentToken,
         ];
-        let (kept, moved) = (owned(&source.rows, "acme"), owned(&target.rows, "acme"));
+        let kept = owned(&source.rows, "acme");
+        let moved = owned(&target.rows, "acme");
         for space in settled {
             let moved = moved.of(space);
             prop_assert!(kept.of(space).iter().all(|row| moved.contains(row)), "{:?}", space);
@@ -135,7 +137,9 @@ proptest! {
     /// Two targets per snapshot, and any step on any cluster with any receipt or code that has been shown.
     #[test]
     fn at_most_one_cluster_runs_the_organization(choices in proptest::collection::vec((0..7_u8, 0..8_usize, 0..8_usize), 1..60)) {
-        let (mut clusters, mut receipts, mut codes) = (vec![Cluster::with_acme()], vec![String::new()], vec![String::new()]);
+        let mut clusters = vec![Cluster::with_acme()];
+        let mut receipts = vec![String::new()];
+        let mut codes = vec![String::new()];
         for (action, place, pick) in choices {
             let place = place % clusters.len();
             match action {

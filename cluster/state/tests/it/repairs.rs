@@ -40,9 +40,11 @@ fn verify(sink: &str, repair: bool) -> Command {
 }
 
 fn finish_job(cluster: &Cluster, index: u64, comparison: Comparison) -> Command {
-    let (state, comparison) = (JobState::Done, Some(comparison));
+    let state = JobState::Done;
+    let comparison = Some(comparison);
     let progress = JobProgress { state, comparison, ..JobProgress::default() };
-    let (fence, org_id) = (cluster.fence(), Some(org("acme")));
+    let fence = cluster.fence();
+    let org_id = Some(org("acme"));
     Command::ReportJob(ReportJob { fence, org_id, index, progress })
 }
 
@@ -165,8 +167,10 @@ fn nothing_about_images_or_repairs_is_written_before_version_8() {
     cluster.done(make::seek(SeekTarget::Sequence(1)));
     assert_eq!(cursor(&cluster).origin, None);
 
-    let (payload, redaction) = (Some(Payload::State), || Some(Redaction::default()));
-    let (created, updated) = (|id| make::new_sink("acme", id), || make::sink_change("acme", "S1"));
+    let payload = Some(Payload::State);
+    let redaction = || Some(Redaction::default());
+    let created = |id| make::new_sink("acme", id);
+    let updated = || make::sink_change("acme", "S1");
     let reported = |news| make::report(cluster.fence(), sink(&cluster).revision, news);
     let event = NewEvent { images: Some(Images::default()), ..make::change("late", &[]) };
     let commands = [

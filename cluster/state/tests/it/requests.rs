@@ -210,7 +210,8 @@ fn a_revision_is_the_index_of_the_command_and_guards_the_next() {
 #[test]
 fn suspending_and_resuming_a_formation_keeps_everything_else() {
     let mut cluster = Cluster::with_acme();
-    let (acme, alpha) = (org("acme"), app("alpha"));
+    let acme = org("acme");
+    let alpha = app("alpha");
     let before = query::formation(&cluster.rows, &acme, &alpha).unwrap().unwrap();
     cluster.done(make::update_formation("acme", "alpha", Some(FormationStatus::Suspended)));
     assert!(query::active_formations(&cluster.rows).unwrap().is_empty());

@@ -282,7 +282,8 @@ fn a_restored_backup_waits_for_its_release_and_its_tokens_admit_nobody() {
 
 #[test]
 fn two_restores_of_one_backup_share_no_sequence_and_the_gap_is_no_lag() {
-    let (old, mut last) = (with_events(), (0, 0, 0));
+    let old = with_events();
+    let mut last = (0, 0, 0);
     for seconds in [0, 2] {
         let mut new =
             restore(&old.rows, Facts { time_ms: 1_800_000_000_000 + seconds * 1000, ..facts(12) });
@@ -324,10 +325,8 @@ fn release_waits_for_the_recovery_log_and_for_open_rotations_except_in_backups_o
     };
     let mut start = RotationStart::new(make::sealed(2));
     start.previous_genesis = Some(make::sealed(2));
-    let (rotate, log) = (
-        trust(TrustChange::StartRotation(start.into())),
-        recovery(ChangeRecovery::AddDestination("/b".into())),
-    );
+    let rotate = trust(TrustChange::StartRotation(start.into()));
+    let log = recovery(ChangeRecovery::AddDestination("/b".into()));
     for (version, before, remedy) in [
         (10, &log, Some(recovery(ChangeRecovery::FinishReplay(1)))),
         (10, &log, Some(recovery(ChangeRecovery::Override))),

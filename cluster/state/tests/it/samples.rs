@@ -22,7 +22,9 @@ pub(crate) fn choice() -> DeadLetterSelector {
 
 /// A sample of every command, each targeting `acme` as set up by `Cluster::with_acme`.
 pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
-    let (org_id, app_id, document) = (org("acme"), app("alpha"), doc("notes:1"));
+    let org_id = org("acme");
+    let app_id = app("alpha");
+    let document = doc("notes:1");
     let expected_revision = Some(3);
     let refusals = vec![RejectionRecord {
         org_id: Some(org("acme")),

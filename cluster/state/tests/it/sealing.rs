@@ -135,7 +135,8 @@ fn pass_visits_every_encrypted_secret_once_and_resumes_from_any_position() {
     cluster.done(make::create_formation("acme", "beta", "00000002"));
     let new = CreateSink { credentials: Some(make::sealed(1)), ..make::new_sink("acme", "S2") };
     cluster.done(Command::CreateSink(new));
-    let (mut seen, mut after) = (Vec::new(), Vec::new());
+    let mut seen = Vec::new();
+    let mut after = Vec::new();
     loop {
         let mut next = None;
         query::scan_sealed(&cluster.rows, &after, &mut |row| {

@@ -20,7 +20,8 @@ impl Bucket {
     pub(crate) fn start(network: &Network, logs: &Path) -> Result<Self> {
         let mut process = Process::prepare("bucket", network, logs)?;
         std::fs::write(process.directory.join("users.json"), USERS)?;
-        let (program, address) = (program()?.display().to_string(), process.address);
+        let program = program()?.display().to_string();
+        let address = process.address;
         let options = format!(
             "server -dir=. -ip={address} -master.telemetry=false -master.raftHashicorp -master.volumeSizeLimitMB=16 -volume.max=64 \
              -volume.minFreeSpace=1MiB -filer.localSocket=filer.sock -s3 -s3.config=users.json -s3.localSocket=s3.sock"

@@ -210,7 +210,8 @@ impl Destination {
         let name = self.product.name();
         let mut contents = self.server.read(process).with_context(|| format!("read {name}"))?;
         for event in &mut contents.events {
-            (event.sink, event.acknowledged) = (name.to_owned(), true);
+            event.sink = name.to_owned();
+            event.acknowledged = true;
         }
         Ok(contents)
     }

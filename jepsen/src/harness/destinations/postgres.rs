@@ -65,7 +65,8 @@ impl Server for Postgres {
     }
 
     fn spawn(&self, process: &mut Process) -> Result<()> {
-        let (program, address) = (self.path("postgres"), process.address.to_string());
+        let program = self.path("postgres");
+        let address = process.address.to_string();
         // The default would leave files in the machine's /dev/shm when the server is killed.
         let memory = "--dynamic_shared_memory_type=mmap";
         let server = [program.as_str(), "-D", "data", "-h", &address, "-k", "", memory];

@@ -30,7 +30,8 @@ impl Process {
         std::fs::create_dir_all(&directory).context("create the server's directory")?;
         let mut through = network.enter(network.sinks());
         through.extend(["env".to_owned(), format!("--chdir={}", directory.display())]);
-        let (address, log) = (network::address(network.sinks()), logs.join(format!("{name}.log")));
+        let address = network::address(network.sinks());
+        let log = logs.join(format!("{name}.log"));
         Ok(Self { address, directory, through, server: peat_gateway_harness::Process::new(log) })
     }
 

@@ -72,7 +72,8 @@ impl Lifecycle {
             &first_backup,
             cluster.request("GET", "/cluster/snapshot", None, TIMEOUT)?.body,
         )?;
-        let (cluster, recorder) = (Arc::clone(cluster), recorder.clone());
+        let cluster = Arc::clone(cluster);
+        let recorder = recorder.clone();
         let mut operator =
             Operator { cluster, recorder, device, sink, steps: 0, ended: Vec::new() };
         operator.write(KEPT)?;
@@ -149,11 +150,13 @@ impl Operator {
     }
 
     fn step(&mut self, limit: Duration) -> Result<()> {
-        let (round, cluster) = (self.steps / STEPS, Arc::clone(&self.cluster));
+        let round = self.steps / STEPS;
+        let cluster = Arc::clone(&self.cluster);
         let request = |method, path: &str, body: Option<Value>| {
             cluster.request(method, &format!("/orgs/{ORG}/{path}"), body.as_ref(), limit)
         };
-        let (document, step) = (format!("orders:{round}"), self.steps % STEPS);
+        let document = format!("orders:{round}");
+        let step = self.steps % STEPS;
         self.steps += 1;
         let (operation, ended) = match step {
             // In the meantime, the document usually reaches the sink. Under faults, it may arrive after its erasure.
@@ -205,10 +208,8 @@ impl Operator {
         };
         self.recorder.record_observation("lifecycle", Payload::Extension(Extension::Done(done)));
         self.ended.extend(ended);
-        let (host, recent) = (
-            self.steps as usize % cluster.node_count(),
-            &self.ended[self.ended.len().saturating_sub(3)..],
-        );
+        let host = self.steps as usize % cluster.node_count();
+        let recent = &self.ended[self.ended.len().saturating_sub(3)..];
         // A node that can't be reached reveals nothing.
         let alive = probes::look(&|request| Cluster::client(host).send(request), recent);
         self.record_seen("the API", recent.iter().zip(alive.unwrap_or_default()));

@@ -59,8 +59,8 @@ pub(super) fn look(send: &Send<'_>, subjects: &[Subject]) -> Result<Vec<bool>> {
     let text = |path: &str| {
         ask("GET", path, None).map(|response| String::from_utf8_lossy(&response.body).into_owned())
     };
-    let (journal, revoked) =
-        (text("journal?limit=1000")?, text("formations/keys/revocations?limit=1000")?);
+    let journal = text("journal?limit=1000")?;
+    let revoked = text("formations/keys/revocations?limit=1000")?;
     let secret =
         Subject::secret(&ask("GET", "formations/keys/credentials", None)?.json()).to_string();
     let is_alive = |subject: &Subject| match subject {
@@ -110,10 +110,8 @@ pub(super) fn look_in_backup(
     (binary, logs): (&Path, &Path),
     subjects: &[Subject],
 ) -> Result<Vec<bool>> {
-    let (data, address) = (
-        Path::new(isolation::MOUNT_ROOT).join("restored"),
-        SocketAddr::from(([127, 0, 0, 1], 8080)),
-    );
+    let data = Path::new(isolation::MOUNT_ROOT).join("restored");
+    let address = SocketAddr::from(([127, 0, 0, 1], 8080));
     std::fs::remove_dir_all(&data).ok();
     let command = |arguments: &[&str]| {
         let mut command = gateway_command(&[] as &[String], binary);

@@ -112,7 +112,8 @@ pub enum InvalidEntry {
 impl AuditEntryView {
     /// Converts a stored entry of a chain to its JSON form.
     pub fn from_entry(chain: Option<&OrgId>, entry: AuditEntry) -> Self {
-        let (app_id, decision) = (app_id(&entry), decision(&entry));
+        let app_id = app_id(&entry);
+        let decision = decision(&entry);
         let (idp_id, subject) = identity(&entry).unzip();
         let Actor { principal, source, request_id, method } = entry.actor;
         let detail = |AuditDetail { name, value, before }| AuditDetailView { name, value, before };

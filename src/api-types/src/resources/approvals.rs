@@ -106,7 +106,8 @@ pub struct ApprovalView {
 
 impl From<Approval> for ApprovalView {
     fn from(approval: Approval) -> Self {
-        let (expires_at, description) = (approval.expires_at(), approval.act.to_string());
+        let expires_at = approval.expires_at();
+        let description = approval.act.to_string();
         let Approval { id, act, reason, requested_by, requested_at, approved_by, .. } = approval;
         Self {
             approval_id: id.id,

@@ -85,13 +85,16 @@ impl PolicyRule {
 impl From<PolicyRule> for CollectionPolicy {
     fn from(rule: PolicyRule) -> Self {
         let mut policy = Self::default();
-        (policy.collection, policy.version_fields) = (rule.collection, rule.version_fields);
-        (policy.expire_after_ms, policy.absence_ms) = (rule.expire_after_ms, rule.absence_ms);
+        policy.collection = rule.collection;
+        policy.version_fields = rule.version_fields;
+        policy.expire_after_ms = rule.expire_after_ms;
+        policy.absence_ms = rule.absence_ms;
         policy.keep_versions_ms = rule.keep_versions_ms;
-        (policy.latitude_field, policy.longitude_field) =
-            (rule.latitude_field, rule.longitude_field);
-        (policy.expire_unheld, policy.soft_delete, policy.ignore) =
-            (rule.expire_unheld, rule.soft_delete, rule.ignore);
+        policy.latitude_field = rule.latitude_field;
+        policy.longitude_field = rule.longitude_field;
+        policy.expire_unheld = rule.expire_unheld;
+        policy.soft_delete = rule.soft_delete;
+        policy.ignore = rule.ignore;
         policy
     }
 }

@@ -25,14 +25,16 @@ pub struct HolderView {
 impl HolderView {
     /// Describes a principal that did not sign in through an identity provider.
     pub fn without_provider(principal: &str, method: &str) -> Self {
-        let (name, principal) = (principal.to_owned(), principal.to_owned());
+        let name = principal.to_owned();
+        let principal = principal.to_owned();
         Self { name, principal, method: method.to_owned(), provider: None, groups: Vec::new() }
     }
 }
 
 impl From<Person> for HolderView {
     fn from(person: Person) -> Self {
-        let (principal, provider) = (person.principal(), Some(person.provider.to_string()));
+        let principal = person.principal();
+        let provider = Some(person.provider.to_string());
         Self {
             name: person.name,
             principal,

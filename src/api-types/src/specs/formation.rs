@@ -70,8 +70,8 @@ impl Spec for FormationSpec {
         self.status.get_or_insert(Status::Active);
         self.static_peers.take_if(|peers| peers.is_empty());
         self.shared_port.take_if(|is_shared| !*is_shared);
-        let (enrollment, default) =
-            (self.enrollment.get_or_insert_default(), EnrollmentSettings::default());
+        let enrollment = self.enrollment.get_or_insert_default();
+        let default = EnrollmentSettings::default();
         enrollment.certificate_validity_ms.get_or_insert(default.certificate_validity_ms);
         enrollment.shares_secret.get_or_insert(default.shares_secret);
         let access = if self.shared_port.is_some() { Access::Certified } else { Access::Automatic };

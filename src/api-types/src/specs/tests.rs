@@ -12,7 +12,8 @@ fn names(schema: &Value) -> BTreeSet<String> {
 }
 
 fn assert_accepts<S: Spec, Released: PartialSchema>(usage: SpecUsage) {
-    let (spec, released) = (S::schema_for(usage), json!(Released::schema()));
+    let spec = S::schema_for(usage);
+    let released = json!(Released::schema());
     let missing = &names(&released) - &names(&spec);
     assert!(missing.is_empty(), "{usage:?} doesn't allow {missing:?}");
     assert_eq!(spec["required"], released.get("required").cloned().unwrap_or_else(|| json!([])));
@@ -57,7 +58,8 @@ fn error_names_the_field_that_is_missing_or_not_allowed() {
 
 /// Otherwise, removing a field from a file would never take effect.
 fn assert_resets_every_field<S: Spec + Default>(always_sent: &[&str]) {
-    let (mut normalized, mut reset) = (S::default(), S::resets());
+    let mut normalized = S::default();
+    let mut reset = S::resets();
     normalized.normalize();
     let mut covered = normalized.fields_for(Update);
     covered.extend(reset.fields_for(Update));

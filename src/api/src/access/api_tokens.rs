@@ -25,7 +25,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 }
 
 async fn with_secret(api: &Api, reply: Reply<CreatedApiToken>) -> ApiResponse<ApiTokenView> {
-    let (token, revision) = (&reply.value.0, reply.value.0.stamp.revision);
+    let token = &reply.value.0;
+    let revision = reply.value.0.stamp.revision;
     // A failed read must not cost the caller the secret.
     let standings =
         api.service.api_tokens.standings(std::slice::from_ref(token), reply.index).await;

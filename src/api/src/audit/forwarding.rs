@@ -89,7 +89,8 @@ async fn set_audit_forwarding(
         checkpoints_only,
         all_chains,
     };
-    let (org, credentials) = (path.org_id.as_deref(), credentials.map(sink_credentials));
+    let org = path.org_id.as_deref();
+    let credentials = credentials.map(sink_credentials);
     let reply = api
         .service
         .audit_forwarding
@@ -111,7 +112,8 @@ async fn update_audit_forwarding(
     Ids(path): Ids<ChainPath>,
     request: WriteRequest<Body<ForwardingPatch>>,
 ) -> HandlerResult<ForwardingAnswer> {
-    let (resource, org) = (&api.service.audit_forwarding, path.org_id.as_deref());
+    let resource = &api.service.audit_forwarding;
+    let org = path.org_id.as_deref();
     let reply = update(resource, &request.call, org, request.body.0, request.expected_revision);
     Ok(respond(reply.await?).secret())
 }

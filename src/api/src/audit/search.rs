@@ -48,7 +48,8 @@ fn parse_search(query: AuditSearchQuery) -> Result<AuditFilter, Error> {
         text.map(|text| trim(&text).to_owned()).filter(|text| !text.is_empty())
     };
     let lowercase = |text| trimmed(text).as_deref().map(str::to_lowercase);
-    let (mut actions, mut names) = (Vec::new(), Vec::new());
+    let mut actions = Vec::new();
+    let mut names = Vec::new();
     for text in trimmed(query.action).iter().flat_map(|names| names.split(',')) {
         let word = trim(text).to_lowercase().replace([' ', '-'], "_");
         match AuditName::parse(&word) {
@@ -107,7 +108,8 @@ async fn get_audit(
     request: ReadRequest<(AuditSearchQuery, AuditLimitQuery)>,
 ) -> HandlerResult<Vec<AuditEntryView>> {
     let (search, AuditLimitQuery { limit }) = request.parameters;
-    let (search, limit) = (parse_search(search)?, page_limit(limit)?);
+    let search = parse_search(search)?;
+    let limit = page_limit(limit)?;
     Ok(respond(
         &uri,
         AuditSearches(&api.service.audit)
@@ -132,7 +134,8 @@ async fn count_audit(
     Ids(path): Ids<ChainPath>,
     request: ReadRequest<AuditSearchQuery>,
 ) -> HandlerResult<AuditCountView> {
-    let (org, search) = (path.org_id.as_deref(), parse_search(request.parameters)?);
+    let org = path.org_id.as_deref();
+    let search = parse_search(request.parameters)?;
     let reply = AuditSearches(&api.service.audit)
         .count(&request.call, org, search, COUNTED_ENTRIES_MAX)
         .await?;
@@ -155,7 +158,8 @@ async fn get_refused_devices(
     request: ReadRequest<(AuditSearchQuery, AuditLimitQuery)>,
 ) -> HandlerResult<Vec<AuditEntryView>> {
     let (search, AuditLimitQuery { limit }) = request.parameters;
-    let (AuditFilter { mut search, names }, limit) = (parse_search(search)?, page_limit(limit)?);
+    let AuditFilter { mut search, names } = parse_search(search)?;
+    let limit = page_limit(limit)?;
     if !names.is_empty() && search.actions.is_empty() {
         // No rejection has another name.
         search.before = Some(0);
@@ -179,8 +183,10 @@ async fn export_audit(
     Ids(path): Ids<ChainPath>,
     request: ReadRequest<(AuditSearchQuery, AuditFormatQuery)>,
 ) -> Result<Response, Failure> {
-    let (org, (search, AuditFormatQuery { format })) = (path.org_id.as_deref(), request.parameters);
-    let (search, format) = (parse_search(search)?, format.unwrap_or(ExportFormat::Jsonl));
+    let org = path.org_id.as_deref();
+    let (search, AuditFormatQuery { format }) = request.parameters;
+    let search = parse_search(search)?;
+    let format = format.unwrap_or(ExportFormat::Jsonl);
     let permit = api.service.capacity.streams.take()?;
     let Reply { value: export, index } =
         AuditSearches(&api.service.audit).export(&request.call, org, search).await?;

@@ -11,7 +11,9 @@ pub(crate) fn formation_view(formation: Formation, service: &Service) -> Formati
     let addresses = service.formations.addresses_of(&formation);
     let warnings = service.completeness.warnings(&formation);
     let mut resource = FormationResource::new(formation);
-    (resource.mesh_port, resource.mesh_addresses, resource.warnings) = (port, addresses, warnings);
+    resource.mesh_port = port;
+    resource.mesh_addresses = addresses;
+    resource.warnings = warnings;
     resource
 }
 

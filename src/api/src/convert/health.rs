@@ -6,7 +6,8 @@ use peat_gateway_host::problems::{Problem, ProblemKind};
 /// Describes a node by its readiness and problems. The caller adds completeness.
 pub(crate) fn health_view(ready: Result<(), String>, current: Vec<Problem>) -> HealthView {
     let status = if ready.is_ok() { HealthStatus::Ok } else { HealthStatus::Degraded };
-    let (mut alarms, mut problems) = (Vec::new(), Vec::new());
+    let mut alarms = Vec::new();
+    let mut problems = Vec::new();
     for problem in current {
         match problem.kind {
             ProblemKind::ALARM => {

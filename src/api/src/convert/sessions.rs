@@ -11,7 +11,8 @@ use super::grants::{configured_grant_view, held_grant_view};
 /// Describes the caller. `extends_session` is true if this request extends the session; that update is
 /// written concurrently.
 pub(crate) fn session_view(caller: &Caller, extends_session: bool) -> SessionView {
-    let (named, now) = (caller.named(), unix_ms());
+    let named = caller.named();
+    let now = unix_ms();
     let holder = match (caller, named.map(|named| &named.signed_in)) {
         (_, Some(SignedIn::Person(person))) => HolderView::from(person.clone()),
         (Caller::Loopback | Caller::Open, _) => {

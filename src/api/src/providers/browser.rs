@@ -164,7 +164,8 @@ fn ticket_name(origin: &Origin, state: &str) -> String {
 }
 
 fn ticket_cookie(origin: &Origin, state: &str, ticket: &str, life_s: u64) -> String {
-    let (name, secure) = (ticket_name(origin, state), cookie::form(origin).1);
+    let name = ticket_name(origin, state);
+    let secure = cookie::form(origin).1;
     format!("{name}={ticket}; Max-Age={life_s}; Path=/; HttpOnly{secure}")
 }
 

@@ -61,7 +61,8 @@ async fn create_provider(
     request: WriteRequest<LargeBody<ProviderBody>>,
 ) -> HandlerResult<ProviderView> {
     let WriteRequest { call, body: LargeBody(mut body), .. } = request;
-    let (id, kind) = (body.idp_id.take(), body.kind.take().unwrap_or_default());
+    let id = body.idp_id.take();
+    let kind = body.kind.take().unwrap_or_default();
     let reply = api
         .service
         .providers
@@ -86,8 +87,10 @@ async fn validate_provider(
     request: WriteRequest<LargeBody<ProviderBody>>,
 ) -> HandlerResult<()> {
     let WriteRequest { call, body: LargeBody(mut body), .. } = request;
-    let (id, kind) = (body.idp_id.take(), body.kind.take().unwrap_or_default());
-    let (org, changes) = (owner.org_id.as_deref(), provider_changes(body)?);
+    let id = body.idp_id.take();
+    let kind = body.kind.take().unwrap_or_default();
+    let org = owner.org_id.as_deref();
+    let changes = provider_changes(body)?;
     Ok(ApiResponse::no_content(api.service.providers.validate(&call, org, id, kind, &changes)?))
 }
 
@@ -141,7 +144,8 @@ async fn update_provider(
     request: WriteRequest<LargeBody<ProviderBody>>,
 ) -> HandlerResult<ProviderView> {
     let WriteRequest { call, body: LargeBody(body), expected_revision } = request;
-    let (org, id) = (named.org_id.as_deref(), &named.idp_id);
+    let org = named.org_id.as_deref();
+    let id = &named.idp_id;
     Ok(respond(
         &api,
         api.service
@@ -163,7 +167,8 @@ async fn delete_provider(
     Ids(named): Ids<ProviderPath>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    let (org, id) = (named.org_id.as_deref(), &named.idp_id);
+    let org = named.org_id.as_deref();
+    let id = &named.idp_id;
     let reply =
         api.service.providers.delete(&request.call, org, id, request.expected_revision).await?;
     Ok(ApiResponse::no_content(reply))

@@ -124,7 +124,9 @@ impl<R: Row> Selection<R> {
 
     /// Returns the page, the number of matches on all pages, and the cursor of the next page.
     fn select(&self, rows: impl Iterator<Item = R>) -> (Vec<R>, usize, Option<String>) {
-        let (mut page, mut total, mut has_more) = (BTreeMap::new(), 0, false);
+        let mut page = BTreeMap::new();
+        let mut total = 0;
+        let mut has_more = false;
         for row in rows.filter(|row| self.matches(row)) {
             total += 1;
             let position = ((self.sort.2)(&row), row.id());
@@ -163,7 +165,8 @@ impl<R: Row> Selection<R> {
 /// Parses a filter's `field:value`.
 fn condition<R: Row>(text: &str) -> Result<(&'static Field<R>, Key), Error> {
     let (name, value) = text.split_once(':').unwrap_or((text, ""));
-    let (name, value) = (name.trim(), value.trim());
+    let name = name.trim();
+    let value = value.trim();
     let field = R::FIELDS.iter().find(|field| field.0 == name && field.1.contains(&value));
     field.map(|field| (field, Key::Text(value.to_owned()))).ok_or_else(|| {
         let fields = R::FIELDS.iter().filter(|field| !field.1.is_empty());

@@ -123,7 +123,8 @@ async fn discard_letters(
     request: WriteRequest<Body<DiscardBody>>,
 ) -> HandlerResult<CountView> {
     let Body(DiscardBody { which, reason, dry_run }) = request.body;
-    let (of, choice) = ((org.as_str(), sink.as_str()), selection(which)?);
+    let of = (org.as_str(), sink.as_str());
+    let choice = selection(which)?;
     let reply =
         api.service.dead_letters.discard(&request.call, of, choice, reason, dry_run).await?;
     Ok(ApiResponse::of(reply, |letters| CountView { letters }))

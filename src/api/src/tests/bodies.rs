@@ -7,7 +7,8 @@ async fn invalid_bodies_are_rejected_with_a_reason() {
     let gateway = Gateway::with_acme().await;
     let body = r#"{"org_id":"beta","display_name":"B"}"#;
     let post = |headers: &'static [(&'static str, &'static str)], body: &str| {
-        let (gateway, body) = (&gateway, body.to_owned());
+        let gateway = &gateway;
+        let body = body.to_owned();
         async move { gateway.request(Method::POST, "/orgs", headers, &body).await }
     };
     post(&[], body).await.problem(415, "unsupported_media_type");

@@ -24,7 +24,8 @@ async fn the_document_is_served_and_complete() {
     let gateway = Gateway::with_acme().await;
     let document = gateway.get("/openapi.json").await.json();
     assert!(document["openapi"].as_str().unwrap().starts_with("3.1"));
-    let (tags, mut ids) = (document["tags"].as_array().unwrap(), std::collections::BTreeSet::new());
+    let tags = document["tags"].as_array().unwrap();
+    let mut ids = std::collections::BTreeSet::new();
     for (path, item) in document["paths"].as_object().unwrap() {
         for (method, operation) in item.as_object().unwrap() {
             let what = format!("{method} {path}");

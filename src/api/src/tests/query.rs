@@ -40,7 +40,8 @@ async fn an_invalid_parameter_is_named_with_what_is_expected() {
     let documents = &*format!("{FORMATION}/documents");
     let devices = &*format!("{FORMATION}/affected-devices");
     let peers = &*format!("{FORMATION}/peers");
-    let (number, boolean) = ("is not a number in the valid range", "must be 'true' or 'false'");
+    let number = "is not a number in the valid range";
+    let boolean = "must be 'true' or 'false'";
     let topics = "must be one of 'changed', 'flow', 'cluster'";
     for (path, query, name, problem) in [
         ("/orgs", "limit=", "limit", number),

@@ -32,7 +32,8 @@ pub(super) struct Files {
 impl Files {
     pub(super) fn new() -> Self {
         let root = TempDir::new().unwrap();
-        let (cert, key) = (root.path().join("cert.pem"), root.path().join("key.pem"));
+        let cert = root.path().join("cert.pem");
+        let key = root.path().join("key.pem");
         Self { _root: root, cert, key }
     }
 

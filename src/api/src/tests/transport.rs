@@ -40,7 +40,8 @@ async fn a_request_is_accepted_from_loopback_or_a_trusted_proxy_that_terminated_
     let gateway = Gateway::with(strict());
     let bearer = format!("Bearer {TOKEN}");
     let client = ("x-forwarded-for", "198.51.100.7");
-    let (https, http) = (("x-forwarded-proto", "https"), ("x-forwarded-proto", "http"));
+    let https = ("x-forwarded-proto", "https");
+    let http = ("x-forwarded-proto", "http");
     for (from, forwarded, status) in [
         ("127.0.0.1:1000", vec![], 200),
         ("10.1.2.3:1000", vec![client, https], 200),

@@ -162,7 +162,8 @@ impl ApiTokens {
         tokens: &[ApiToken],
         min_index: u64,
     ) -> Result<BTreeMap<ScopedId, TokenStanding>, Error> {
-        let (policy, tokens) = (self.authenticator.revalidation, tokens.to_vec());
+        let policy = self.authenticator.revalidation;
+        let tokens = tokens.to_vec();
         let read = self.store.read_since(min_index).await?.read_long(move |state| {
             let of = |token| policy.token_standing(state, token, unix_ms());
             tokens.iter().map(|token| Ok((token.id.clone(), of(token)?))).collect()

@@ -94,7 +94,8 @@ fn groups(
     user: &str,
     is_current: bool,
 ) -> Result<Vec<String>, Error> {
-    let (provider, mut groups) = (&person.provider, Vec::new());
+    let provider = &person.provider;
+    let mut groups = Vec::new();
     for group in query::indexed_entries(state, provider, DirectoryIndex::Groups, user)? {
         let names: Vec<_> =
             std::iter::once(group.content.name).chain(group.content.external_id).collect();

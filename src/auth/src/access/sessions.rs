@@ -276,7 +276,9 @@ fn created_tokens(
     );
     // The platform's people act in all organizations.
     let range = provider.org.as_ref().map_or_else(keys::full_range, keys::organization_range);
-    let (mut usable, mut found, now) = (Vec::new(), Vec::new(), unix_ms());
+    let mut usable = Vec::new();
+    let mut found = Vec::new();
+    let now = unix_ms();
     query::scan_records(
         state,
         Space::EnrollmentToken,
@@ -305,7 +307,8 @@ fn new_session(
     let id = format!("{}{}", Session::id_prefix(call.caller.name()), ulid::Ulid::generate());
     let id = ScopedId { org: session_owner(&call.caller).cloned(), id };
     let secret = Secret::random(Purpose::Session, id.clone())?;
-    let (secret_hash, holder) = (secret.hash(), holder(&secret));
+    let secret_hash = secret.hash();
+    let holder = holder(&secret);
     Ok((secret, OpenSession { id, secret_hash, holder, proof, basis: None, secret: None }))
 }
 

@@ -149,7 +149,8 @@ fn directory() -> Memory {
 async fn removing_a_user_a_membership_a_group_or_the_source_never_increases_access() {
     let mut effective_removals = 0;
     for seed in 0..150 {
-        let (mut random, memory) = (Rng::with_seed(seed), directory());
+        let mut random = Rng::with_seed(seed);
+        let memory = directory();
         let read = async || memory.read(Consistency::default(), Duration::ZERO).await.unwrap();
         for step in 0..=24 {
             let before = read().await;

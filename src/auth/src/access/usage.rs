@@ -76,7 +76,8 @@ impl Authenticator {
             .filter(|named| !named.grants.is_empty())
             .and_then(|named| Credential::of(named).ok());
         let Some(Credential::AccessToken { issued_at, .. }) = credential else { return };
-        let (this, id) = (self.clone(), person.id().to_string());
+        let this = self.clone();
+        let id = person.id().to_string();
         let mut known = self.usage.known_people.lock().unwrap_or_else(PoisonError::into_inner);
         if known.len() >= KNOWN_PEOPLE_MAX {
             known.clear();
@@ -84,7 +85,8 @@ impl Authenticator {
         if self.store.cluster_version() < LIFECYCLE_FROM || !known.insert(id.clone()) {
             return;
         }
-        let (person, at) = (person.clone(), issued_at.unwrap_or_else(unix_ms));
+        let person = person.clone();
+        let at = issued_at.unwrap_or_else(unix_ms);
         let create = async move |store: &Store| {
             if query::account(
                 store.read_local().await?.reader(),
@@ -114,7 +116,8 @@ impl Authenticator {
         let principal = caller.name().to_owned();
         let actor =
             Actor { principal, source: String::new(), request_id: String::new(), method: None };
-        let (this, id) = (self.clone(), id.clone());
+        let this = self.clone();
+        let id = id.clone();
         tokio::spawn(async move {
             if let Err(error) =
                 this.store.propose_envelope(&Envelope::new(actor, note(id.clone()).into())).await

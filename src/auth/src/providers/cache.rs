@@ -124,7 +124,8 @@ impl Providers {
         if !provider.definition.has_secret && !has_keys {
             return Ok(None);
         }
-        let (record, snapshot) = (&provider.record, self.store.read_local().await?);
+        let record = &provider.record;
+        let snapshot = self.store.read_local().await?;
         // A newer secret may be meant for another issuer.
         let is_current =
             query::scoped::<Provider>(snapshot.reader(), &record.name)?.as_ref() == Some(record);

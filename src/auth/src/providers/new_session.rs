@@ -27,7 +27,8 @@ impl SignIn {
         proof: Option<TimedHash>,
         secret: SessionSecret,
     ) -> Result<Reply<NewSession>, Error> {
-        let (now, claims) = (unix_ms(), &verified.identity.claims);
+        let now = unix_ms();
+        let claims = &verified.identity.claims;
         let provider_session = claims.get("sid").and_then(|id| id.as_str()).map(str::to_owned);
         let provider_end = claims.get(SAML_SESSION_END).and_then(serde_json::Value::as_u64);
         let snapshot = self.store.read_local().await?;

@@ -125,7 +125,8 @@ impl Providers {
                 "the identity provider's settings changed, and the session can't be revalidated";
             return self.revoke(id, why, true).await;
         };
-        let (record, policy) = (&provider.described.record, self.settings.revalidation);
+        let record = &provider.described.record;
+        let policy = self.settings.revalidation;
         let mut new = SessionBasis {
             // The node that opened the session may have a faster clock, and an older result is ignored.
             validated_at: unix_ms().max(basis.validated_at),
@@ -134,7 +135,8 @@ impl Providers {
             is_requested: false,
             ..basis
         };
-        let (mut secret, mut has_expired) = (None, false);
+        let mut secret = None;
+        let mut has_expired = false;
         let consulted = async {
             let old = self.decrypt_session_secret(&id, &stored).await?;
             has_expired = old.has_expired();
@@ -266,7 +268,8 @@ impl Providers {
 
 /// Returns the live sessions that need a revalidation, the most urgent first.
 fn schedule(state: &dyn Reader, policy: Revalidation) -> Result<Vec<Scheduled>, Error> {
-    let (now, mut sessions) = (unix_ms(), Vec::new());
+    let now = unix_ms();
+    let mut sessions = Vec::new();
     let mut keep = |_: &[u8], session: Session| {
         if now < session.idle_until()
             && let (Holder::Person { person, .. }, Some(basis)) = (session.holder, session.basis)
@@ -276,7 +279,8 @@ fn schedule(state: &dyn Reader, policy: Revalidation) -> Result<Vec<Scheduled>, 
         true
     };
     query::scan_records(state, Space::Session, &keys::full_range(), false, &mut keep)?;
-    let (mut is_trusted, mut scheduled) = (BTreeMap::new(), Vec::new());
+    let mut is_trusted = BTreeMap::new();
+    let mut scheduled = Vec::new();
     for (id, provider, basis) in sessions {
         let revision = (provider.clone(), basis.provider_revision);
         if !is_trusted.contains_key(&revision) {

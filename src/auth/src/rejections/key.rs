@@ -47,7 +47,8 @@ impl RejectionKey {
             return Self::overflow(source, Caller::Anonymous.name());
         }
         self.details.retain(|detail| detail.name == AuditDetail::ACTOR_ID);
-        let (target, code) = (OTHER.to_owned(), OTHER.to_owned());
+        let target = OTHER.to_owned();
+        let code = OTHER.to_owned();
         Self { source: source.to_owned(), target, code, ..self }
     }
 

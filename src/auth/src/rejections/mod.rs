@@ -274,7 +274,8 @@ impl RejectionLog {
         let created_at = |org: &OrgId| {
             Some(query::organization(snapshot.as_ref()?.reader(), org).ok()??.created_at)
         };
-        let (mut records, mut organizations) = (Vec::new(), self.organizations());
+        let mut records = Vec::new();
+        let mut organizations = self.organizations();
         for (key, counter) in self.counts.take() {
             if let Some((operation, org, app)) = device_target(&key.target)
                 && let Ok(org) = OrgId::parse(org)

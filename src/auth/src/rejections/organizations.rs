@@ -100,7 +100,8 @@ mod tests {
 
     #[test]
     fn a_sustained_flood_gets_one_entry_per_minute_and_hides_nobody_else() {
-        let (mut counts, start) = (OrganizationCounts::default(), Instant::now());
+        let mut counts = OrganizationCounts::default();
+        let start = Instant::now();
         let mut minute = |elapsed: Duration| {
             (0..1000).for_each(|number| deny(&mut counts, "flood", number));
             deny(&mut counts, "quiet", 7);

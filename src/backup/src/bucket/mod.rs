@@ -115,10 +115,12 @@ pub(super) fn open<T>(
     url: &BucketUrl,
     read: impl FnOnce(&str, &mut dyn Read) -> io::Result<T>,
 ) -> io::Result<T> {
-    let (mut prefix, mut name) = (url.clone(), None);
+    let mut prefix = url.clone();
+    let mut name = None;
     if url.path.ends_with(ENCRYPTED_EXTENSION) {
         let (folder, last) = url.path.rsplit_once('/').unwrap_or(("", &url.path));
-        (prefix.path, name) = (folder.to_owned(), Some(last.to_owned()));
+        prefix.path = folder.to_owned();
+        name = Some(last.to_owned());
     }
     let client = Client::new(&prefix, CancellationToken::new())?;
     let name = match name {

@@ -147,7 +147,8 @@ impl Nodes {
 
     /// Returns events per second, and the nodes' CPU seconds per million events.
     async fn backlog(&mut self, sink_type: Value, count: usize) -> anyhow::Result<(f64, f64)> {
-        let (started, cpu_before) = (Instant::now(), self.0.servers().cpu_seconds());
+        let started = Instant::now();
+        let cpu_before = self.0.servers().cpu_seconds();
         let sink = self
             .create(BACKLOG_ORG, json!({ "sink_type": sink_type, "start": "earliest" }))
             .await?;
@@ -158,8 +159,8 @@ impl Nodes {
             left => (Instant::now(), left),
         };
         self.lag_below(&sink, 1).await?;
-        let (seconds, cpu) =
-            (started.elapsed().as_secs_f64(), self.0.servers().cpu_seconds() - cpu_before);
+        let seconds = started.elapsed().as_secs_f64();
+        let cpu = self.0.servers().cpu_seconds() - cpu_before;
         request(&self.0.cluster.hosts[0], "DELETE", &sink, "").await?;
         Ok((left as f64 / seconds, cpu * 1e6 / count as f64))
     }
@@ -213,7 +214,8 @@ impl Nodes {
 
     /// Waits until a sink's lag is below `events`, and returns the lag.
     async fn lag_below(&mut self, sink: &str, events: u64) -> anyhow::Result<u64> {
-        let (host, path) = (&self.0.cluster.hosts[0], format!("{sink}/cursor"));
+        let host = &self.0.cluster.hosts[0];
+        let path = format!("{sink}/cursor");
         wait_until(&mut self.0.cluster.servers, "the sink to catch up", || async {
             let cursor: Value =
                 serde_json::from_str(&request(host, "GET", &path, "").await.ok()?).ok()?;

@@ -91,7 +91,8 @@ async fn cost_us(
     count: usize,
     idle_cores: f64,
 ) -> anyhow::Result<f64> {
-    let (before, started) = (deployment.cluster.servers.cpu_seconds(), Instant::now());
+    let before = deployment.cluster.servers.cpu_seconds();
+    let started = Instant::now();
     let mut written = 0;
     while written < count && started.elapsed() < MEASUREMENT_TIMEOUT {
         write(deployment, 1).await?;

@@ -195,7 +195,8 @@ pub(super) async fn create_formation(
     number: usize,
     peers: &[String],
 ) -> anyhow::Result<String> {
-    let (path, id) = (format!("/orgs/org-{organization}/formations"), format!("field-{number}"));
+    let path = format!("/orgs/org-{organization}/formations");
+    let id = format!("field-{number}");
     cluster.create(&path, &json!({ "app_id": id, "static_peers": peers }).to_string()).await?;
     Ok(format!("{path}/{id}"))
 }

@@ -42,7 +42,8 @@ pub(super) async fn measure(
 
     // A node flushes its memtables when it shuts down.
     let leader = deployment.cluster.leader().await?;
-    let (snapshot, restored) = (directory.join("saved.snapshot"), directory.join("restored"));
+    let snapshot = directory.join("saved.snapshot");
+    let restored = directory.join("restored");
     let url = format!("http://{}", deployment.cluster.hosts[leader]);
     run_snapshot(&["save".as_ref(), snapshot.as_ref(), "--url".as_ref(), url.as_ref()])?;
     deployment.cluster.servers.stop(leader).await?;

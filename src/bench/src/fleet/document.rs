@@ -138,7 +138,8 @@ impl Document {
         let changes = missing.iter().map(|index| self.changes[*index].clone()).collect();
         self.sync.sent.extend(missing);
         self.sync.last_sent = length;
-        (self.sync.has_responded, self.sync.is_in_flight) = (true, true);
+        self.sync.has_responded = true;
+        self.sync.is_in_flight = true;
         Some(message(heads, have, changes))
     }
 
@@ -207,8 +208,10 @@ mod tests {
     #[test]
     fn messages_are_identical_to_those_of_automerge() {
         let mut document = Document::default();
-        let (mut reference, mut reference_state) = (Automerge::new(), State::new());
-        let (mut peer, mut peer_state) = (Automerge::new(), State::new());
+        let mut reference = Automerge::new();
+        let mut reference_state = State::new();
+        let mut peer = Automerge::new();
+        let mut peer_state = State::new();
         for round in 0..30 {
             for _ in 0..=round % 3 {
                 document.update();

@@ -40,7 +40,8 @@ pub(super) async fn measure(
     let key = FormationKey::from_secret(FORMATION, &secret)?;
     let mut arrivals = Arrivals::by_acknowledgment();
     let behavior = Behavior { style: SyncStyle::ResetsState, arrives_on_ack: true };
-    let (mut devices, mut peers) = (MeshDevices::default(), Vec::new());
+    let mut devices = MeshDevices::default();
+    let mut peers = Vec::new();
     for _ in 0..device_count {
         let endpoint = quic::bind().await?;
         peers.push(quic::address(&endpoint));

@@ -35,7 +35,8 @@ pub(super) async fn with_documents(
     let shape = Shape { devices: shape.formations, ..shape };
     let Deployment { mut cluster, devices, mut arrivals } =
         Deployment::start(directory, shape, SyncStyle::ResetsState).await?;
-    let (started, mut peak) = (Instant::now(), 0.0_f64);
+    let started = Instant::now();
+    let mut peak = 0.0_f64;
     for first in (0..documents).step_by(STEP_DOCUMENTS) {
         for device in &devices.all {
             (first..documents)
@@ -154,7 +155,8 @@ pub(super) async fn idle_cluster(
 /// # Errors
 /// A node has exited.
 pub(super) async fn cpu_percent(cluster: &mut Cluster, window: Duration) -> anyhow::Result<f64> {
-    let (before, started) = (cluster.servers.cpu_seconds(), Instant::now());
+    let before = cluster.servers.cpu_seconds();
+    let started = Instant::now();
     sleep(window).await;
     cluster.servers.check()?;
     Ok((cluster.servers.cpu_seconds() - before) * 100.0 / started.elapsed().as_secs_f64())

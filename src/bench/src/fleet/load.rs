@@ -98,8 +98,11 @@ impl Window {
     ) -> anyhow::Result<Self> {
         let own_seconds = || machine::cpu_seconds(std::process::id());
         let ledger = arrivals.ledger.clone();
-        let (started, written, arrived) = (Instant::now(), ledger.written(), ledger.arrived());
-        let (servers_before, load_before) = (servers.cpu_seconds_of_each(), own_seconds());
+        let started = Instant::now();
+        let written = ledger.written();
+        let arrived = ledger.arrived();
+        let servers_before = servers.cpu_seconds_of_each();
+        let load_before = own_seconds();
         arrivals.follow(duration).await?;
         // On a stalled machine, the window is extended until there is something to divide by.
         arrivals

@@ -204,7 +204,8 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
         missing.iter().map(|server| (server.baseline, server.name.to_owned())).collect(),
     );
     let installed = installed.iter().map(|server| server.name).collect();
-    let (sustained, failures) = (None, Vec::new());
+    let sustained = None;
+    let failures = Vec::new();
     let mut fleet =
         Fleet { arguments, parameters, directory, installed, sustained, report, failures };
     for round in 0..parameters.rounds {

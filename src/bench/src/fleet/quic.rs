@@ -132,7 +132,8 @@ impl Session {
     async fn run(self, link: Link) {
         self.device.record_connection();
         hold_streams(&link, REPLY_TIME);
-        let (sender, list_requested) = (link.sender(), Notify::new());
+        let sender = link.sender();
+        let list_requested = Notify::new();
         self.links
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -175,7 +176,8 @@ impl Session {
                 let batch = SyncBatch { batch_id: 0, created_at_ms: 0, ttl: BATCH_TTL, entries };
                 sender.send(batch.into_frame()?).await?;
             }
-            let (key, kind) = (NEGENTROPY_KEY.to_owned(), FrameKind::NegentropyResponse);
+            let key = NEGENTROPY_KEY.to_owned();
+            let kind = FrameKind::NegentropyResponse;
             sender.send(Frame { key, kind, payload: negentropy::id_list(&ids) }).await?;
         }
     }

@@ -82,8 +82,10 @@ pub(super) async fn measure(
     sleep(schedule.warm_up).await;
     (0..devices.len()).try_for_each(|number| write(&devices, number, json!(LAST)))?;
 
-    let (mut tail, started) = (Tail::new(directory.join("sinks")), Instant::now());
-    let (mut events, mut missing) = (0, devices.len());
+    let mut tail = Tail::new(directory.join("sinks"));
+    let started = Instant::now();
+    let mut events = 0;
+    let mut missing = devices.len();
     while missing > 0 && started.elapsed() < STALL_TIMEOUT {
         sleep(POLL_INTERVAL).await;
         for line in tail.lines()? {
@@ -118,7 +120,8 @@ async fn start_ring(
     for ((name, socket), (next, next_socket)) in members.iter().zip(members.iter().cycle().skip(1))
     {
         let mut config = NodeConfig::new(name, credentials.mesh_name(), secret.clone());
-        (config.bind, config.habits) = (*socket, PeerProfile::PeatMesh(profile));
+        config.bind = *socket;
+        config.habits = PeerProfile::PeatMesh(profile);
         config.peers.extend(relays.then(|| PeerAddress {
             id: endpoint_id(&secret[..], next),
             sockets: vec![*next_socket],
@@ -130,8 +133,8 @@ async fn start_ring(
 
 /// Has the devices write in turn. Returns the number of writes.
 async fn write_for(devices: &[MeshNode], duration: Duration) -> anyhow::Result<usize> {
-    let (started, interval) =
-        (tokio::time::Instant::now(), Duration::from_secs(1) / devices.len() as u32);
+    let started = tokio::time::Instant::now();
+    let interval = Duration::from_secs(1) / devices.len() as u32;
     let count = duration.as_secs_f64().ceil() as usize * devices.len();
     for number in 0..count {
         sleep_until(started + interval * (number as u32 + 1)).await;

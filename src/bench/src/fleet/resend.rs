@@ -37,7 +37,8 @@ pub(super) async fn measure(
 
     let leader = deployment.cluster.leader().await?;
     let cpu_before = deployment.cluster.servers.cpu_seconds_of_each()[leader];
-    let (sent_before, started) = (device.sent(), Instant::now());
+    let sent_before = device.sent();
+    let started = Instant::now();
     let mut updates = interval(UPDATE_INTERVAL);
     updates.set_missed_tick_behavior(MissedTickBehavior::Skip);
     while started.elapsed() < window {
@@ -45,10 +46,12 @@ pub(super) async fn measure(
         updates.tick().await;
     }
     let cpu_seconds = deployment.cluster.servers.cpu_seconds_of_each()[leader] - cpu_before;
-    let (sent, seconds) = (device.sent(), started.elapsed().as_secs_f64());
+    let sent = device.sent();
+    let seconds = started.elapsed().as_secs_f64();
     let lag = wait_until_stored(&mut deployment, &device).await?;
 
-    let (messages, bytes) = (sent.messages - sent_before.messages, sent.bytes - sent_before.bytes);
+    let messages = sent.messages - sent_before.messages;
+    let bytes = sent.bytes - sent_before.bytes;
     ensure!(messages > 0, "the device sent nothing within {window:?}: raise --seconds");
     let note = format!(
         "{history} earlier updates, stored in {history_took:.1?}; then {:.1} histories/s of {:.1} MB \
@@ -65,7 +68,8 @@ async fn wait_until_stored(
     deployment: &mut Deployment,
     device: &Device,
 ) -> anyhow::Result<Duration> {
-    let (head, started) = (device.head(0).context("there is no document")?, Instant::now());
+    let head = device.head(0).context("there is no document")?;
+    let started = Instant::now();
     let path = "/orgs/org-0/formations/field-0/documents/tracks:unit0-0";
     while deployment.read(path).await?.is_none_or(|stored| stored["heads"][0] != head.to_string()) {
         if started.elapsed() > STALL_TIMEOUT {

@@ -68,7 +68,8 @@ fn change_columns(actors: &[i64]) -> Vec<Column> {
 
 /// Returns the keys, IDs, insert flags, actions, values and successors of the operations, ordered by key and ID.
 fn operation_columns(actors: &[i64]) -> Vec<Column> {
-    let (updates, count) = (actors.len(), actors.len() * FIELDS.len());
+    let updates = actors.len();
+    let count = actors.len() * FIELDS.len();
     // The update and the counter of each operation, starting with those of the update `first`.
     let operations = |first: usize| {
         (1..=FIELDS.len()).flat_map(move |field| {

@@ -39,10 +39,11 @@ impl Fleet<'_> {
     }
 
     async fn size(&self, server: Option<SyncServer>, devices: usize) -> anyhow::Result<Sample> {
-        let (full, schedule) = (self.parameters.shape, self.parameters.schedule);
+        let full = self.parameters.shape;
+        let schedule = self.parameters.schedule;
         let changes_per_second = schedule.changes_per_second * devices as f64 / full.devices as f64;
-        let (shape, schedule) =
-            (full.resized(devices), Schedule { changes_per_second, ..schedule });
+        let shape = full.resized(devices);
+        let schedule = Schedule { changes_per_second, ..schedule };
         match server {
             None => Ok(steady::measure(&self.directory, shape, schedule, false).await?.delivery),
             Some(server) => {

@@ -42,7 +42,8 @@ type Peaks = [f64; RESOURCES.len()];
 #[expect(clippy::print_stdout, reason = "the peaks are the command's output")]
 pub(super) async fn run(directory: &Path, days: u32) -> anyhow::Result<()> {
     let mut deployment = start(directory, days).await?;
-    let (started, mut daily) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut daily = Vec::new();
     for day in 1..=days {
         let mut peaks = Peaks::default();
         for hour in 0..24 {
@@ -60,7 +61,8 @@ pub(super) async fn run(directory: &Path, days: u32) -> anyhow::Result<()> {
             peaks = highest(&[peaks, sample(&mut deployment, directory).await?]);
             tokio::time::sleep(HOUR.saturating_sub(hour_started.elapsed())).await;
         }
-        let ([history, memory, disk], changes) = (peaks, deployment.arrivals.ledger.arrived());
+        let [history, memory, disk] = peaks;
+        let changes = deployment.arrivals.ledger.arrived();
         println!(
             "day {day} after {:.0?}: {changes} changes delivered; history {history:.1} MiB, memory \
              {memory:.0} MiB, disk {disk:.0} MiB",

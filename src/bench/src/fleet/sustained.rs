@@ -76,7 +76,8 @@ pub(super) async fn highest_rate(
     minutes: Minutes,
     mut measured: Option<Latencies>,
 ) -> anyhow::Result<(Sample, String)> {
-    let (mut highest, mut notes) = (0.0_f64, Vec::new());
+    let mut highest = 0.0_f64;
+    let mut notes = Vec::new();
     let mut holds = async |percent: u32| -> anyhow::Result<bool> {
         let schedule = Schedule {
             changes_per_second: full.changes_per_second * f64::from(percent) / 100.0,
@@ -112,7 +113,8 @@ async fn run(
     let Deployment { mut cluster, devices, mut arrivals } =
         Deployment::start(directory, shape, SyncStyle::ResetsState).await?;
     let load = Load::start(&devices.all, &mut arrivals, schedule).await?;
-    let (mut latencies, mut first) = (Latencies(Vec::new(), 0), arrivals.ledger.written());
+    let mut latencies = Latencies(Vec::new(), 0);
+    let mut first = arrivals.ledger.written();
     while latencies.0.len() < minutes.count && goes_on(&latencies) {
         arrivals.follow(minutes.each).await?;
         let end = arrivals.ledger.written();

@@ -113,7 +113,8 @@ impl Trial {
 
         let mut arrivals = Arrivals::by_acknowledgment();
         let behavior = Behavior { style: SyncStyle::KeepsState, arrives_on_ack: true };
-        let (mut devices, mut clients) = (Vec::new(), JoinSet::new());
+        let mut devices = Vec::new();
+        let mut clients = JoinSet::new();
         for number in 0..device_count {
             let device = Device::new(behavior, arrivals.ledger.clone());
             devices.push(Arc::clone(&device));
@@ -137,7 +138,9 @@ impl Trial {
     /// Describes the achieved rate.
     pub(super) fn describe(&self) -> String {
         let verdict = if self.has_kept_up() { "kept up" } else { "could not keep up" };
-        let (name, offered, rate) = (self.name, self.offered, self.window.rate());
+        let name = self.name;
+        let offered = self.offered;
+        let rate = self.window.rate();
         format!("{name} {verdict} with {offered:.0} changes/s ({rate:.0} acknowledged per second)")
     }
 
@@ -228,7 +231,8 @@ fn base58check(bytes: &[u8]) -> String {
         let mut carry = usize::from(*byte);
         for digit in &mut digits {
             carry += *digit << 8;
-            (*digit, carry) = (carry % BASE58.len(), carry / BASE58.len());
+            *digit = carry % BASE58.len();
+            carry = carry / BASE58.len();
         }
         while carry > 0 {
             digits.push(carry % BASE58.len());

@@ -34,7 +34,8 @@ pub(super) async fn connect(host: &str) -> anyhow::Result<(Sender, Receiver)> {
          sec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\nsec-websocket-version: 13\r\n\r\n"
     );
     write.write_all(request.as_bytes()).await?;
-    let (mut read, mut head) = (BufReader::new(read), String::new());
+    let mut read = BufReader::new(read);
+    let mut head = String::new();
     while !head.ends_with("\r\n\r\n") && read.read_line(&mut head).await? > 0 {}
     ensure!(head.starts_with("HTTP/1.1 101"), "the WebSocket upgrade was rejected: {head}");
     Ok((Sender(Mutex::new(write)), Receiver(read)))

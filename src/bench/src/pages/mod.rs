@@ -50,7 +50,8 @@ fn render(directory: &Path) -> anyhow::Result<Vec<(&'static str, String)>> {
 
 /// Replaces the text between each pair of markers.
 fn fill(mut page: &str, results: &Results) -> anyhow::Result<String> {
-    let (mut text, (open, close)) = (String::new(), BEGIN);
+    let mut text = String::new();
+    let (open, close) = BEGIN;
     while let Some((before, rest)) = page.split_once(open) {
         let (name, rest) = rest.split_once(close).context("a marker doesn't end")?;
         (_, page) = rest.split_once(END).with_context(|| format!("{END} must follow '{name}'"))?;

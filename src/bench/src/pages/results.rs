@@ -34,7 +34,8 @@ impl Results {
 
 /// Returns a run, followed by the rows of a file that it hasn't measured.
 pub(super) fn merged(file: &Path, run: &Value) -> anyhow::Result<Value> {
-    let (mut run, mut earlier) = (run.clone(), rows(file)?);
+    let mut run = run.clone();
+    let mut earlier = rows(file)?;
     let measured = run["rows"].as_array_mut().context("the run has no rows")?;
     earlier.retain(|row| measured.iter().all(|new| new["name"] != row["name"]));
     measured.append(&mut earlier);

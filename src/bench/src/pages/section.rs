@@ -30,7 +30,8 @@ pub(super) struct Table {
 impl Section {
     /// Returns `None` if none of the rows has been measured.
     pub(super) fn render(&self, results: &Results) -> Option<String> {
-        let (mut text, mut origins) = (String::new(), BTreeSet::new());
+        let mut text = String::new();
+        let mut origins = BTreeSet::new();
         for table in self.tables {
             let lines = table.measured(results);
             origins.extend(lines.iter().map(|(_, row)| origin(row)));
@@ -75,7 +76,8 @@ pub(super) fn side<'r>(row: &'r Value, name: &str) -> Option<&'r Value> {
 }
 
 fn origin(row: &Value) -> String {
-    let (commit, machine) = (row["commit"].as_str().unwrap_or("unknown"), &row["machine"]);
+    let commit = row["commit"].as_str().unwrap_or("unknown");
+    let machine = &row["machine"];
     let processor = machine["processor"].as_str().unwrap_or("unknown").replace("(R)", "");
     format!("commit `{commit}` on {} cores ({processor})", machine["processors"])
 }

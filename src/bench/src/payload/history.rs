@@ -69,7 +69,8 @@ mod tests {
 
     #[test]
     fn a_document_has_512_bytes_of_fields_and_a_change_overwrites_one() {
-        let (before, after) = (content(99), content(100));
+        let before = content(99);
+        let after = content(100);
         assert_eq!(before.iter().filter(|(name, value)| after[*name] != **value).count(), 1);
         assert_eq!(Value::Object(after).to_string().len(), 512 + 1);
     }

@@ -61,7 +61,8 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
 
 async fn measure(sizes: Sizes, directory: &Path) -> anyhow::Result<Vec<Value>> {
     let mut cluster = gateway::start(directory, 0).await?;
-    let (mut backlog, mut live) = (Vec::new(), Vec::new());
+    let mut backlog = Vec::new();
+    let mut live = Vec::new();
     for (name, history) in [("short", sizes.short_history), ("long", sizes.long_history)] {
         eprintln!("documents with {history} changes");
         let subjects = Vec::new();
@@ -129,7 +130,8 @@ impl Comparison<'_> {
         for round in 0..rounds {
             let first = changes + 1 + round * live;
             for side in turns(round) {
-                let (subject, device) = (&mut self.subjects[side], &devices[side]);
+                let subject = &mut self.subjects[side];
+                let device = &devices[side];
                 timings[side]
                     .push(subject.live(self.cluster, device, 0, first..first + live).await?);
             }
@@ -152,7 +154,9 @@ fn row(name: &str, history: usize, timings: &Timings) -> anyhow::Result<Value> {
     let [ours, theirs] = timings.each_ref().map(|side| side.iter().map(rate).collect::<Vec<_>>());
     let ratios: Vec<f64> = ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs).collect();
     let middle = |values: &[f64]| median(values).context("nothing was measured");
-    let (state, patches, ratio) = (middle(&ours)?, middle(&theirs)?, middle(&ratios)?);
+    let state = middle(&ours)?;
+    let patches = middle(&theirs)?;
+    let ratio = middle(&ratios)?;
     // The kernel reports CPU time in steps of 10 ms, so the rounds are added up.
     let [state_us, patches_us] = timings.each_ref().map(|side| {
         let seconds: f64 = side.iter().map(|timing| timing.cpu_seconds).sum();

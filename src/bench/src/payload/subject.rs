@@ -80,7 +80,8 @@ impl Subject {
         changes: usize,
     ) -> anyhow::Result<Timing> {
         let device = self.connect().await?;
-        let (started, cpu_before) = (Instant::now(), cluster.servers.cpu_seconds());
+        let started = Instant::now();
+        let cpu_before = cluster.servers.cpu_seconds();
         let events = changes * DOCUMENTS;
         self.receive(cluster, events).await?;
         let seconds = started.elapsed().as_secs_f64();
@@ -101,7 +102,8 @@ impl Subject {
         set: usize,
         numbers: std::ops::Range<usize>,
     ) -> anyhow::Result<Timing> {
-        let (started, cpu_before) = (Instant::now(), cluster.servers.cpu_seconds());
+        let started = Instant::now();
+        let cpu_before = cluster.servers.cpu_seconds();
         let events = numbers.len() * DOCUMENTS;
         for fields in numbers.map(history::content) {
             for key in keys(set) {
@@ -124,7 +126,8 @@ impl Subject {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let device = Box::pin(MeshNode::start(self.device.clone())).await;
-        let (device, started) = (device.context("could not start the device")?, Instant::now());
+        let device = device.context("could not start the device")?;
+        let started = Instant::now();
         while device.connected_peers().is_empty() {
             ensure!(started.elapsed() < PROGRESS_TIMEOUT, "the gateway did not reach the device");
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -135,13 +138,16 @@ impl Subject {
     /// Waits for exactly this many more events. Only the last is parsed, because parsing would take CPU time from
     /// the gateway, and more of it for the larger payload.
     async fn receive(&mut self, cluster: &mut Cluster, events: usize) -> anyhow::Result<()> {
-        let (mut arrived, mut last, mut progressed) = (0, Vec::new(), Instant::now());
+        let mut arrived = 0;
+        let mut last = Vec::new();
+        let mut progressed = Instant::now();
         while arrived < events {
             tokio::time::sleep(POLL_INTERVAL).await;
             let mut lines = self.tail.lines()?;
             arrived += lines.len();
             if let Some(line) = lines.pop() {
-                (last, progressed) = (line, Instant::now());
+                last = line;
+                progressed = Instant::now();
             }
             cluster.servers.check()?;
             ensure!(

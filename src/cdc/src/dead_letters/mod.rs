@@ -143,8 +143,10 @@ impl DeadLetters {
         failure: Option<&Failure>,
     ) {
         let state = if attempts > 0 { DeadLetterState::Refused } else { DeadLetterState::Due };
-        let (sequence, bytes) = (delivery.sequence, delivery.body.len() as u64);
-        let (stage, now) = (Stage::Pending(state), self.clock.now());
+        let sequence = delivery.sequence;
+        let bytes = delivery.body.len() as u64;
+        let stage = Stage::Pending(state);
+        let now = self.clock.now();
         let rejection = report_entry(sequence, attempts, failure);
         self.report.set_aside.push(rejection.clone());
         // A backfill's snapshot has the sequence of its document's latest event. The report only acknowledges it.
@@ -261,7 +263,8 @@ impl DeadLetters {
         may_be_outage: bool,
     ) {
         let Some(entry) = self.entries.get_mut(&sequence) else { return };
-        let (document, is_overtaken) = (entry.document.clone(), entry.is_overtaken());
+        let document = entry.document.clone();
+        let is_overtaken = entry.is_overtaken();
         entry.stage = Stage::Stored(DeadLetterState::Refused);
         entry.rejected_at = self.clock.now();
         entry.rejection = report_entry(sequence, attempts, Some(failure));

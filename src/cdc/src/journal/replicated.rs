@@ -237,7 +237,8 @@ impl Journal for ReplicatedJournal {
             };
         }
         let fence = self.work.fence;
-        let (org_id, sink_id) = (sink.org_id.clone(), sink.sink_id.clone());
+        let org_id = sink.org_id.clone();
+        let sink_id = sink.sink_id.clone();
         let command = SettleDeadLetters { fence, org_id, sink_id, report };
         self.propose(Command::SettleLetters(command)).await
     }
@@ -246,7 +247,8 @@ impl Journal for ReplicatedJournal {
         if !matches!(self.supports_dead_letters(), Ok(true)) {
             return Err(WorkError::Retryable("the cluster upgrade is not finished".to_owned()));
         }
-        let (org_id, sink_id) = (sink.org_id.clone(), sink.sink_id.clone());
+        let org_id = sink.org_id.clone();
+        let sink_id = sink.sink_id.clone();
         let command = ReportSink {
             fence: self.work.fence,
             org_id,
@@ -311,10 +313,8 @@ impl Journal for ReplicatedJournal {
             (query::application_key(&view, org, app)?, query::settings(&view)?)
         };
         let Some(encrypted) = encrypted else { return Ok(None) };
-        let (seal_domain, record) = (
-            settings.ok_or(CredentialsError::NotInitialized)?.seal_domain,
-            keys::application_key_record(app),
-        );
+        let seal_domain = settings.ok_or(CredentialsError::NotInitialized)?.seal_domain;
+        let record = keys::application_key_record(app);
         let binding = Binding {
             seal_domain,
             org: org.as_str(),

@@ -47,7 +47,8 @@ impl Redactor {
         if !is_legacy(&stored) || is_legacy(&decoded) {
             return false;
         }
-        let (other, root) = (if decodes { &stored } else { &decoded }, self.fields.root());
+        let other = if decodes { &stored } else { &decoded };
+        let root = self.fields.root();
         let is_opaque = |node: &Node<'_>, position| self.is_opaque(node, position);
         let mut members = other.members().unwrap_or_default().iter();
         members.any(|member| {

@@ -36,8 +36,8 @@ const TEXTS: [&str; 5] = [
 fn documents() -> Vec<(&'static str, Value, &'static str)> {
     let mut all = vec![("orders:1", json!({ "value": ENCRYPTED }), "ssn")];
     for text in TEXTS {
-        let (message, bytes) =
-            (json!({ "kind": "peat.nats-bridge", "payload": text }), STANDARD.encode(text));
+        let message = json!({ "kind": "peat.nats-bridge", "payload": text });
+        let bytes = STANDARD.encode(text);
         all.extend([
             ("orders:1", json!({ "value": text }), "ssn"),
             ("bridge:1", json!({ "value": message.to_string() }), "payload.ssn"),
@@ -118,7 +118,8 @@ fn renderer(bits: u8, path: Option<&str>) -> Renderer {
         redaction: path.map(|_| Redaction { drop: fields(has(1)), hash: fields(!has(1)) }),
     };
     let mut decoding = Decoding::default();
-    (decoding.records, decoding.decrypt) = (has(2), has(3));
+    decoding.records = has(2);
+    decoding.decrypt = has(3);
     let key: Vec<u8> = (0..32).map(|byte| if has(4) { byte } else { 0 }).collect();
     let keys =
         BTreeMap::from([(AppId::parse("field").unwrap(), ApplicationKey::new(&key).unwrap())]);
@@ -142,7 +143,8 @@ fn a_redacted_field_is_delivered_under_no_settings() {
     for (key, content, path) in documents() {
         let events = events(key, &content);
         for bits in 0..32 {
-            let (redacting, open) = (renderer(bits, Some(path)), renderer(bits, None));
+            let redacting = renderer(bits, Some(path));
+            let open = renderer(bits, None);
             assert!(reveals(&open.delivery(&events[0], false).body), "{content} has no marker");
             for event in &events {
                 let body = redacting.delivery(event, false).body;

@@ -144,7 +144,8 @@ impl Fields {
     /// Returns the rule for a key of the object at `position`. If several fields match, dropping wins.
     pub(super) fn rule(&self, position: Position, key: &str) -> Rule {
         let mut below = Position { candidates: 0, depth: position.depth + 1, ..position };
-        let (mut is_hashed, mut is_wanted) = (false, !position.is_restricted);
+        let mut is_hashed = false;
+        let mut is_wanted = !position.is_restricted;
         for (bit, field) in self.0.iter().enumerate() {
             let matches = position.candidates & (1 << bit) != 0
                 && field.path.get(position.depth).is_some_and(|segment| match segment {
@@ -175,7 +176,8 @@ fn parse_path(text: &str) -> Result<Vec<Segment>, String> {
     if text.trim_start().starts_with("$.") {
         return Err(r"paths start without '$.'; for a key named $, write \$".to_owned());
     }
-    let (mut characters, mut rest) = (Vec::new(), text.chars());
+    let mut characters = Vec::new();
+    let mut rest = text.chars();
     while let Some(character) = rest.next() {
         characters.push(match character {
             '\\' => {

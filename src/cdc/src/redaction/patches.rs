@@ -76,7 +76,8 @@ impl Redactor {
 
     /// Returns the array of redacted patches without its closing bracket.
     fn rewrite(&self, patches: &[u8], after: &[u8]) -> Option<String> {
-        let (mut out, mut stale) = (String::from("["), Stale::default());
+        let mut out = String::from("[");
+        let mut stale = Stale::default();
         for patch in Node::parse(patches)?.items()? {
             self.write_patch(patch, &mut stale, &mut out)?;
         }

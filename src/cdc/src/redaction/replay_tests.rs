@@ -25,7 +25,9 @@ const REDACTIONS: [(&[&str], &[&str]); 4] = [
 
 /// Makes one random edit at a random depth.
 fn edit(document: &mut AutoCommit, rng: &mut Rng, fields: &[&str]) -> Result<(), AutomergeError> {
-    let (mut object, mut kind, mut keys): (ObjId, _, Vec<&str>) = (ROOT, ObjType::Map, Vec::new());
+    let mut object: ObjId = ROOT;
+    let mut kind = ObjType::Map;
+    let mut keys: Vec<&str> = Vec::new();
     loop {
         let length = document.length(&object);
         let prop = match kind {
@@ -57,7 +59,8 @@ fn edit(document: &mut AutoCommit, rng: &mut Rng, fields: &[&str]) -> Result<(),
             document.get(&object, prop.clone())?.map(|(value, id)| (value.into_owned(), id));
         match &found {
             Some((automerge::Value::Object(inner), id)) if rng.u8(..8) > 0 => {
-                (object, kind) = (id.clone(), *inner);
+                object = id.clone();
+                kind = *inner;
                 continue;
             }
             Some((value, _)) if value.is_counter() && rng.bool() => {
@@ -87,7 +90,8 @@ fn edit(document: &mut AutoCommit, rng: &mut Rng, fields: &[&str]) -> Result<(),
 
 /// Applies a patch as a consumer would. Returns `None` if it doesn't fit the document.
 fn apply(document: &mut Value, patch: &Value) -> Option<()> {
-    let (action, value) = (patch["action"].as_str()?, &patch["value"]);
+    let action = patch["action"].as_str()?;
+    let value = &patch["value"];
     if ["conflict", "mark"].contains(&action) {
         return Some(());
     }
@@ -120,7 +124,8 @@ fn apply(document: &mut Value, patch: &Value) -> Option<()> {
             list.splice(at..at + removed, values);
         }
         (Value::String(text), "splice_text" | "delete") => {
-            let (at, old) = (index(last)?, text.chars());
+            let at = index(last)?;
+            let old = text.chars();
             let inserted = value.as_str().unwrap_or_default().chars();
             *text = old.clone().take(at).chain(inserted).chain(old.skip(at + removed)).collect();
         }
@@ -139,7 +144,8 @@ fn replay(mut document: Value, patches: &[u8]) -> Option<Value> {
 fn replaying_redacted_patches_yields_the_redacted_document_and_reveals_nothing() {
     let mut all_patches = String::new();
     for (seed, (drop, hash)) in (0..80).zip(REDACTIONS.iter().cycle()) {
-        let (mut rng, fields) = (Rng::with_seed(seed), [*drop, *hash].concat());
+        let mut rng = Rng::with_seed(seed);
+        let fields = [*drop, *hash].concat();
         let redactor = redactor(drop, hash);
         let redacted = |document: &Value| -> Value {
             serde_json::from_slice(&redactor.document(document.to_string().as_bytes())).unwrap()
@@ -159,7 +165,8 @@ fn replaying_redacted_patches_yields_the_redacted_document_and_reveals_nothing()
             if device.commit().is_none() {
                 continue;
             }
-            let (change, mut log) = (device.get_last_local_change().unwrap(), PatchLog::active());
+            let change = device.get_last_local_change().unwrap();
+            let mut log = PatchLog::active();
             let before = json::document(&gateway);
             gateway.apply_changes_log_patches([change.clone()], &mut log).unwrap();
             let plain = patches::of_change(&gateway, &change, &gateway.make_patches(&mut log));

@@ -144,7 +144,8 @@ mod tests {
         for seed in 0..200 {
             let mut random = Rng::with_seed(seed);
             let mut devices = [1, 2].map(|id| AutoCommit::new().with_actor(ActorId::from([id])));
-            let (mut gateway, mut replayed) = (Automerge::new(), b"{}".to_vec());
+            let mut gateway = Automerge::new();
+            let mut replayed = b"{}".to_vec();
             let mut materialized = peat_gateway_materialized::Document::default();
             for _ in 0..40 {
                 devices.swap(0, random.usize(..2));

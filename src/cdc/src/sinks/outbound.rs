@@ -170,13 +170,14 @@ mod tests {
             webhook_proxy: Some(Secret::parse("http://127.0.0.1:9").unwrap()),
             ..NodeSettings::default()
         };
-        let (org, credentials) = (OrgId::from_trusted("acme"), SinkCredentials::default());
+        let org = OrgId::from_trusted("acme");
+        let credentials = SinkCredentials::default();
         let context = OpenContext::standalone(&org, &credentials, &node);
         for (route, is_permitted) in
             [(None, false), (Some(SinkRoute::Proxy), false), (Some(SinkRoute::Direct), true)]
         {
-            let (url, tls) =
-                ("https://objects.test".parse().unwrap(), peat_gateway_net::trust::settings(None));
+            let url = "https://objects.test".parse().unwrap();
+            let tls = peat_gateway_net::trust::settings(None);
             let client = HttpClient::new((url, route), tls, RESPONSE_TIMEOUT, &context).unwrap();
             assert_eq!(client.permitted().await.is_ok(), is_permitted, "{route:?}");
         }

@@ -15,7 +15,8 @@ const SERVERS_MAX: usize = 4;
 /// Whether one of the sink's servers accepts a TCP connection within `timeout`, as far as the outbound policy allows.
 pub async fn reaches_destination(sink: &Sink, node: &NodeSettings, timeout: Duration) -> bool {
     let Ok(settings) = Settings::read(&sink.sink_type) else { return false };
-    let (org, proxy) = (sink.org_id.as_str(), node.webhook_proxy.as_ref());
+    let org = sink.org_id.as_str();
+    let proxy = node.webhook_proxy.as_ref();
     let (guard, servers) = match (&settings.sink_type, proxy) {
         (SinkType::Webhook(_), Some(proxy)) => {
             (Guard::unrestricted(), Vec::from_iter(server_url::server(proxy.expose(), 0)))

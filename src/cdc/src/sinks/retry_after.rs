@@ -24,7 +24,9 @@ fn http_date(text: &str) -> Option<u64> {
     let month = MONTHS.iter().position(|name| *name == month_name)? as u64 + 1;
     let year: u64 = words.next()?.parse().ok()?;
     let mut clock = words.next()?.split(':').map(str::parse::<u64>);
-    let (hour, minute, second) = (clock.next()?.ok()?, clock.next()?.ok()?, clock.next()?.ok()?);
+    let hour = clock.next()?.ok()?;
+    let minute = clock.next()?.ok()?;
+    let second = clock.next()?.ok()?;
     let is_valid = words.next() == Some("GMT")
         && (1..=31).contains(&day)
         && (1970..=9999).contains(&year)
@@ -39,7 +41,8 @@ fn http_date(text: &str) -> Option<u64> {
 /// the leap day comes last.
 fn days_since_1970(year: u64, month: u64, day: u64) -> u64 {
     let shifted = if month > 2 { year } else { year - 1 };
-    let (era, year_of_era) = (shifted / 400, shifted % 400);
+    let era = shifted / 400;
+    let year_of_era = shifted % 400;
     let month_from_march = (month + 9) % 12;
     let day_of_year = (153 * month_from_march + 2) / 5 + day - 1;
     let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;

@@ -190,7 +190,8 @@ fn settings_are_normalized_and_a_password_in_a_url_moves_to_the_credentials() {
         (kafka("a:1; b:1,", false, "plain"), kafka("a:1,b:1", false, "PLAIN"), None),
         (webhook("https://a.example/ "), webhook("https://a.example/"), None),
     ] {
-        let (mut settings, mut credentials) = (SinkType::read(&given).unwrap(), None);
+        let mut settings = SinkType::read(&given).unwrap();
+        let mut credentials = None;
         settings.kind_mut().normalize(&mut credentials);
         assert_eq!(settings.stored(), stored);
         assert_eq!(
@@ -237,7 +238,8 @@ fn postgres_urls_keep_the_meaning_that_they_were_saved_with() {
         ("postgresql://u@[::1]:1/d", "postgresql://u@[::1]:1/d"),
         ("postgres://u@a:1/d@x", "postgres://u@a:1/d%40x"),
     ] {
-        let (kind, settings) = ("Postgres".to_owned(), json!({ "url": saved }).to_string());
+        let kind = "Postgres".to_owned();
+        let settings = json!({ "url": saved }).to_string();
         let stored = SinkKind::Described { kind, settings, version: DELIVERY_FROM };
         assert_eq!(SinkType::to_json(&stored)["Postgres"]["url"], today);
         assert_eq!(SinkType::read(&stored).unwrap().kind().version(), DELIVERY_FROM);

@@ -212,7 +212,8 @@ async fn retry_after_delays_every_attempt<T: Target>(target: &T) {
     let journal = Arc::new(MemoryJournal::new());
     let sink = journal.put_sink(SinkKind::File { name: "unused".into() }, true, 1);
     journal.append(&vec!["units:1".to_owned(); 5]);
-    let (inner, delay) = (target.destination(journal.epoch()), Duration::from_millis(300));
+    let inner = target.destination(journal.epoch());
+    let delay = Duration::from_millis(300);
     let limited = Arc::new(Limited { inner, delay, attempts: Mutex::default() });
     let run = Run::start(&journal, &sink, Arc::clone(&limited) as _);
     eventually("the cursor reaches the end", async || {

@@ -90,7 +90,8 @@ impl Destination for Limited {
         if attempts.len() > 1 {
             return self.inner.deliver(batch);
         }
-        let (status, retry_after) = (Some(429), Some(self.delay));
+        let status = Some(429);
+        let retry_after = Some(self.delay);
         Box::pin(async move {
             Err(Failure { status, retry_after, ..Failure::new(FailureClass::Transient, "429") })
         })

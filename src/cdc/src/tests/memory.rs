@@ -310,7 +310,8 @@ impl Journal for MemoryJournal {
 
     fn extent(&self, org: &OrgId) -> Result<JournalExtent, ReadError> {
         let state = self.state.lock().unwrap();
-        let (last, trimmed) = (state.last, state.trimmed);
+        let last = state.last;
+        let trimmed = state.trimmed;
         let nearly_full = last - trimmed > state.rows_max;
         Ok(JournalExtent { org_id: org.clone(), last, trimmed, nearly_full })
     }

@@ -130,7 +130,8 @@ async fn idle_sink_requests_a_repair_when_its_destination_loses_data() {
     wait_for_dead_letters(&journal, &[]).await;
     assert_eq!(journal.committed().checkpoint.as_deref(), Some("intact"));
     database.has_lost_data.store(true, Ordering::SeqCst);
-    let (from, reason) = (RepairFrom::After(1), "restored".to_owned());
+    let from = RepairFrom::After(1);
+    let reason = "restored".to_owned();
     let expected = SinkUpdate::Lost { round: None, from, reason, checkpoint: None };
     eventually("the loss is reported", async || {
         let reports = &journal.state.lock().unwrap().reports;

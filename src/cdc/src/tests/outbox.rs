@@ -38,8 +38,8 @@ impl Message for Items {
 
 /// Makes an attempt every second, as a notifier does, and returns the number of dropped parts.
 async fn deliver(items: Vec<u8>, destination: &Scripted) -> usize {
-    let (mut outbox, started) =
-        (Outbox::new(Items(items), Items(Vec::new()).delivery()), Instant::now());
+    let mut outbox = Outbox::new(Items(items), Items(Vec::new()).delivery());
+    let started = Instant::now();
     loop {
         if let Some(dropped) = outbox.outcome() {
             return dropped;
@@ -59,10 +59,12 @@ async fn every_acceptable_part_arrives_once_and_a_dropped_one_is_announced() {
     for _ in 0..200 {
         let count = random.u8(1..40);
         let bad = BTreeSet::from_iter((0..random.u8(..4)).map(|_| random.u8(..count)));
-        let (on_content, on_outage) = (classes[random.usize(..2)], classes[random.usize(..3)]);
+        let on_content = classes[random.usize(..2)];
+        let on_outage = classes[random.usize(..3)];
         let recovers_at = Instant::now() + Duration::from_secs(random.u64(..3) * 400);
         let accepted = Arc::new(Mutex::new(Vec::new()));
-        let (log, rejected) = (Arc::clone(&accepted), bad.clone());
+        let log = Arc::clone(&accepted);
+        let rejected = bad.clone();
         let destination = Scripted::new(move |delivery, _| {
             let has_bad = delivery.body.iter().any(|item| rejected.contains(item));
             let class = (Instant::now() < recovers_at)

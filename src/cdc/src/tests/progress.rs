@@ -140,7 +140,8 @@ async fn deliver(
     picky: &Arc<Picky>,
     wanted: &BTreeSet<u64>,
 ) -> Duration {
-    let (started, mut took) = (Instant::now(), None);
+    let started = Instant::now();
+    let mut took = None;
     let run = Run::with_policy(journal, sink, Arc::clone(picky) as _, RetryPolicy::default());
     let last = journal.state.lock().unwrap().last;
     while took.is_none() || journal.committed().acknowledged < last {
@@ -197,7 +198,8 @@ async fn every_acceptable_event_is_delivered_in_order_whatever_else_fails() {
             ..shape
         });
         // In strict order, a patch waits behind its document's rejected one.
-        let (mut blocked, mut wanted) = (BTreeSet::new(), BTreeSet::new());
+        let mut blocked = BTreeSet::new();
+        let mut wanted = BTreeSet::new();
         for (sequence, name) in (1..).zip(&names) {
             blocked.extend(picky.bad.contains(&sequence).then_some(name));
             wanted.extend((!blocked.contains(name)).then_some(sequence));
@@ -267,7 +269,8 @@ async fn every_state_is_delivered_or_stays_a_dead_letter_and_the_newest_arrives_
         let names: Vec<String> = names.chain(documents(&["units:last"])).collect();
         let (journal, sink) = states(&names);
         let (lanes, batch_events) = [(1, 16), (4, 50), (256, 1)][random.usize(..3)];
-        let (share, seconds) = (random.f64(), [25, random.u64(..300)][random.usize(..2)]);
+        let share = random.f64();
+        let seconds = [25, random.u64(..300)][random.usize(..2)];
         let picky = Arc::new(Picky {
             bad: (0..random.u64(..3)).map(|_| random.u64(1..=count)).collect(),
             delayed: (1..=count).filter(|_| random.f64() < share).collect(),

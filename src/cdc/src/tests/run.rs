@@ -73,7 +73,8 @@ impl Run {
     ) -> Self {
         let metrics = Registered::new(Registry::new());
         let commits = Arc::new(Pending::default());
-        let (stop, closing) = (CancellationToken::new(), CancellationToken::new());
+        let stop = CancellationToken::new();
+        let closing = CancellationToken::new();
         let committer = tokio::spawn(committer::run(
             Arc::clone(journal),
             Arc::clone(&commits),
@@ -94,8 +95,8 @@ impl Run {
             attempt_log: Arc::clone(&attempt_log),
             contents: None,
         };
-        let (working, journal) =
-            (Box::pin(worker::run(context, stop.clone())), Arc::clone(journal));
+        let working = Box::pin(worker::run(context, stop.clone()));
+        let journal = Arc::clone(journal);
         let worker = tokio::spawn(async move {
             tokio::select! {
                 reached = working => reached,

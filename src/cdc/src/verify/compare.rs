@@ -47,7 +47,8 @@ impl Verification {
         let (before, formations) =
             self.read(|this, view| Ok((this.delivered(view)?, this.formations(view)?))).await?;
         let only = only.map(Arc::new);
-        let (this, wanted) = (Arc::clone(self), only.clone());
+        let this = Arc::clone(self);
+        let wanted = only.clone();
         let is_wanted = move |id: &DocumentId| {
             wanted.as_ref().map_or_else(|| this.selects(id), |only| only.contains(id))
         };
@@ -74,7 +75,8 @@ impl Verification {
 
     /// Reads the sink's progress. Fails if the sink was changed or deleted since the job started.
     pub(super) fn delivered(&self, view: &dyn Reader) -> Result<Delivered, Error> {
-        let (org, id) = (&self.sink.org_id, &self.sink.sink_id);
+        let org = &self.sink.org_id;
+        let id = &self.sink.sink_id;
         if query::sink(view, org, id)?.ok_or(Error::Deleted)?.revision != self.sink.revision {
             return Err(Error::Changed);
         }
@@ -121,7 +123,8 @@ impl Pass<'_> {
         for app in formations {
             let mut after = None;
             loop {
-                let (formation, mut page) = ((&self.job.sink.org_id, app), Vec::new());
+                let formation = (&self.job.sink.org_id, app);
+                let mut page = Vec::new();
                 query::scan_documents(
                     self.view,
                     formation,

@@ -132,7 +132,8 @@ impl Findings {
             if comparison.differences.len() < DIFFERENCES_KEPT
                 && DocumentKey::parse(key.as_str()).is_ok()
             {
-                let (app_id, document) = (app.clone(), key.clone());
+                let app_id = app.clone();
+                let document = key.clone();
                 comparison.differences.push(Difference { app_id, document, kind });
             }
         }

@@ -161,7 +161,8 @@ impl Reporter {
     }
 
     async fn report(&self, progress: JobProgress) -> Result<(), Error> {
-        let (org_id, index) = (Some(self.request.org_id.clone()), self.request.index);
+        let org_id = Some(self.request.org_id.clone());
+        let index = self.request.index;
         let report = ReportJob { fence: self.work.fence, org_id, index, progress };
         match self.work.propose(Command::ReportJob(report)).await?.outcome {
             Outcome::Refused(rejection) => Err(Error::Rejected(rejection.detail)),

@@ -61,7 +61,8 @@ impl Verification {
         queue: &mut VecDeque<(DocumentId, Option<u64>)>,
     ) -> Result<Vec<Repair>, ReadError> {
         let limits = self.opened.destination.limits();
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while batch.len() < limits.batch_events.clamp(1, BATCH_DOCUMENTS_MAX)
             && let Some((id, sequence)) = queue.pop_front()
         {

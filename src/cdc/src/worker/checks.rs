@@ -63,7 +63,8 @@ impl<J: Journal> Worker<J> {
         let mut delay = self.policy.check_interval;
         match result {
             Ok(warnings) => {
-                (self.checks.failures, self.checks.warnings) = (0, Some(warnings));
+                self.checks.failures = 0;
+                self.checks.warnings = Some(warnings);
                 self.report_warnings();
                 if self.checkpoint() != self.submitted_checkpoint {
                     self.schedule_submit();
@@ -103,7 +104,8 @@ impl<J: Journal> Worker<J> {
         else {
             return;
         };
-        let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
+        let org = &self.sink.org_id;
+        let sink = &self.sink.sink_id;
         if SinkOptions::of(&self.sink.sink_type).confirm_repairs
             || may_be_cleanup && self.journal.version() >= COVERAGE_FROM
         {
@@ -133,7 +135,9 @@ impl<J: Journal> Worker<J> {
 
     /// Records a loss, and delivers nothing more. An operator's decision restarts the worker.
     async fn await_confirmation(&mut self, repair: PendingRepair) {
-        let (org, sink, reason) = (&self.sink.org_id, &self.sink.sink_id, repair.reason.clone());
+        let org = &self.sink.org_id;
+        let sink = &self.sink.sink_id;
+        let reason = repair.reason.clone();
         tracing::warn!(%org, %sink, reason, "the destination has lost data; waiting for a decision about its repair");
         match self.journal.report_coverage(&self.sink, CoverageUpdate::Lost(repair)).await {
             Ok(()) => {

@@ -176,7 +176,8 @@ impl Evidence {
     /// After a burst, there may be no later event to try. An outage looks the same only if it began during the burst's
     /// last requests, because any later event would fail without overlapping a success.
     pub(crate) fn presume_bad(&mut self, wait: Duration) -> bool {
-        let (successes, settled_before) = (self.now.successes, self.settled_before);
+        let successes = self.now.successes;
+        let settled_before = self.settled_before;
         let qualifies = |suspect: &Suspect| {
             let FirstFailure { start, at, through, .. } = suspect.first;
             (successes > start.successes || through < settled_before) && at.elapsed() >= wait

@@ -63,7 +63,8 @@ impl<J: Journal> Worker<J> {
 
     fn trip(&mut self, failure: &Failure) {
         if let Some(delay) = self.breaker.trip(&self.policy, Instant::now()) {
-            let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
+            let org = &self.sink.org_id;
+            let sink = &self.sink.sink_id;
             tracing::warn!(%org, %sink, ?delay, %failure, "sink is unavailable; retrying");
         }
     }
@@ -82,8 +83,8 @@ impl<J: Journal> Worker<J> {
             self.lanes.requeue(shared, batch);
             return Some(Duration::ZERO);
         };
-        let (was_isolated, is_repeated) =
-            (self.lanes.is_isolated(shared), self.evidence.is_suspect(shared));
+        let was_isolated = self.lanes.is_isolated(shared);
+        let is_repeated = self.evidence.is_suspect(shared);
         self.evidence.record_failure((shared, start), delivery.sequence, true);
         let strikes = self.evidence.strikes(shared);
         let is_final = self.evidence.is_bad(shared)
@@ -212,8 +213,9 @@ impl<J: Journal> Worker<J> {
         self.failed_attempts += 1;
         if self.failed_attempts.is_power_of_two() {
             let (sequence, event_id) = first.unwrap_or_default();
-            let (org, sink, class) =
-                (&self.sink.org_id, &self.sink.sink_id, failure.class.as_str());
+            let org = &self.sink.org_id;
+            let sink = &self.sink.sink_id;
+            let class = failure.class.as_str();
             tracing::warn!(
                 %org, %sink, sequence, %event_id, class, failures, ?delay, %failure,
                 "delivery failed; retrying"
@@ -297,8 +299,11 @@ impl<J: Journal> Worker<J> {
             false => self.evidence.clear(lane, delivery.sequence),
         }
         if !is_repeated {
-            let (org, sink, sequence) = (&self.sink.org_id, &self.sink.sink_id, delivery.sequence);
-            let (app, document) = (&delivery.app, &delivery.document);
+            let org = &self.sink.org_id;
+            let sink = &self.sink.sink_id;
+            let sequence = delivery.sequence;
+            let app = &delivery.app;
+            let document = &delivery.document;
             tracing::warn!(
                 %org, %sink, sequence, %app, %document, attempts, %failure,
                 "event moved to the dead-letter queue; it stays there until it is accepted or discarded"

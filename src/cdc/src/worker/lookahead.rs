@@ -56,7 +56,8 @@ impl Lookahead {
     ) -> Result<Option<Delivery>, ReadError> {
         let sink = &source.sink;
         let contents = self.by_content_through.map(|_| Contents::new(journal.view(), sink.clone()));
-        let (mut contents, mut fallback) = (contents.transpose()?, None);
+        let mut contents = contents.transpose()?;
+        let mut fallback = None;
         let end = self.by_content_through.unwrap_or(u64::MAX);
         for _ in 0..READS_MAX {
             if self.after >= end || self.seen.len() >= DOCUMENTS_MAX {
@@ -115,7 +116,8 @@ impl BackfillSearch {
         blocked: &HashSet<DocumentId>,
         acknowledged: u64,
     ) -> Result<Option<Delivery>, ReadError> {
-        let (sink, view) = (&source.sink, journal.view());
+        let sink = &source.sink;
+        let view = journal.view();
         let next = record.backfills.iter().cycle().nth(self.passes % record.backfills.len().max(1));
         let Some(mut backfill): Option<Backfill> = next.cloned() else { return Ok(None) };
         if !journal.is_current(sink)? {
@@ -123,7 +125,9 @@ impl BackfillSearch {
         }
         backfill.position = backfill.position.take().max(self.position.take());
         self.tried.extend(blocked.iter().map(collection));
-        let (mut chosen, mut candidates, mut examined) = (None, 0_usize, 0);
+        let mut chosen = None;
+        let mut candidates = 0_usize;
+        let mut examined = 0;
         coverage::scan(view.as_ref(), sink, &backfill, &mut |app, key, head| {
             let document = (app.clone(), key);
             examined += 1;

@@ -110,7 +110,8 @@ pub(crate) async fn run<J: Journal>(
     let contents = context.contents.take();
     let mut worker = Worker::new(context);
     let after = worker.progress.acknowledged();
-    let (journal, source) = (Arc::clone(&worker.journal), Arc::clone(&worker.source));
+    let journal = Arc::clone(&worker.journal);
+    let source = Arc::clone(&worker.source);
     let reading = tokio::spawn(feed::run(journal, source, contents, after, sender));
     worker.work(&mut batches, &stop).await;
     drop(batches);
@@ -300,7 +301,8 @@ impl<J: Journal> Worker<J> {
             if !is_backfill {
                 self.progress.skip_through(next.sequence.saturating_sub(1));
             }
-            let (is_blocked, bytes) = (self.dead_letters.queue.blocks(next), next.body.len());
+            let is_blocked = self.dead_letters.queue.blocks(next);
+            let bytes = next.body.len();
             let has_room = if is_blocked {
                 self.dead_letters.queue.has_room(bytes)
             } else {
@@ -355,7 +357,8 @@ impl<J: Journal> Worker<J> {
                 batch.iter().for_each(|delivery| self.progress.acknowledge(delivery.sequence));
                 self.schedule_submit();
             }
-            let (destination, start) = (Arc::clone(&self.destination), self.evidence.start());
+            let destination = Arc::clone(&self.destination);
+            let start = self.evidence.start();
             let spans = DeliverySpans::start(&self.sink, &batch);
             self.attempts.push(Box::pin(async move {
                 let trace = spans.first();
@@ -408,7 +411,8 @@ impl<J: Journal> Worker<J> {
         self.failed_attempts = 0;
         self.release_held();
         self.attempt_log.record_recovery();
-        let (latency, now_ms) = (self.metrics.latency.local(), unix_ms());
+        let latency = self.metrics.latency.local();
+        let now_ms = unix_ms();
         for delivery in &batch {
             if !delivery.is_letter && delivery.unjournalled.is_none() {
                 latency.observe(age_seconds(delivery.observed_at, now_ms));

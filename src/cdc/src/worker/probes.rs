@@ -156,7 +156,8 @@ impl<J: Journal> Worker<J> {
             self.probes.search = search;
             return;
         }
-        let (source, acknowledged) = (Arc::clone(&self.source), self.progress.acknowledged());
+        let source = Arc::clone(&self.source);
+        let acknowledged = self.progress.acknowledged();
         let searching = read_blocking(&self.journal, move |journal| {
             let mut probe = match search.journal.as_mut().filter(|_| searches_journal) {
                 Some(lookahead) => lookahead.next(journal, &source)?,
@@ -168,7 +169,8 @@ impl<J: Journal> Worker<J> {
             }
             Ok((probe, search))
         });
-        let (destination, start) = (Arc::clone(&self.destination), self.evidence.start());
+        let destination = Arc::clone(&self.destination);
+        let start = self.evidence.start();
         self.probes.ahead.push(Box::pin(async move {
             // The feed reports a journal that can't be read.
             let (probe, search) = searching.await.unwrap_or_default();

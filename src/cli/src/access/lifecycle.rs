@@ -125,7 +125,8 @@ pub(crate) async fn offboard(
     let org = context.optional_org(org).await?;
     let provider = qualified(&context, org.as_deref(), &provider).await?;
     let mut person = PersonQuery::default();
-    (person.provider, person.name) = (provider.clone(), name.clone());
+    person.provider = provider.clone();
+    person.name = name.clone();
     let listed = context.client.send(requests::list_created_tokens().query(&person)).await;
     let request = requests::offboard_person(&OffboardingBody { provider, name });
     let mut revoked = context.client.send(request).await?.into_json();

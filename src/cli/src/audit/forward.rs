@@ -117,8 +117,10 @@ impl Verb {
                     patch.keep_credentials =
                         given.to_keep(&context.client, list_request(org)).await?;
                 }
-                (patch.sink_type, patch.credentials) = (sink.sink_type, sink.credentials);
-                (patch.checkpoints_only, patch.all_chains) = (checkpoints_only, all_chains);
+                patch.sink_type = sink.sink_type;
+                patch.credentials = sink.credentials;
+                patch.checkpoints_only = checkpoints_only;
+                patch.all_chains = all_chains;
                 update_request(org, &patch).if_match(Some(stored.revision))
             }
             Verb::Show => show(),

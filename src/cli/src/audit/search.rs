@@ -150,7 +150,8 @@ impl List {
 
 impl Count {
     pub(super) async fn run(self, context: &Context, org: Option<&str>) -> Result<(), Failure> {
-        let (mut count, mut search) = (0, self.conditions.query(org)?);
+        let mut count = 0;
+        let mut search = self.conditions.query(org)?;
         loop {
             let request = org.map_or_else(requests::count_cluster_audit, requests::count_audit);
             let part = context.client.call(request.query(&search)).await?;
@@ -175,7 +176,8 @@ impl Export {
 /// Prepares an entry for table output: shows its true name as the action, and joins its details into one line.
 pub(super) fn prepare_for_table(format: Format, mut entry: Value) -> Value {
     if format == Format::Table {
-        let (action, details) = (field!(AuditEntryView: action), field!(AuditEntryView: details));
+        let action = field!(AuditEntryView: action);
+        let details = field!(AuditEntryView: details);
         if let Ok(view) = AuditEntryView::deserialize(&entry) {
             entry[action.name()] = view.operation().into();
         }

@@ -31,7 +31,8 @@ pub(super) fn missing_permissions<'r>(
 }
 
 fn permissions(change: &Change<'_>) -> Vec<String> {
-    let (resource, verb) = (change.resource(), change.verb());
+    let resource = change.resource();
+    let verb = change.verb();
     let is_update = matches!(change.action, Action::Update(..));
     let (basic, additional) = match &resource.spec {
         Spec::Organization(_) => (

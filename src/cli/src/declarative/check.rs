@@ -85,7 +85,8 @@ pub(super) async fn prepare(
     let denied: Vec<_> = (plan.changes.iter())
         .filter_map(|change| {
             let missing = missing_permissions(&session, change, of_role).join(", ");
-            let (principal, verb) = (&session.holder.principal, change.verb());
+            let principal = &session.holder.principal;
+            let verb = change.verb();
             (!missing.is_empty())
                 .then(|| change.problem(format!("{principal} can't {verb} it without {missing}")))
         })
@@ -150,7 +151,8 @@ fn guards(session: &SessionView, change: &Change<'_>, confirmed: Confirmations) 
 
 /// Reports the first resource of each list that would exceed its limit. Deletions don't count, because they are last.
 fn quotas(desired: &Desired, live: &Live, plan: &Plan<'_>) -> Vec<String> {
-    let (mut counts, mut problems) = (BTreeMap::<Scope, usize>::new(), BTreeMap::new());
+    let mut counts = BTreeMap::<Scope, usize>::new();
+    let mut problems = BTreeMap::new();
     for change in plan.changes.iter().filter(|change| matches!(change.action, Action::Create(_))) {
         let scope = change.resource().key().scope;
         let key = Key::new(None, Kind::Organization, scope.0.as_deref().unwrap_or_default());

@@ -42,8 +42,11 @@ fn contents(
         Spec::Rule(rule) => Some((rank(rule), &stored.id)),
         _ => None,
     });
-    (into.formations, into.providers, into.rules) = (empty(), empty(), empty());
-    (into.sinks, into.role_bindings) = (empty(), empty());
+    into.formations = empty();
+    into.providers = empty();
+    into.rules = empty();
+    into.sinks = empty();
+    into.role_bindings = empty();
     let mut settings: Vec<Map<String, Value>> = Vec::new();
     let others = Kind::OF_ORGANIZATION.into_iter().filter(|kind| *kind != Kind::Rule);
     for stored in others.flat_map(list).chain(rules) {

@@ -74,7 +74,8 @@ pub(super) struct Desired {
 impl Desired {
     /// Reads files, directories and stdin (`-`), or returns all problems.
     pub(super) fn read(paths: &[PathBuf]) -> Result<Self, Vec<String>> {
-        let (mut desired, mut files) = (Self::default(), Vec::new());
+        let mut desired = Self::default();
+        let mut files = Vec::new();
         for path in paths {
             let found = files.len();
             match collect_files(path, 0, &mut files) {
@@ -144,11 +145,15 @@ impl Desired {
 
     /// Adds an organization. Other documents may add to its lists, but only one may have its settings.
     fn add_organization(&mut self, source: Source, mut own: Organization, is_repeated: bool) {
-        let (file, org) = (source.file.clone(), Some(own.org_id.clone()));
-        let (formations, providers) = (own.formations.take(), own.providers.take());
-        let (rules, sinks, bindings) =
-            (own.rules.take(), own.sinks.take(), own.role_bindings.take());
-        let (policies, settings) = (own.collection_policies.take(), own.settings.take());
+        let file = source.file.clone();
+        let org = Some(own.org_id.clone());
+        let formations = own.formations.take();
+        let providers = own.providers.take();
+        let rules = own.rules.take();
+        let sinks = own.sinks.take();
+        let bindings = own.role_bindings.take();
+        let policies = own.collection_policies.take();
+        let settings = own.settings.take();
         let retention = own.history_retention.take().map(Spec::HistoryRetention);
         let two_person_rule = own.two_person_rule.take().map(Spec::TwoPersonRule);
         let resource = Resource { org: None, spec: Spec::Organization(Box::new(own)) };

@@ -51,7 +51,8 @@ pub(super) struct Live {
 impl Live {
     /// Reads one organization, or the whole cluster.
     pub(super) async fn read_all(client: &Client, org: Option<&str>) -> Result<Self, Failure> {
-        let (mut live, no_files) = (Self::default(), Desired::default());
+        let mut live = Self::default();
+        let no_files = Desired::default();
         if let Some(org) = org {
             let view = live.decode(&client.send(requests::get_organization(org)).await?)?;
             live.add_organization(view)?;
@@ -103,7 +104,8 @@ impl Live {
         if self.listed.contains(scope) {
             return Ok(self.list(scope).count());
         }
-        let (mut other, no_files) = (Self::default(), Desired::default());
+        let mut other = Self::default();
+        let no_files = Desired::default();
         Box::pin(other.fetch(client, scope, &no_files)).await?;
         // The cluster's own settings always exist, so they are no surprise.
         let is_added = |stored: &&Stored| !matches!(&stored.resource.spec, Spec::Setting(one) if one.declaration.shape == Shape::Patch);
@@ -223,7 +225,8 @@ impl Live {
 
     async fn fetch_settings(&mut self, client: &Client, org: Option<&str>) -> Result<(), Failure> {
         // Each owner's name in a file, and its ID in a URL.
-        let (mut formations, mut sinks) = (Vec::new(), Vec::new());
+        let mut formations = Vec::new();
+        let mut sinks = Vec::new();
         if let Some(org) = org {
             for one in client.list(requests::specs::list_formations(org)).await?.decode()? {
                 formations.push(Some((one.app_id().to_owned(), one.app_id().to_owned())));
@@ -244,7 +247,8 @@ impl Live {
                     // The gateway is an earlier release, or the owner has just been deleted.
                     Err(error) if exit_of(&error) == Exit::NotFound => continue,
                     Err(error) if exit_of(&error) == Exit::Forbidden => {
-                        let (key, owner) = (declaration.key, org.unwrap_or("the platform"));
+                        let key = declaration.key;
+                        let owner = org.unwrap_or("the platform");
                         self.hidden
                             .push(format!("your roles can't read the setting {key} of {owner}"));
                         break;
@@ -296,7 +300,8 @@ impl Live {
             let items = if let Value::Array(items) = value { items } else { vec![value] };
             items.into_iter().flat_map(|item| flatten(item).into_keys()).collect()
         };
-        let (received, known) = (paths(response.json().clone()), paths(json!(decoded)));
+        let received = paths(response.json().clone());
+        let known = paths(json!(decoded));
         self.unknown_fields.extend(received.difference(&known).cloned());
         Ok(decoded)
     }
@@ -332,7 +337,8 @@ impl Live {
     }
 
     fn add_provider(&mut self, view: ProviderView) -> Result<(), Failure> {
-        let (org, id) = (view.org_id.as_deref(), view.idp_id.as_str());
+        let org = view.org_id.as_deref();
+        let id = view.idp_id.as_str();
         if view.from_configuration {
             self.configured.insert(Key::new(org, Kind::Provider, id));
             return Ok(());

@@ -215,7 +215,8 @@ async fn execute(
     confirmed: Confirmations,
     report: &mut Report,
 ) -> Result<(), Failure> {
-    let (mut failed, mut pending_providers) = (None, Vec::new());
+    let mut failed = None;
+    let mut pending_providers = Vec::new();
     for (change, secrets) in plan.changes.iter().zip(secrets) {
         if failed.is_some() {
             report.result(change, Outcome::Planned, None)?;
@@ -246,7 +247,8 @@ async fn execute(
             }
         }
     }
-    let (applied, pending) = (report.count(Outcome::Applied), report.count(Outcome::Pending));
+    let applied = report.count(Outcome::Applied);
+    let pending = report.count(Outcome::Pending);
     let progress = format!("applied {applied} of {} planned changes", plan.changes.len());
     if let Some((change, error)) = failed {
         // The other exit codes promise that nothing was changed. One change can take two requests.

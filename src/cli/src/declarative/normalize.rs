@@ -45,7 +45,8 @@ fn of_kind(resource: &mut Resource) -> Result<(), String> {
             let policies = spec.body().to_policies().map_err(|(pointer, rule)| {
                 format!("{} {rule}", pointer.trim_start_matches('/').replace('/', "."))
             })?;
-            (spec.policies, spec.preset) = (policies.into_iter().map(Into::into).collect(), false);
+            spec.policies = policies.into_iter().map(Into::into).collect();
+            spec.preset = false;
             Ok(())
         }
         Spec::Provider(spec) => provider(spec),

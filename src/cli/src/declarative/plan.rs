@@ -67,11 +67,13 @@ pub(super) struct Options {
 
 impl<'s> Plan<'s> {
     pub(super) fn new(desired: &'s Desired, live: &'s Live, options: Options) -> Self {
-        let (mut changes, mut uncompared) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut uncompared = Vec::new();
         let mut omitted_secrets = Vec::new();
         let renames = renames::find(desired, live, options.prune);
         for declared in &desired.resources {
-            let (resource, key) = (&declared.resource, declared.resource.key());
+            let resource = &declared.resource;
+            let key = declared.resource.key();
             let mut change = match live.resources.get(&key).or_else(|| renames.get(&key).copied()) {
                 Some(stored) => update(declared, stored, options.update_secrets),
                 None if is_initial(&resource.spec) => continue,

@@ -338,7 +338,8 @@ pub(super) fn provider_of(name: &str) -> (Option<&str>, &str) {
 
 /// Returns the leaves of an object by dotted path. A list is one leaf, and empty leaves are omitted.
 pub(super) fn flatten(value: Value) -> Fields {
-    let (mut fields, mut pending) = (Fields::new(), vec![(String::new(), value)]);
+    let mut fields = Fields::new();
+    let mut pending = vec![(String::new(), value)];
     while let Some((path, value)) = pending.pop() {
         match value {
             Value::Object(members) => {

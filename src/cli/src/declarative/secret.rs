@@ -120,7 +120,8 @@ pub(super) struct CredentialName(pub(super) String);
 
 impl<'de> Deserialize<'de> for CredentialName {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let (name, schema) = (String::deserialize(from)?, json!(Credentials::schema()));
+        let name = String::deserialize(from)?;
+        let schema = json!(Credentials::schema());
         let fields = schema["properties"].as_object().into_iter().flat_map(Map::keys);
         let known: Vec<&str> = fields.map(String::as_str).collect();
         if known.contains(&name.as_str()) {

@@ -149,7 +149,8 @@ impl Setting {
 
     /// Returns the name that identifies the setting among those of its organization. Those of one owner are adjacent.
     pub(super) fn name(&self) -> String {
-        let (key, of) = (self.declaration.key, self.of.as_deref().unwrap_or_default());
+        let key = self.declaration.key;
+        let of = self.of.as_deref().unwrap_or_default();
         match self.declaration.owner {
             Owner::Formation => format!("formations/{of}/{key}"),
             Owner::Sink => format!("sinks/{}/{key}", of.to_ascii_lowercase()),
@@ -182,7 +183,8 @@ impl Setting {
 
     /// Returns the fields that differ from their defaults.
     pub(super) fn changed_values(&self) -> Map<String, Value> {
-        let (mut fields, defaults) = (self.values.clone(), self.declaration.values(&Value::Null));
+        let mut fields = self.values.clone();
+        let defaults = self.declaration.values(&Value::Null);
         fields.retain(|name, value| defaults[name] != *value);
         fields
     }

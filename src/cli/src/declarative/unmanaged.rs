@@ -31,7 +31,8 @@ pub(super) struct Unmanaged {
 pub(super) async fn find(client: &Client, desired: &Desired, live: &Live) -> Vec<Unmanaged> {
     let Ok(session) = client.call(requests::get_session()).await else { return Vec::new() };
     let all: Scope = (None, Kind::Organization);
-    let (mut owners, mut others) = (vec![None], 0);
+    let mut owners = vec![None];
+    let mut others = 0;
     for stored in live.list(&all) {
         match desired.get(&stored.resource.key()) {
             Some(_) => owners.push(Some(stored.id.clone())),

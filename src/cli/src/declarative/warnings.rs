@@ -33,7 +33,8 @@ pub(super) async fn add(client: &Client, change: &mut Change<'_>) -> Result<(), 
         (Action::Update(..), _, Spec::Sink(sink)) => {
             let SinkUpdatePreview { warnings, backfill_reason, .. } =
                 preview(client, (org, &stored.id), &sink_patch(change, sink)).await?;
-            (change.warnings, change.backfill_reason) = (warnings, backfill_reason);
+            change.warnings = warnings;
+            change.backfill_reason = backfill_reason;
         }
         (Action::Update(..), Spec::Formation(old), Spec::Formation(new))
             if old.status == Some(Status::Suspended) && new.status == Some(Status::Active) =>

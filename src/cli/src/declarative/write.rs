@@ -145,7 +145,8 @@ impl Writer<'_> {
         secrets: &SecretValues,
         confirmed: Confirmations,
     ) -> Result<Option<String>, Error> {
-        let (org, resource) = (self.org, self.change.resource());
+        let org = self.org;
+        let resource = self.change.resource();
         let result = match (&resource.spec, self.change.stored()) {
             (Spec::Organization(organization), _) => self.organization(organization).await,
             (Spec::Formation(formation), _) => return self.formation(formation, confirmed).await,
@@ -213,7 +214,8 @@ impl Writer<'_> {
         formation: &FormationSpec,
         confirmed: Confirmations,
     ) -> Result<Option<String>, Error> {
-        let (app_id, is_new) = (self.change.resource().name(), self.change.stored().is_none());
+        let app_id = self.change.resource().name();
+        let is_new = self.change.stored().is_none();
         let mut mismatch = None;
         if is_new {
             let body = spec_of(formation.fields_for(SpecUsage::Create));

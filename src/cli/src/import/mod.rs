@@ -118,7 +118,8 @@ async fn quota_warning(
     let usage = client.call(requests::get_usage(org)).await.ok()?;
     let own = usage.by_formation.into_iter().find(|one| one.app_id == formation)?;
     let QuotaUse { used, allowed } = own.certificates;
-    let (free, needed) = (allowed.saturating_sub(used), used + newcomers as u64);
+    let free = allowed.saturating_sub(used);
+    let needed = used + newcomers as u64;
     (newcomers as u64 > free).then(|| {
         format!(
             "the quota max_peers_per_formation ({allowed}) has room for only {free} of the {newcomers} imported \
@@ -149,7 +150,8 @@ fn report<'a>(
     rows: impl Iterator<Item = (&'a Device, (&'a str, &'a str))>,
     warning: Option<&str>,
 ) -> Result<usize, Failure> {
-    let (mut table, mut errors) = (Vec::new(), Vec::new());
+    let mut table = Vec::new();
+    let mut errors = Vec::new();
     for (Device { line, name, .. }, (status, detail)) in rows {
         table.push(json!({ "line": line, "name": name, "status": status, "detail": detail }));
         if status == ERROR {
@@ -184,7 +186,8 @@ impl Importer<'_> {
         for (device, action) in steps {
             let entry = results.entry(&device.name);
             let (status, detail) = preview(action);
-            (entry.status, entry.detail) = (status.to_owned(), detail.to_owned());
+            entry.status = status.to_owned();
+            entry.detail = detail.to_owned();
             match action {
                 Action::CreateToken { request, obsolete } => {
                     entry.status = PENDING.to_owned();

@@ -59,7 +59,8 @@ impl Planner {
         let listed = client.list(requests::list_tokens(org, formation)).await?.decode()?;
         let issued = client.list(requests::list_certificates(org, formation)).await?.decode()?;
         let revoked = client.list(requests::list_revocations(org, formation)).await?.decode()?;
-        let (token_count, now) = (listed.len(), unix_ms());
+        let token_count = listed.len();
+        let now = unix_ms();
         let usable = listed.iter().filter(|token| {
             !token.revoked && token.uses == 0 && token.expires_at.is_none_or(|time| time > now)
         });

@@ -158,7 +158,8 @@ impl Results {
         table.write_record(HEADER)?;
         for Entry { name, status, detail, credential } in &self.entries {
             let Credential { join, token, token_id, certificate, expires } = credential;
-            let (org, formation) = (&self.org, &self.formation);
+            let org = &self.org;
+            let formation = &self.formation;
             let cells: [&str; HEADER.len()] =
                 [name, status, join, token, token_id, certificate, expires, org, formation, detail];
             table.write_record(cells.map(escape_formulas))?;

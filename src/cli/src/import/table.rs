@@ -66,7 +66,8 @@ pub(super) fn read(
     let known: Vec<_> = header.iter().map(|heading| column_of(heading, columns)).collect();
     for (index, column) in known.iter().enumerate().filter(|(_, column)| column.is_some()) {
         if let Some(first) = known[..index].iter().position(|earlier| earlier == column) {
-            let (first, second) = (&header[first], &header[index]);
+            let first = &header[first];
+            let second = &header[index];
             return Err(format!("the columns {first:?} and {second:?} mean the same; rename one"));
         }
     }

@@ -164,7 +164,8 @@ async fn with_device_code(client: &Client, provider: &str) -> Result<Redeemed, F
         code.verification_uri, code.user_code
     ));
     let body = RedeemBody { device_code: Some(code.device_code), ..Default::default() };
-    let (started, mut interval) = (Instant::now(), Duration::from_secs(code.interval.max(1)));
+    let started = Instant::now();
+    let mut interval = Duration::from_secs(code.interval.max(1));
     while started.elapsed().as_secs() < code.expires_in {
         tokio::time::sleep(interval).await;
         match client.call(requests::redeem_sign_in(provider, &body)).await {

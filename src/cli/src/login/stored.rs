@@ -56,7 +56,8 @@ impl StoredSessions {
     }
 
     fn write(&self) -> io::Result<()> {
-        let (file, content) = (self.file()?, serde_json::to_vec_pretty(&self.tokens)?);
+        let file = self.file()?;
+        let content = serde_json::to_vec_pretty(&self.tokens)?;
         file.parent()
             .map_or(Ok(()), std::fs::create_dir_all)
             .and_then(|()| private_file::replace(file, &content))

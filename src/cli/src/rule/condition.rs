@@ -26,7 +26,8 @@ pub(super) fn equality(text: &str) -> Result<RuleCondition, &'static str> {
     if claim.ends_with(['!', '<', '>', '~']) || value.starts_with('=') {
         return Err("only a single = is supported here; use --when for other comparisons");
     }
-    let (claim, equals) = (Some(claim.trim().into()), Some(value.trim().into()));
+    let claim = Some(claim.trim().into());
+    let equals = Some(value.trim().into());
     Ok(RuleCondition { claim, equals, ..Default::default() })
 }
 

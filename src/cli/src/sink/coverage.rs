@@ -105,8 +105,10 @@ pub(super) async fn backfill(
         return Ok(context.client.send(requests::dismiss_backfill(org, sink)).await.map(drop)?);
     }
     let mut body = BackfillBody::default();
-    (body.app_id, body.collection, body.document_id, body.all) =
-        (formation, collection, document, all);
+    body.app_id = formation;
+    body.collection = collection;
+    body.document_id = document;
+    body.all = all;
     let mut running =
         context.client.call(requests::start_backfill(org, &sink, &body)).await?.backfills;
     if no_wait {

@@ -80,7 +80,8 @@ pub(super) async fn status(context: &Context, org: &str, sink: &str) -> Result<(
 
 /// Shows the state of each of these sinks.
 pub(super) async fn overview(context: &Context, org: &str, sinks: &[Value]) -> Result<(), Failure> {
-    let (name, mut all) = (field!(SinkView: name), Vec::new());
+    let name = field!(SinkView: name);
+    let mut all = Vec::new();
     for sink in sinks {
         let id = field!(SinkView: sink_id).decode(sink).unwrap_or_default();
         let mut status = context.client.send(requests::get_sink_status(org, id)).await?.into_json();

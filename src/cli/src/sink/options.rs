@@ -129,7 +129,8 @@ impl DestinationOptions {
             if let SinkType::Kafka(sink) = sink_type {
                 sink.sasl = None;
             }
-            (kafka.oauth_token_url, kafka.msk_iam_region) = (None, None);
+            kafka.oauth_token_url = None;
+            kafka.msk_iam_region = None;
             set_text(&mut kafka.oauth_token_url, self.oauth_token_url);
             set_text(&mut kafka.msk_iam_region, self.msk_iam_region);
             if kafka.oauth_token_url.is_none() {
@@ -149,7 +150,9 @@ impl DestinationOptions {
 
 /// Removes the options of OAUTHBEARER, for a sink that now authenticates in another way.
 pub(super) fn remove_oauth(kafka: &mut KafkaOptions) {
-    (kafka.oauth_token_url, kafka.oauth_scope, kafka.oauth_audience) = (None, None, None);
+    kafka.oauth_token_url = None;
+    kafka.oauth_scope = None;
+    kafka.oauth_audience = None;
     kafka.oauth_extensions.clear();
 }
 

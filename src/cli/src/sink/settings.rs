@@ -163,9 +163,13 @@ impl SinkSettings {
                 }
                 match self.compression.take() {
                     Some(Codec::Released(codec)) => {
-                        (kafka.compression, own.zstd) = (Some(codec), false)
+                        kafka.compression = Some(codec);
+                        own.zstd = false;
                     }
-                    Some(Codec::Zstd) => (kafka.compression, own.zstd) = (None, true),
+                    Some(Codec::Zstd) => {
+                        kafka.compression = None;
+                        own.zstd = true;
+                    }
                     None => {}
                 }
                 kafka.envelope = self.envelope.take().or(kafka.envelope);

@@ -252,7 +252,8 @@ mod tests {
         assert_eq!(Destination::of(null), Destination::Stream(null.to_owned()));
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path().canonicalize().unwrap();
-        let (file, link) = (folder.join("a"), folder.join("newest"));
+        let file = folder.join("a");
+        let link = folder.join("newest");
         assert_eq!(Destination::of(&file), Destination::File(file.clone()));
         std::fs::write(&file, "old").unwrap();
         std::os::unix::fs::symlink("a", &link).unwrap();

@@ -75,8 +75,8 @@ fn every_operation_of_the_openapi_document_has_a_function_with_its_types() {
             // A file is added with `Request::file`.
             let bodies = bodies.filter(|(media_type, _)| *media_type != "application/octet-stream");
             let body: String = bodies.map(|(_, body)| rust_type(&body["schema"])).collect();
-            let (method, response) =
-                (method.to_uppercase(), response_type(&operation["responses"]));
+            let method = method.to_uppercase();
+            let response = response_type(&operation["responses"]);
             documented.insert(format!("{name}{ids:?} {method} {path} {body} => {response}"));
         }
     }

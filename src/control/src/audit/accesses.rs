@@ -189,14 +189,17 @@ impl Accesses {
         count.requests = count.requests.saturating_add(1);
         count.last_at = unix_ms();
         if count.requests == 1 {
-            (count.first_request_id, count.first_at) = (request_id.to_owned(), count.last_at);
+            count.first_request_id = request_id.to_owned();
+            count.first_at = count.last_at;
         }
         count.requests == 1
     }
 
     /// Takes one command's worth of the accesses whose last entry is at least `min_age` old.
     fn take(&self, min_age: Duration) -> Vec<AccessRecord> {
-        let (mut records, mut bytes, now) = (Vec::new(), 0, Instant::now());
+        let mut records = Vec::new();
+        let mut bytes = 0;
+        let now = Instant::now();
         self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|access, count| {
             if bytes >= COMMAND_BYTES
                 || count.written.is_some_and(|written| now - written < min_age)

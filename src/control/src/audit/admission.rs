@@ -19,8 +19,8 @@ impl Audit {
         node: &str,
     ) -> Result<Reply<DeviceAdmission>, Error> {
         let (snapshot, chain) = readable_chain(&self.store, call, Some(org), Some(app)).await?;
-        let (FormationRef { org, app, .. }, node) =
-            (FormationRef::parse(org, app)?, MeshNodeId::from_trusted(node));
+        let FormationRef { org, app, .. } = FormationRef::parse(org, app)?;
+        let node = MeshNodeId::from_trusted(node);
         let find = move |reader: &dyn Reader| {
             if let Some(entry) =
                 query::marked_entry(reader, Some(&org), AuditMark::Admission(&app, &node))?
@@ -56,7 +56,8 @@ fn from_legacy_entry(
     certificate: &Certificate,
 ) -> Result<Option<DeviceAdmission>, Error> {
     let Certificate { org_id, app_id, node_id, grounds, .. } = certificate;
-    let (target, mut found) = (format!("certificate/{org_id}/{app_id}/{node_id}"), None);
+    let target = format!("certificate/{org_id}/{app_id}/{node_id}");
+    let mut found = None;
     query::scan_audit(reader, Some(org_id), chain.first..u64::MAX, true, &mut |entry| {
         let issued = entry.action == AuditAction::IssueCertificate && entry.result == "done";
         found = (issued && entry.target == target && entry.index <= certificate.serial)
@@ -70,7 +71,8 @@ fn from_legacy_entry(
         AdmissionBasis::Open | AdmissionBasis::Delegate(_) => None,
         _ => query::admitted_by(reader, certificate, &entry.actor.principal)?,
     };
-    let (grounds, public_key) = (grounds.word().to_owned(), certificate.subject.to_string());
+    let grounds = grounds.word().to_owned();
+    let public_key = certificate.subject.to_string();
     Ok(Some(DeviceAdmission {
         admitted_by,
         grounds,

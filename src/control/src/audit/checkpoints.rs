@@ -85,7 +85,8 @@ impl Checkpoints {
 
     async fn sign_all(&self) -> Result<(), Error> {
         let unsigned = self.store.read_local().await?.read_long(|reader| {
-            let (mut chains, moving) = (Vec::new(), query::moving_organizations(reader)?);
+            let mut chains = Vec::new();
+            let moving = query::moving_organizations(reader)?;
             for org in query::audited_organizations(reader)? {
                 if !moving.contains(&org) && has_unsigned(reader, Some(&org))? {
                     chains.push(Some(org));

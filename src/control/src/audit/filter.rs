@@ -89,7 +89,8 @@ fn targets(reader: &dyn Reader, entry: &AuditEntry) -> Result<Vec<String>, ReadE
 /// Returns the formation in a target such as `formation/acme/alpha` or `certificate/acme/alpha/drone-7`.
 fn formation_of(target: &str) -> Option<&str> {
     let mut parts = target.split_once(": ").map_or(target, |(path, _note)| path).split('/');
-    let (kind, app) = (parts.next()?, parts.nth(1)?);
+    let kind = parts.next()?;
+    let app = parts.nth(1)?;
     // A sink ID appears in the same position and may look like a formation ID.
     (kind == "formation" || kind != "sink" && parts.next().is_some()).then_some(app)
 }

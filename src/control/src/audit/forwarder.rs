@@ -86,7 +86,8 @@ struct Forwarder {
 
 impl Forwarder {
     async fn run(mut self) {
-        let (mut destination, mut failures) = (None, 0_u32);
+        let mut destination = None;
+        let mut failures = 0_u32;
         loop {
             let Err(error) = self.round(&mut destination).await else {
                 failures = 0;
@@ -111,7 +112,8 @@ impl Forwarder {
             Some(open) => open,
             None => destination.insert(self.open().await?),
         };
-        let (forwarding, began) = (self.forwarding.clone(), Instant::now());
+        let forwarding = self.forwarding.clone();
+        let began = Instant::now();
         let backlogs = self.work.read(move |view| backlogs(view, &forwarding)).await?;
         let mut idle = POLL_INTERVAL.max(began.elapsed() * IDLE_FACTOR);
         if backlogs.is_empty() && self.forwarding.failure.is_some() {
@@ -145,8 +147,8 @@ impl Forwarder {
         destination: &dyn Destination,
         backlog: &Backlog,
     ) -> ForwardResult<u64> {
-        let (unread, checkpoints_only) =
-            (backlog.clone(), self.forwarding.settings.checkpoints_only);
+        let unread = backlog.clone();
+        let checkpoints_only = self.forwarding.settings.checkpoints_only;
         let (events, reached) =
             self.work.read(move |view| unread.next(view, checkpoints_only)).await?;
         let shape = destination.limits();
@@ -203,7 +205,8 @@ impl Backlog {
         view: &dyn Reader,
         checkpoints_only: bool,
     ) -> Result<(Vec<Delivery>, u64), ReadError> {
-        let (chain, mut events) = (self.chain.as_ref(), Vec::new());
+        let chain = self.chain.as_ref();
+        let mut events = Vec::new();
         let mut reached = self.last.min(self.first + STEP_SCANNED_MAX);
         query::scan_audit(view, chain, self.first..reached + 1, false, &mut |entry| {
             reached = entry.number;

@@ -58,9 +58,10 @@ impl Audit {
 }
 
 fn view(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<AuditRetentionView, Error> {
-    let (floor, mut view) = (query::audit_floor(reader, chain)?, AuditRetentionView::default());
+    let floor = query::audit_floor(reader, chain)?;
+    let mut view = AuditRetentionView::default();
     view.max_age_ms = query::audit_retention(reader, chain)?;
-    (view.removed_through, view.removed_hash) =
-        (floor.number, (floor.number > 0).then(|| floor.hash.to_string()));
+    view.removed_through = floor.number;
+    view.removed_hash = (floor.number > 0).then(|| floor.hash.to_string());
     Ok(view)
 }

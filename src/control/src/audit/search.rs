@@ -109,7 +109,8 @@ impl Audit {
         mut search: Search,
         limit: usize,
     ) -> Result<Reply<AuditPage>, Error> {
-        let (org, app) = (org.to_owned(), search.app.take());
+        let org = org.to_owned();
+        let app = search.app.take();
         let (snapshot, own) = readable_chain(&self.store, call, Some(&org), app.as_deref()).await?;
         let sees_predecessors = call.caller.may(Operation::ReadAudit, Resource::Platform);
         let find = move |reader: &dyn Reader| {
@@ -122,7 +123,8 @@ impl Audit {
                 search.from = search.from.max(created_at.map(|time| time + window_ms));
             }
             let chain = Chain { org: None, first: 1, head: query::audit_head(reader, None)? };
-            let (page, filter) = (AuditPage::begin(reader, chain, &search)?, Filter::from(search));
+            let page = AuditPage::begin(reader, chain, &search)?;
+            let filter = Filter::from(search);
             page.fill(reader, true, limit, |entry| {
                 Ok(entry.action == AuditAction::Refused
                     && rejections::device_target(&entry.target).is_some_and(
@@ -159,7 +161,8 @@ impl Searches<'_> {
                     before: None,
                 });
             }
-            let (start, mut matches) = (left.end.saturating_sub(scanned_max).max(left.start), 0);
+            let start = left.end.saturating_sub(scanned_max).max(left.start);
+            let mut matches = 0;
             scan(reader, chain.as_ref(), (start..left.end, false), |entry| {
                 matches += u64::from(filter.matches(reader, &entry)?);
                 Ok(true)
@@ -235,8 +238,8 @@ impl Export {
         if self.left.is_empty() {
             return Ok(None);
         }
-        let (caller, filter) =
-            (self.authenticator.refresh(&self.caller).await?, self.filter.clone());
+        let caller = self.authenticator.refresh(&self.caller).await?;
+        let filter = self.filter.clone();
         authorize_reading(
             &caller,
             self.chain.as_ref().map(OrgId::as_str),
@@ -277,7 +280,8 @@ impl AuditPage {
         limit: usize,
         is_wanted: impl Fn(&AuditEntry) -> Result<bool, ReadError>,
     ) -> Result<Self, Error> {
-        let (Range { start, end }, mut scanned) = (std::mem::take(&mut self.left), 0);
+        let Range { start, end } = std::mem::take(&mut self.left);
+        let mut scanned = 0;
         scan(reader, self.chain.as_ref(), (start..end, newest_first), |entry| {
             scanned += 1;
             self.left = if newest_first { start..entry.number } else { entry.number + 1..end };

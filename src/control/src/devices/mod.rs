@@ -132,8 +132,8 @@ impl Devices {
         update: PresenceUpdate,
     ) -> Result<u64, Error> {
         authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
-        let (scope, unless_zero) =
-            (FormationRef::parse(org, app)?, |ms: u64| (ms > 0).then_some(ms));
+        let scope = FormationRef::parse(org, app)?;
+        let unless_zero = |ms: u64| (ms > 0).then_some(ms);
         let collection = update.heartbeat_collection.map(|name| name.trim().to_owned());
         let replaced = self.predecessor(call, &scope, update.replaces, device).await?;
         let unlinked = self.predecessor(call, &scope, update.unlink, device).await?;
@@ -184,8 +184,8 @@ impl Devices {
         index: u64,
     ) -> Result<Reply<DeviceDetail>, Error> {
         let may = |operation| call.caller.may(operation, Resource::Formation(org, app));
-        let (sees_names, sees_documents) =
-            (may(Operation::ReadCertificate), may(Operation::ReadDocument));
+        let sees_names = may(Operation::ReadCertificate);
+        let sees_documents = may(Operation::ReadDocument);
         let describe = move |reader: &dyn Reader, mut roster: Roster| {
             if roster.find(key).is_some_and(|device| roster.is_known_only_by_relays(device)) {
                 roster.add_relayed_contacts(&relays::contacts(reader, &roster)?, roster.now);
@@ -212,7 +212,8 @@ impl Devices {
             0 => self.store.read(call).await?,
             _ => self.store.read_since(index).await?,
         };
-        let (formation, gateway) = (scope.formation(&snapshot)?, self.gateway());
+        let formation = scope.formation(&snapshot)?;
+        let gateway = self.gateway();
         if self.store.cluster_version() < PRESENCE_FROM {
             let detail = format!(
                 "the presence of devices requires cluster version {PRESENCE_FROM}: finish the upgrade"

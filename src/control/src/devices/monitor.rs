@@ -52,7 +52,8 @@ impl Devices {
         if self.store.cluster_version() < PRESENCE_FROM {
             return Ok(());
         }
-        let (gateway, before) = (self.gateway(), observed.clone());
+        let gateway = self.gateway();
+        let before = observed.clone();
         let reports;
         (*observed, reports) = work.read(move |view| look(view, &gateway, &before)).await?;
         for (formation, transitions) in reports {
@@ -71,7 +72,9 @@ pub(crate) fn look(
     gateway: &str,
     before: &Observed,
 ) -> Result<(Observed, Reports), ReadError> {
-    let (mut observed, mut reports, now) = (Observed::new(), Reports::new(), unix_ms());
+    let mut observed = Observed::new();
+    let mut reports = Reports::new();
+    let now = unix_ms();
     for formation in query::active_formations(view)? {
         let id = (formation.org_id.clone(), formation.app_id.clone());
         let new = || Watch { since: now, relayed: Evidence::new(), searched_at: 0 };

@@ -20,7 +20,8 @@ pub(super) fn find(reader: &dyn Reader, roster: &Roster) -> Result<Vec<RelayView
     let formation = (&roster.formation.org_id, &roster.formation.app_id);
     let view = |(device, (observed_at, via)): (PublicKey, (u64, PublicKey))| {
         let mut view = RelayView::default();
-        (view.endpoint_id, view.observed_at) = (device.to_string(), observed_at);
+        view.endpoint_id = device.to_string();
+        view.observed_at = observed_at;
         view.via = current_key(reader, formation, &via)?.to_string();
         Ok(view)
     };

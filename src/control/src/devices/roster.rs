@@ -86,7 +86,8 @@ impl Device {
             |one: &Self| (one.connected_since, one.peer.as_ref().map(|peer| peer.last_seen));
         self.last_contact = self.last_contact.max(other.last_contact);
         if recency(&other) > recency(self) {
-            (self.peer, self.connected_since) = (other.peer, other.connected_since);
+            self.peer = other.peer;
+            self.connected_since = other.connected_since;
         }
     }
 
@@ -112,7 +113,8 @@ impl Roster {
         gateway: &str,
         now: u64,
     ) -> Result<Self, ReadError> {
-        let (org, app) = (&formation.org_id, &formation.app_id);
+        let org = &formation.org_id;
+        let app = &formation.app_id;
         let settings = query::presence_settings(reader, org, app)?;
         let mut departed = query::device_presences(reader, org, app)?;
         let epoch = query::epoch(reader)?.filter(|_| formation.status == FormationStatus::Active);
@@ -135,8 +137,8 @@ impl Roster {
                 devices.remove(&key);
             } else if certificate.is_valid_at(now) || was_seen || devices.contains_key(&key) {
                 let device = devices.entry(key).or_insert_with(|| Device::new(key));
-                (device.node_id, device.certified_at) =
-                    (Some(certificate.node_id), Some(certificate.issued_at));
+                device.node_id = Some(certificate.node_id);
+                device.certified_at = Some(certificate.issued_at);
             }
         }
         for (key, former) in all_former_keys(reader, (org, app))? {
@@ -213,7 +215,8 @@ impl Roster {
 
     /// Returns the state that a device should have. The leader has observed the formation since `observed_since`.
     pub(super) fn next_state(&self, device: &Device, observed_since: u64) -> PresenceState {
-        let (stored, now) = (&device.stored, self.now);
+        let stored = &device.stored;
+        let now = self.now;
         let last_seen = device.peer.as_ref().map(|peer| peer.last_seen);
         // A connection shows that the mesh library runs, but not that the application does.
         let expected_since = match stored.state {
@@ -272,13 +275,15 @@ impl Roster {
 
     /// Returns the formation's settings, and the number of devices in each state.
     pub fn summary(&self) -> FormationPresence {
-        let (mut summary, mut is_missed) = (FormationPresence::default(), false);
+        let mut summary = FormationPresence::default();
+        let mut is_missed = false;
         summary.interval_ms = self.settings.expectation.interval_ms;
         summary.muted_until =
             self.settings.expectation.muted_until.filter(|until| *until > self.now);
         summary.heartbeat_collection.clone_from(&self.settings.heartbeat_collection);
         for device in &self.devices {
-            let (state, expectation) = (self.state(device), self.expectation(device));
+            let state = self.state(device);
+            let expectation = self.expectation(device);
             is_missed |=
                 state == PresenceState::Disconnected && expectation == Expectation::default();
             *match state {
@@ -365,8 +370,8 @@ mod tests {
         device.stored.state = Some(before);
         let mut reported = Vec::new();
         for second in FAILOVER..FAILOVER + 200 {
-            (roster.now, device.connected_since) =
-                (second * 1000, (second >= returns_at).then_some(0));
+            roster.now = second * 1000;
+            device.connected_since = (second >= returns_at).then_some(0);
             let state = roster.next_state(&device, FAILOVER * 1000);
             reported.extend(
                 (device.stored.state.replace(state) != Some(state)).then_some((second, state)),

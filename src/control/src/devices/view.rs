@@ -31,7 +31,8 @@ pub fn link_report(
     device: &Device,
 ) -> Result<LinkReport, ReadError> {
     let key = device.peer.as_ref().and_then(|peer| PublicKey::from_hex(&peer.peer_id));
-    let (org, app) = (&roster.formation.org_id, &roster.formation.app_id);
+    let org = &roster.formation.org_id;
+    let app = &roster.formation.app_id;
     query::link_report(reader, org, app, &key.unwrap_or(device.key))
 }
 
@@ -53,7 +54,8 @@ impl<'v> Viewer<'v> {
     }
 
     pub(super) fn presence(&self, device: &Device) -> Result<DevicePresenceView, ReadError> {
-        let (state, expectation) = (self.roster.state(device), self.roster.expectation(device));
+        let state = self.roster.state(device);
+        let expectation = self.roster.expectation(device);
         let mut view = DevicePresenceView::default();
         view.endpoint_id = device.key.to_string();
         view.node_id =
@@ -65,7 +67,8 @@ impl<'v> Viewer<'v> {
             _ => device.connected_since.or(device.last_contact),
         };
         view.last_contact = device.last_contact;
-        (view.interval_ms, view.muted_until) = (expectation.interval_ms, expectation.muted_until);
+        view.interval_ms = expectation.interval_ms;
+        view.muted_until = expectation.muted_until;
         view.has_own_interval = device.stored.expectation.interval_ms.is_some();
         view.retired = device.stored.is_retired;
         for key in device.keys() {
@@ -83,7 +86,8 @@ impl<'v> Viewer<'v> {
 
     /// Describes one key, and returns the documents that the gateway still waits for under it.
     fn key(&self, device: &Device, key: PublicKey) -> Result<(DeviceKeyView, u64), ReadError> {
-        let ((org, app), mut view) = (self.formation, DeviceKeyView::default());
+        let (org, app) = self.formation;
+        let mut view = DeviceKeyView::default();
         view.endpoint_id = key.to_string();
         let former = device.former.path(key).next();
         view.change = former.map(|former| former.change.word().to_owned());
@@ -111,8 +115,8 @@ impl<'v> Viewer<'v> {
             Some(_) => "expired",
             None => "none",
         };
-        (view.node_id, view.certificate) =
-            (node.map(|node| node.to_string()), Some(state.to_owned()));
+        view.node_id = node.map(|node| node.to_string());
+        view.certificate = Some(state.to_owned());
         Ok(())
     }
 
@@ -121,7 +125,8 @@ impl<'v> Viewer<'v> {
         device: &Device,
         sees_documents: bool,
     ) -> Result<DeviceDetail, ReadError> {
-        let (mut detail, mut hours) = (DeviceDetail::default(), BTreeMap::new());
+        let mut detail = DeviceDetail::default();
+        let mut hours = BTreeMap::new();
         detail.presence = self.presence(device)?;
         let (org, app) = self.formation;
         for (key, view) in device.keys().zip(&detail.presence.keys) {
@@ -162,8 +167,10 @@ fn contact_view(hour: &ContactHour) -> ContactHourView {
     let mut view = ContactHourView::default();
     view.began_at = hour.hour * 3_600_000;
     view.minutes = (0..60).filter(|minute| hour.minutes >> minute & 1 == 1).collect();
-    (view.connections, view.round_trip_ms) = (hour.connections, hour.round_trip_ms);
-    (view.received_bytes, view.sent_bytes) = (hour.received_bytes, hour.sent_bytes);
+    view.connections = hour.connections;
+    view.round_trip_ms = hour.round_trip_ms;
+    view.received_bytes = hour.received_bytes;
+    view.sent_bytes = hour.sent_bytes;
     view.loss = (hour.sent_packets > 0)
         .then(|| (hour.lost_packets as f64 / hour.sent_packets as f64).min(1.0));
     view

@@ -69,7 +69,8 @@ impl Documents {
                 |at| loaded.view_at(at),
             )
         });
-        let (Reply { value, index }, key) = (read.await?, document_key(key)?);
+        let Reply { value, index } = read.await?;
+        let key = document_key(key)?;
         let mut reply = Reply { value: super::queries::known(value, app, &key)?, index };
         let rewrite = |content: &mut Box<RawValue>| {
             let decrypt = |()| decode::decrypt(content.get().as_bytes(), application_key.as_ref());
@@ -124,7 +125,8 @@ impl Documents {
         key: Option<&str>,
     ) -> Result<Reply<ApplicationKeyView>, Error> {
         authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
-        let (scope, mut sealed) = (FormationRef::parse(org, app)?, None);
+        let scope = FormationRef::parse(org, app)?;
+        let mut sealed = None;
         if let Some(key) = key {
             let bytes = STANDARD
                 .decode(key.trim())
@@ -135,10 +137,8 @@ impl Documents {
                 "the key must be {KEY_BYTES} bytes in base64, as in peat-node's PEAT_NODE_ENCRYPTION_KEY"
             );
             let bytes = bytes.ok_or_else(|| Error::field("invalid_body", "/key", detail))?;
-            let (domain, record) = (
-                seal_domain(&self.store.read_local().await?)?,
-                keys::application_key_record(&scope.app),
-            );
+            let domain = seal_domain(&self.store.read_local().await?)?;
+            let record = keys::application_key_record(&scope.app);
             let envelope = self.keyring.seal(&binding(domain, &scope, &record), &bytes).await?;
             sealed = Some(SealedSecret { envelope, record_version: 1 });
         }

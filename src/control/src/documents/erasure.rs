@@ -47,7 +47,8 @@ impl Documents {
         allows_unknown: bool,
     ) -> Result<Reply<DocumentStatus>, Error> {
         authorize(&call.caller, Operation::ChangeRetention, Resource::Formation(org, app))?;
-        let (scope, key) = (FormationRef::parse(org, app)?, document_key(key)?);
+        let scope = FormationRef::parse(org, app)?;
+        let key = document_key(key)?;
         let mut command = ChangeDocument::new(
             (scope.org.clone(), scope.app.clone()),
             key.clone(),
@@ -88,7 +89,8 @@ fn terms(
             last_version: None,
         });
     };
-    let (policies, mut last_version) = (query::collection_policies(reader, org, app)?, None);
+    let policies = query::collection_policies(reader, org, app)?;
+    let mut last_version = None;
     if let Some(policy) = policies.of(key).filter(|policy| !policy.version_fields.is_empty()) {
         let current = Source::new(reader, (org, app), &mut ContentCache::default())?
             .version((key, &head), None)?;

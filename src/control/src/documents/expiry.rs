@@ -27,9 +27,11 @@ pub async fn run(work: LeaderWork) {
 
 async fn pass(work: &LeaderWork) -> Activation {
     for formation in work.read(with_versions).await? {
-        let (mut after, mut previous) = (None, Vec::new());
+        let mut after = None;
+        let mut previous = Vec::new();
         loop {
-            let (id, start) = (formation.clone(), after.clone());
+            let id = formation.clone();
+            let start = after.clone();
             let now = peat_gateway_cluster::internal::retention_time(&work.handle);
             let overdue = work.read(move |view| overdue(view, (&id.0, &id.1), start, now)).await?;
             // Without progress, this node's clock is ahead of the cluster's.
@@ -49,7 +51,8 @@ async fn pass(work: &LeaderWork) -> Activation {
 
 /// Returns the formations that have kept versions, including the suspended ones.
 fn with_versions(view: &dyn Reader) -> Result<Vec<(OrgId, AppId)>, ReadError> {
-    let (mut all, mut found) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut found = Vec::new();
     query::scan_records(
         view,
         Space::Formation,
@@ -78,8 +81,8 @@ fn overdue(
     mut after: Option<DocumentKey>,
     now: u64,
 ) -> Result<Vec<Overdue>, ReadError> {
-    let (policies, mut found) =
-        (query::collection_policies(view, formation.0, formation.1)?, Vec::new());
+    let policies = query::collection_policies(view, formation.0, formation.1)?;
+    let mut found = Vec::new();
     while found.len() < DOCUMENTS_PER_COMMAND_MAX
         && let Some((document, until)) =
             query::next_with_past_versions(view, formation, after.as_ref())?

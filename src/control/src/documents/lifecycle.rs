@@ -27,12 +27,13 @@ impl Documents {
         (org, app): (&str, &str),
     ) -> Result<Reply<PoliciesView>, Error> {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
-        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        let scope = FormationRef::parse(org, app)?;
+        let snapshot = self.store.read(call).await?;
         scope.formation(&snapshot)?;
         let stored = query::collection_policies(snapshot.reader(), &scope.org, &scope.app)?;
         let mut view = PoliciesView::default();
-        (view.policies, view.revision) =
-            (stored.policies.into_iter().map(Into::into).collect(), stored.revision);
+        view.policies = stored.policies.into_iter().map(Into::into).collect();
+        view.revision = stored.revision;
         Ok(Reply { value: view, index: snapshot.index() })
     }
 
@@ -52,8 +53,8 @@ impl Documents {
         let invalid = |(pointer, rule): (String, String)| {
             Error::field("invalid_settings", &pointer, format!("{pointer} {rule}"))
         };
-        let (scope, policies) =
-            (FormationRef::parse(org, app)?, body.to_policies().map_err(invalid)?);
+        let scope = FormationRef::parse(org, app)?;
+        let policies = body.to_policies().map_err(invalid)?;
         scope.formation(&self.store.read_linearizable(0).await?)?;
         let mut view = PoliciesView::default();
         view.policies = policies.iter().cloned().map(Into::into).collect();
@@ -74,7 +75,8 @@ impl Documents {
         key: &str,
     ) -> Result<Reply<DocumentStatus>, Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        let scope = FormationRef::parse(org, app)?;
+        let snapshot = self.store.read(call).await?;
         Ok(Reply {
             value: status(snapshot.reader(), &scope, &document_key(key)?)?,
             index: snapshot.index(),
@@ -115,7 +117,8 @@ impl Documents {
         };
         let heads: Option<Vec<Hash32>> =
             heads.map(|heads| heads.iter().map(parse).collect()).transpose()?;
-        let (scope, key) = (FormationRef::parse(org, app)?, document_key(key)?);
+        let scope = FormationRef::parse(org, app)?;
+        let key = document_key(key)?;
         if let Some(heads) = &heads
             && withheld(self.store.read_linearizable(0).await?.reader(), &scope, &key)?
                 .iter()
@@ -136,10 +139,8 @@ impl Documents {
         call: &Call,
         command: ChangeDocument,
     ) -> Result<Reply<DocumentStatus>, Error> {
-        let (scope, key) = (
-            FormationRef::new(command.org_id.clone(), command.app_id.clone()),
-            command.document.clone(),
-        );
+        let scope = FormationRef::new(command.org_id.clone(), command.app_id.clone());
+        let key = command.document.clone();
         let index =
             self.store.propose(call, Extension::ChangeDocument(command).into()).await?.index;
         Ok(Reply {
@@ -183,14 +184,13 @@ impl Documents {
 /// The state can't be read.
 pub fn totals(reader: &dyn Reader, formation: &Formation) -> Result<DocumentTotalsView, ReadError> {
     let Formation { org_id, app_id, documents, .. } = formation;
-    let (stored, mut view) =
-        (query::document_totals(reader, org_id, app_id)?, DocumentTotalsView::default());
-    (view.org_id, view.app_id) = (org_id.to_string(), app_id.to_string());
-    (view.live, view.deleted, view.diverged) = (
-        documents.saturating_sub(stored.deleted).into(),
-        stored.deleted.into(),
-        stored.diverged.into(),
-    );
+    let stored = query::document_totals(reader, org_id, app_id)?;
+    let mut view = DocumentTotalsView::default();
+    view.org_id = org_id.to_string();
+    view.app_id = app_id.to_string();
+    view.live = documents.saturating_sub(stored.deleted).into();
+    view.deleted = stored.deleted.into();
+    view.diverged = stored.diverged.into();
     view.quota = query::organization(reader, org_id)?
         .map_or(0, |found| found.quotas.max_documents_per_formation.into());
     view.near_quota = view.live > 0 && 100 * view.live >= NEAR_QUOTA_PERCENT * view.quota;
@@ -225,8 +225,8 @@ fn status(
     key: &DocumentKey,
 ) -> Result<DocumentStatus, Error> {
     let FormationRef { org, app, .. } = scope;
-    let (head, erased) =
-        (query::document(reader, org, app, key)?, erased_document(reader, (org, app), key)?);
+    let head = query::document(reader, org, app, key)?;
+    let erased = erased_document(reader, (org, app), key)?;
     if head.is_none() && erased.is_none() {
         return Err(Error::not_found("document", key.as_str()));
     }

@@ -98,7 +98,8 @@ impl Documents {
     ) -> Result<Reply<DocumentCounts>, Error> {
         let (snapshot, scope) = self.read_for_listing(call, formation).await?;
         let count = move |reader: &dyn Reader| {
-            let (mut total, mut collections) = (DocumentCount::default(), BTreeMap::new());
+            let mut total = DocumentCount::default();
+            let mut collections = BTreeMap::new();
             selection.scan(reader, &scope, None, |key, document| {
                 for count in
                     [&mut total, collections.entry(key.collection().to_owned()).or_default()]
@@ -127,7 +128,8 @@ impl Documents {
         (org, app): (&str, &str),
     ) -> Result<(Snapshot, FormationRef), Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        let scope = FormationRef::parse(org, app)?;
+        let snapshot = self.store.read(call).await?;
         scope.formation(&snapshot)?;
         Ok((snapshot, scope))
     }

@@ -78,10 +78,12 @@ impl Documents {
     ) -> Result<Reply<T>, Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
         let kind = if is_decrypted { "plaintext" } else { "document" };
-        let (scope, target) = (FormationRef::parse(org, app)?, format!("{kind}/{org}/{app}/{key}"));
+        let scope = FormationRef::parse(org, app)?;
+        let target = format!("{kind}/{org}/{app}/{key}");
         let key = lifecycle::document_key(key)?;
-        let (snapshot, access_log, call) =
-            (self.store.read(call).await?, self.access_log.clone(), call.clone());
+        let snapshot = self.store.read(call).await?;
+        let access_log = self.access_log.clone();
+        let call = call.clone();
         let load = move |reader: &dyn Reader| {
             let stored = query::document_state(reader, &scope.org, &scope.app, &key)?
                 .ok_or_else(|| Error::not_found("document", key.as_str()))?;

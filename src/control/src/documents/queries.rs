@@ -96,7 +96,8 @@ impl Documents {
         let scan = Scan::new(Query::parse(parameters, at)?, extent, page.limit, cursor)?;
         let (current, scope) =
             self.read(call, formation, "query", &describe(parameters, at)).await?;
-        let (id, listings) = (ViewId::of(&current, &scope)?, &self.query_thread.listings);
+        let id = ViewId::of(&current, &scope)?;
+        let listings = &self.query_thread.listings;
         let wanted = id.at(named.map_or(id.sequence, |(sequence, _)| sequence));
         let kept = named.and_then(|_| listings.take(&wanted));
         let has_changed = kept.is_none() && wanted != id;
@@ -142,7 +143,8 @@ impl Documents {
         let (session, index) =
             self.begin(call, formation, "export", &describe(parameters, at)).await?;
         let (session, scan) = finish(session, scan).await?;
-        let (total, is_complete) = (scan.total(), scan.is_complete());
+        let total = scan.total();
+        let is_complete = scan.is_complete();
         let warnings = peat_gateway_documents::internal::warnings(&scan).to_vec();
         let access = (
             self.authenticator.clone(),
@@ -176,12 +178,14 @@ impl Documents {
         (parameters, page): (VersionsQuery, QueryPage),
     ) -> Result<Reply<VersionPage>, Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let (key, fields) = (document_key(key)?, Fields::parse(parameters.fields.as_deref())?);
+        let key = document_key(key)?;
+        let fields = Fields::parse(parameters.fields.as_deref())?;
         let before = page.cursor.as_deref().map(serde_json::from_str::<(u64, u64)>).transpose();
         let before = before.map_err(|_| {
             Error::new(Kind::Invalid, "invalid_query", "the cursor belongs to another listing")
         })?;
-        let (from, until) = (parameters.from.unwrap_or(0), parameters.until.unwrap_or(u64::MAX));
+        let from = parameters.from.unwrap_or(0);
+        let until = parameters.until.unwrap_or(u64::MAX);
         let (session, index) = self.begin(call, (org, app), "document", key.as_str()).await?;
         let list = move |source: &mut Source<'_>, _| {
             let head =
@@ -194,7 +198,8 @@ impl Documents {
                     .flatten()
                     .map(|version| ((u64::MAX, head.document_sequence), version)),
             );
-            let (mut bytes, mut has_more) = (0, false);
+            let mut bytes = 0;
+            let mut has_more = false;
             source.scan_past(&key, before, until, |position @ (superseded_at, _), version| {
                 has_more =
                     superseded_at > from && (found.len() >= page.limit || bytes >= PAGE_BYTES);
@@ -233,7 +238,8 @@ impl Documents {
         kind: &str,
         subject: &str,
     ) -> Result<(Snapshot, FormationRef), Error> {
-        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        let scope = FormationRef::parse(org, app)?;
+        let snapshot = self.store.read(call).await?;
         scope.formation(&snapshot)?;
         let target = format!("{kind}/{org}/{app}/{subject}");
         self.access_log.record(

@@ -99,8 +99,8 @@ impl Session {
         self,
         work: impl FnOnce(&mut Source<'_>, Instant) -> Result<T, Error> + Send + 'static,
     ) -> Result<(Self, T), Error> {
-        let (mut cache, (sender, receiver)) =
-            (self.cache.clone().lock_owned().await, oneshot::channel());
+        let mut cache = self.cache.clone().lock_owned().await;
+        let (sender, receiver) = oneshot::channel();
         // A thread can't regain its priority, so this can't be one of the runtime's.
         let turn = move || {
             peat_gateway_host::priority::lower_this_thread();

@@ -358,7 +358,8 @@ fn plan(
     possession: Possession,
 ) -> Result<Plan, Error> {
     let FormationRef { org, app, .. } = scope;
-    let (reader, key) = (snapshot.reader(), &applicant.key);
+    let reader = snapshot.reader();
+    let key = &applicant.key;
     // The cluster clock doesn't advance while there are no writes.
     let now = query::clock(reader)?.now.max(unix_ms());
     let own = query::certificate(reader, org, app, node)?.filter(|own| own.subject == *key);
@@ -379,7 +380,8 @@ fn plan(
         return Ok(Plan::VerifyWithProvider(evidence));
     }
     let wanted = |tier, permissions, validity_ms| {
-        let (subject, node_id) = (*key, node.clone());
+        let subject = *key;
+        let node_id = node.clone();
         Box::new(CertificateSpec { subject, node_id, tier, permissions, validity_ms })
     };
     let validity_ms = formation.enrollment_settings().certificate_validity_ms;

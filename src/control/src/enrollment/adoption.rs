@@ -77,7 +77,8 @@ impl Enrollment {
         if head.is_none_or(|head| head.deleted || head.bytes > DOCUMENT_BYTES_MAX as u64) {
             return Ok(None);
         }
-        let (org, app) = (org.clone(), app.clone());
+        let org = org.clone();
+        let app = app.clone();
         let found = snapshot.read_long(move |reader| {
             Ok(content(reader, (&org, &app), &key)?.and_then(|content| published(&content, device)))
         });
@@ -98,7 +99,8 @@ impl Enrollment {
     ) -> Result<(), Error> {
         let scope = FormationRef::new(org.clone(), app.clone());
         let signed = signed(certificate)?;
-        let (node_id, subject) = (signed.node_id.clone(), signed.subject);
+        let node_id = signed.node_id.clone();
+        let subject = signed.subject;
         let (sealed, is_relearned) = {
             let snapshot = self.store.read_linearizable(0).await?;
             let formation = scope.formation(&snapshot)?;

@@ -42,7 +42,8 @@ struct Window {
 
 impl Default for EnrollmentLimiter {
     fn default() -> Self {
-        let (sources, organizations) = (HashMap::new(), HashMap::new());
+        let sources = HashMap::new();
+        let organizations = HashMap::new();
         Self(Mutex::new(Window { began: Instant::now(), sources, organizations }))
     }
 }

@@ -174,7 +174,8 @@ impl Enrollment {
             proof_hash,
             rule_id: rule.id.id.clone(),
         });
-        let (proof_ends_at, rules_revision) = (identity.valid_until_ms, rule_set.revision);
+        let proof_ends_at = identity.valid_until_ms;
+        let rules_revision = rule_set.revision;
         Ok((allowance, Entitlement::Provider { voucher, proof_ends_at, rules_revision }))
     }
 }

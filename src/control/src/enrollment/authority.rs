@@ -61,12 +61,14 @@ impl EncryptedGenesis {
     ) -> Result<Self, Error> {
         let genesis = query::genesis(snapshot.reader(), &scope.org, &scope.app)?
             .ok_or_else(|| Error::not_found("formation", scope.app.as_str()))?;
-        let (scope, mesh_id) = (scope.clone(), formation.mesh_id.clone());
+        let scope = scope.clone();
+        let mesh_id = formation.mesh_id.clone();
         Ok(Self { scope, mesh_id, genesis, seal_domain: seal_domain(snapshot)? })
     }
 
     fn binding(&self) -> Binding<'_> {
-        let (kind, version) = (SecretKind::Genesis, self.genesis.record_version);
+        let kind = SecretKind::Genesis;
+        let version = self.genesis.record_version;
         binding(self.seal_domain, &self.scope.org, kind, self.scope.app.as_str(), version)
     }
 }
@@ -131,7 +133,8 @@ impl Authority {
             claim.map_or(Ok(()), |claim| claim.check(unix_ms()))?;
             let cache = cache.get::<GenesisCache>();
             if cache.0.as_ref().is_none_or(|(of, ..)| *of != sealed) {
-                let (binding, mesh_id) = (sealed.binding(), &sealed.mesh_id);
+                let binding = sealed.binding();
+                let mesh_id = &sealed.mesh_id;
                 let opening = keyring.open_genesis(&binding, &sealed.genesis.envelope, mesh_id);
                 let genesis = block_on(&runtime, opening).map_err(Error::internal)??;
                 let mesh = Mesh {

@@ -345,7 +345,9 @@ impl Enrollment {
         let node = node_id(&claims.node_id)?;
         Box::pin(self.adopt((&scope.org, &scope.app), &presented, (source, request_id))).await?;
         let snapshot = self.store.read_linearizable(0).await?;
-        let (formation, index, now) = (scope.formation(&snapshot)?, snapshot.index(), unix_ms());
+        let formation = scope.formation(&snapshot)?;
+        let index = snapshot.index();
+        let now = unix_ms();
         let ids = (&scope.org, &scope.app);
         let current = query::certificate(snapshot.reader(), ids.0, ids.1, &node)?
             .filter(|own| own.subject == key);

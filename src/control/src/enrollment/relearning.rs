@@ -59,7 +59,8 @@ impl Enrollment {
         (org, app): (&OrgId, &AppId),
         document: &Value,
     ) -> Result<(), Error> {
-        let (sealed, document) = (self.encrypted_genesis((org, app)).await?, document.clone());
+        let sealed = self.encrypted_genesis((org, app)).await?;
+        let document = document.clone();
         let verifying = self.authority.with_genesis(sealed, None, move |_, mesh| {
             Ok(SignedRevocation::verified(&document, &mesh.mesh_id, &mesh.authority.0))
         });
@@ -88,7 +89,8 @@ impl Enrollment {
         (org, app): (&OrgId, &AppId),
         seen: &mut HashMap<DocumentKey, u64>,
     ) -> Result<(), Error> {
-        let (ids, known) = ((org.clone(), app.clone()), seen.clone());
+        let ids = (org.clone(), app.clone());
+        let known = seen.clone();
         let read = move |reader: &dyn Reader| changed(reader, (&ids.0, &ids.1), &known);
         for (key, sequence, document) in self.store.read_local().await?.read_long(read).await?.value
         {
@@ -125,8 +127,8 @@ impl Enrollment {
         &self,
         (org, app): (&OrgId, &AppId),
     ) -> Result<EncryptedGenesis, Error> {
-        let (scope, snapshot) =
-            (FormationRef::new(org.clone(), app.clone()), self.store.read_local().await?);
+        let scope = FormationRef::new(org.clone(), app.clone());
+        let snapshot = self.store.read_local().await?;
         EncryptedGenesis::of(&scope, &scope.formation(&snapshot)?, &snapshot)
     }
 }

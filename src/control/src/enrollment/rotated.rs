@@ -32,7 +32,8 @@ impl Enrollment {
     ) -> Result<Option<Enrolled>, Error> {
         let scope = FormationRef::new(certificate.org_id.clone(), certificate.app_id.clone());
         let snapshot = self.store.read_since(index).await?;
-        let (reader, FormationRef { org, app, .. }) = (snapshot.reader(), &scope);
+        let reader = snapshot.reader();
+        let FormationRef { org, app, .. } = &scope;
         let rotation = query::rotation(reader, org, app)?;
         // The view that has the secret must also show that the device may have it.
         if rotation.generation == 0

@@ -157,7 +157,8 @@ impl EnrollmentTokens {
         token: &str,
     ) -> Result<Reply<EnrollmentToken>, Error> {
         self.authorize_for_token(call, Operation::ReadToken, org, token).await?;
-        let (org, token_id) = (org_id(org)?, token_id(token)?);
+        let org = org_id(org)?;
+        let token_id = token_id(token)?;
         let snapshot = self.store.read(call).await?;
         existing_organization(&snapshot, &org)?;
         let value = query::token(snapshot.reader(), &org, &token_id)?

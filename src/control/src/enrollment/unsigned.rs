@@ -42,7 +42,8 @@ impl Enrollment {
         let Applicant { org, app, .. } = applicant;
         let scope = FormationRef::parse(org, app)?;
         let ignores_token = {
-            let (snapshot, now) = (self.store.read_linearizable(0).await?, unix_ms());
+            let snapshot = self.store.read_linearizable(0).await?;
+            let now = unix_ms();
             let found = query::formation(snapshot.reader(), &scope.org, &scope.app)?;
             let Some(formation) =
                 found.filter(|found| found.enrollment_settings().allows_unsigned_at(now))

@@ -28,8 +28,8 @@ pub async fn confirm_devices(
     if body.all != body.node_ids.is_empty() {
         return Err(Error::field("invalid_body", "/node_ids", "specify either node_ids or all"));
     }
-    let (scope, snapshot) =
-        (FormationRef::parse(org, app)?, formations.store.read_linearizable(0).await?);
+    let scope = FormationRef::parse(org, app)?;
+    let snapshot = formations.store.read_linearizable(0).await?;
     scope.formation(&snapshot)?;
     let FormationRef { org, app, .. } = scope.clone();
     let select = snapshot.read_long(move |reader| match body.all {

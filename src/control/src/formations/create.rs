@@ -173,7 +173,8 @@ impl Formations {
     ) -> Result<Command, Error> {
         let static_peers = new.static_peers.clone().unwrap_or_default();
         self.authorize_static_peers(call, (org_id, app_id), &static_peers).await?;
-        let (kind, version) = (SecretKind::Genesis, GENESIS_VERSION);
+        let kind = SecretKind::Genesis;
+        let version = GENESIS_VERSION;
         let bound = binding(seal_domain, org_id, kind, app_id.as_str(), version);
         let envelope = self.keyring.seal(&bound, &genesis.encode()).await?;
         Ok(Command::CreateFormation(CreateFormation {

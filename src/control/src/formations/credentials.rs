@@ -67,7 +67,8 @@ impl Formations {
         app: &str,
     ) -> Result<Reply<MeshCredentials>, Error> {
         authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
-        let (org_key, app_key) = (org_id(org)?, app_id(app)?);
+        let org_key = org_id(org)?;
+        let app_key = app_id(app)?;
         let snapshot = self.store.read(call).await?;
         let Reply { value: (formation, genesis), index } =
             self.decrypt_genesis(snapshot, &org_key, &app_key).await?;
@@ -155,7 +156,8 @@ impl Formations {
         let sealed = query::genesis(snapshot.reader(), org, app)?;
         let (formation, sealed) =
             formation.zip(sealed).ok_or_else(|| Error::not_found("formation", app.as_str()))?;
-        let (domain, index) = (seal_domain(&snapshot)?, snapshot.index());
+        let domain = seal_domain(&snapshot)?;
+        let index = snapshot.index();
         // The key provider may be slow, and a snapshot keeps old rows from being deleted.
         drop(snapshot);
         let bound = binding(domain, org, SecretKind::Genesis, app.as_str(), sealed.record_version);

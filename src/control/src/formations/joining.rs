@@ -36,7 +36,8 @@ impl Formations {
     pub async fn join_string(&self, created: &Reply<CreatedToken>) -> Option<SecretText> {
         let CreatedToken { token, secret } = &created.value;
         let secret = secret.as_ref()?;
-        let (org, app) = (&token.org_id, &token.app_id);
+        let org = &token.org_id;
+        let app = &token.app_id;
         let join = async {
             let formation = self.formation_since(created.index, org, app).await?;
             self.ports.wait_for(&formation).await;
@@ -56,7 +57,8 @@ impl Formations {
     /// Returns how a device that was just admitted connects to the gateway. Its certificate is usable without
     /// this, so a failure is only logged.
     pub async fn gateway_for(&self, enrolled: &Enrolled, index: u64) -> Option<MeshGateway> {
-        let (org, app) = (&enrolled.certificate.org_id, &enrolled.certificate.app_id);
+        let org = &enrolled.certificate.org_id;
+        let app = &enrolled.certificate.app_id;
         let gateway =
             async { self.mesh_gateway(&self.formation_since(index, org, app).await?).await };
         let log = |error: &Error| {

@@ -100,7 +100,8 @@ impl Formations {
         {
             return self.store.page_of_organization(access, org, page, query::formations).await;
         }
-        let (org, snapshot) = (org_id(org)?, self.store.read(call).await?);
+        let org = org_id(org)?;
+        let snapshot = self.store.read(call).await?;
         let own = own.into_iter().filter(|app| Some(*app) > page.0.as_ref());
         let found =
             own.filter_map(|app| query::formation(snapshot.reader(), &org, app).transpose());
@@ -244,7 +245,8 @@ impl Formations {
         app: &str,
     ) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::DeleteFormation, Resource::Formation(org, app))?;
-        let (org, app) = (org_id(org)?, app_id(app)?);
+        let org = org_id(org)?;
+        let app = app_id(app)?;
         if query::formation(self.store.read_linearizable(0).await?.reader(), &org, &app)?.is_some()
         {
             let detail = format!(

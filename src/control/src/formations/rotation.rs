@@ -40,7 +40,8 @@ impl Formations {
         authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
-        let (FormationRef { org, app, .. }, reader) = (&scope, snapshot.reader());
+        let FormationRef { org, app, .. } = &scope;
+        let reader = snapshot.reader();
         let version =
             query::genesis(reader, org, app)?.map_or(0, |sealed| sealed.record_version) + 1;
         let certificates = query::certificates(reader, org, app, None, usize::MAX)?;
@@ -95,7 +96,8 @@ impl Formations {
         (org, app): (&str, &str),
     ) -> Result<Reply<RenewalGrace>, Error> {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
-        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        let scope = FormationRef::parse(org, app)?;
+        let snapshot = self.store.read(call).await?;
         scope.formation(&snapshot)?;
         let mut value = RenewalGrace::default();
         value.grace_ms = query::renewal_grace(snapshot.reader(), &scope.org, &scope.app)?;
@@ -117,8 +119,8 @@ impl Formations {
             let detail = "the renewal grace is at most 30 days, after which an expired certificate is purged";
             return Err(Error::field(code::INVALID_SETTINGS, "/grace_ms", detail));
         }
-        let (scope, change) =
-            (FormationRef::parse(org, app)?, TrustChange::SetRenewalGrace(grace.grace_ms));
+        let scope = FormationRef::parse(org, app)?;
+        let change = TrustChange::SetRenewalGrace(grace.grace_ms);
         Ok(Reply { value: grace, index: self.change_trust(call, &scope, change).await? })
     }
 
@@ -158,7 +160,8 @@ pub(crate) async fn previous_genesis(
     else {
         return Ok(None);
     };
-    let (domain, record) = (seal_domain(&snapshot)?, keys::previous_genesis_record(app));
+    let domain = seal_domain(&snapshot)?;
+    let record = keys::previous_genesis_record(app);
     drop(snapshot);
     let bound = binding(domain, org, SecretKind::Genesis, &record, sealed.record_version);
     Ok(Some(keyring.open_genesis(&bound, &sealed.envelope, &formation.mesh_id).await?))
@@ -216,7 +219,9 @@ fn reissue_all(
     old: &Genesis,
     new: &Genesis,
 ) -> Result<Vec<Reissue>, Error> {
-    let (now, key, mut reissued) = (unix_ms(), new.shared_key(), Vec::new());
+    let now = unix_ms();
+    let key = new.shared_key();
+    let mut reissued = Vec::new();
     for certificate in certificates.iter().filter(|one| one.is_valid_at(now)) {
         let subject_key = if has_derived_key(certificate, old) {
             *endpoint_id(&key, certificate.node_id.as_str()).as_bytes()

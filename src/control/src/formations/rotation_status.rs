@@ -72,12 +72,12 @@ impl Formations {
             view.unconfirmed = devices.iter().filter(|device| device.unconfirmed).count() as u64;
             devices.truncate(if sees_devices { LISTED_MAX } else { 0 });
             view.devices = devices;
-            (view.in_progress, view.finished_at) =
-                (rotation.is_in_progress(), rotation.finished_at);
-            (view.secret, view.authority) =
-                (rotation.rotates_secret(), rotation.previous_authority.is_some());
-            (view.started_at, view.started_by) =
-                (Some(rotation.started_at), Some(rotation.started_by));
+            view.in_progress = rotation.is_in_progress();
+            view.finished_at = rotation.finished_at;
+            view.secret = rotation.rotates_secret();
+            view.authority = rotation.previous_authority.is_some();
+            view.started_at = Some(rotation.started_at);
+            view.started_by = Some(rotation.started_by);
             Ok(view)
         };
         snapshot.read_long(read).await
@@ -100,7 +100,8 @@ fn certified(
     scope: &FormationRef,
     rotation: &Rotation,
 ) -> Result<Vec<RotatingDevice>, Error> {
-    let (FormationRef { org, app, .. }, mut devices) = (scope, Vec::new());
+    let FormationRef { org, app, .. } = scope;
+    let mut devices = Vec::new();
     let formation = query::formation(reader, org, app)?;
     let renewal_suffices = !rotation.rotates_secret()
         || formation.is_some_and(|formation| formation.enrollment_settings().shares_secret);
@@ -137,7 +138,8 @@ fn add_relayed(
     rotation: &Rotation,
     devices: &mut [RotatingDevice],
 ) -> Result<(), Error> {
-    let (org, app) = (&roster.formation.org_id, &roster.formation.app_id);
+    let org = &roster.formation.org_id;
+    let app = &roster.formation.app_id;
     let mut waiting = BTreeMap::new();
     for device in devices.iter_mut().filter(|device| !device.moved && rotation.rotates_secret()) {
         let node = MeshNodeId::from_trusted(device.node_id.clone().unwrap_or_default());
@@ -153,7 +155,8 @@ fn add_relayed(
         let has_moved = report.secret_generation == Some(rotation.secret_generation)
             && report.moved_at.is_some_and(|at| observed_at > at + RELAY_BACKLOG_MS);
         if let Some(device) = waiting.get_mut(&key).filter(|_| has_moved) {
-            (device.moved, device.via) = (true, Some(relay.to_string()));
+            device.moved = true;
+            device.via = Some(relay.to_string());
         }
     }
     Ok(())
@@ -165,7 +168,8 @@ fn uncertified(
     rotation: &Rotation,
 ) -> Result<Vec<RotatingDevice>, Error> {
     let FormationRef { org, app, .. } = scope;
-    let (mut peers, mut moved_addresses) = (Vec::<(Peer, bool)>::new(), BTreeSet::new());
+    let mut peers = Vec::<(Peer, bool)>::new();
+    let mut moved_addresses = BTreeSet::new();
     for peer in query::peers(reader, org, app)? {
         let Some(key) = PublicKey::from_hex(&peer.peer_id) else { continue };
         let has_moved = has_current_secret(reader, scope, rotation, &key)?;
@@ -183,7 +187,8 @@ fn uncertified(
     });
     let describe = |(peer, has_moved): (Peer, bool)| {
         let mut device = RotatingDevice::default();
-        (device.endpoint_id, device.last_seen) = (peer.peer_id, Some(peer.last_seen));
+        device.endpoint_id = peer.peer_id;
+        device.last_seen = Some(peer.last_seen);
         device.moved = has_moved;
         device
     };

@@ -153,7 +153,8 @@ pub(super) fn check_settings(
 }
 
 fn key_binding(seal_domain: [u8; 16]) -> Binding<'static> {
-    let (kind, record) = (SecretKind::SharedPortKey, keys::SHARED_PORT_SECRET);
+    let kind = SecretKind::SharedPortKey;
+    let record = keys::SHARED_PORT_SECRET;
     Binding { seal_domain, org: "", kind, record, version: KEY_VERSION }
 }
 

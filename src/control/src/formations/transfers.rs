@@ -54,7 +54,8 @@ impl Formations {
         (org, app): (&str, &str),
     ) -> Result<Reply<Vec<WaitingTransfer>>, Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        let scope = FormationRef::parse(org, app)?;
+        let snapshot = self.store.read(call).await?;
         scope.formation(&snapshot)?;
         let ids = (scope.org.clone(), scope.app.clone());
         let Reply { value: unfinished, index } =
@@ -85,7 +86,8 @@ fn unfinished(
         true
     })?;
     documents.sort_by_key(|(last_modified, ..)| Reverse(*last_modified));
-    let (mut found, mut budget) = (Vec::new(), LOADED_BYTES_MAX);
+    let mut found = Vec::new();
+    let mut budget = LOADED_BYTES_MAX;
     for (last_modified, bytes, key) in documents.into_iter().take(TRANSFERS_MAX) {
         let Some(left) = budget.checked_sub(bytes) else { continue };
         budget = left;

@@ -33,13 +33,16 @@ impl Imports {
         source: &ImportSource,
         record: ImportRecord,
     ) -> Result<ImportResource, Error> {
-        let (org, digest, usage) = (&source.org_id, digest(&record), usage(&record));
+        let org = &source.org_id;
+        let digest = digest(&record);
+        let usage = usage(&record);
         let mut mesh_id = None;
         let (create, created_at) = match record {
             ImportRecord::Organization(given) => {
                 let quotas = given.quotas.into();
                 check_quotas(&quotas)?;
-                let (display_name, quotas) = (given.display_name, with_defaults(quotas));
+                let display_name = given.display_name;
+                let quotas = with_defaults(quotas);
                 let create = CreateOrganization { org_id: org.clone(), display_name, quotas };
                 (Command::CreateOrganization(create), Some(source.created_at))
             }
@@ -64,7 +67,8 @@ impl Imports {
                 return Err(Error::internal("an audit entry is not a resource"));
             }
         };
-        let (source, create) = (source.clone(), Box::new(create));
+        let source = source.clone();
+        let create = Box::new(create);
         Ok(ImportResource { source, create, created_at, digest, usage, mesh_id })
     }
 

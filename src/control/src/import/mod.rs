@@ -106,7 +106,9 @@ impl Imports {
         records: Vec<ImportRecord>,
         results: &mut [ImportResult],
     ) -> Result<Vec<Step>, Error> {
-        let (mut steps, mut entries, mut positions) = (Vec::new(), Vec::new(), Vec::new());
+        let mut steps = Vec::new();
+        let mut entries = Vec::new();
+        let mut positions = Vec::new();
         for (at, record) in records.into_iter().enumerate() {
             let is_new = results[at].status == ImportStatus::Imported;
             if !is_new && results[at].status != ImportStatus::Updated {
@@ -147,9 +149,11 @@ impl Imports {
         results: &mut [ImportResult],
     ) -> Result<(), Error> {
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
-        let (actor, index) = (call.actor(), snapshot.index() + 1);
+        let actor = call.actor();
+        let index = snapshot.index() + 1;
         let simulate = move |reader: &dyn Reader| {
-            let (mut rows, mut rejected) = (Overlay::new(reader), Vec::new());
+            let mut rows = Overlay::new(reader);
+            let mut rejected = Vec::new();
             let position = EntryPosition { index, term: 0, time_ms: unix_ms() };
             for Step { command, positions } in steps {
                 let envelope = codec::encode(&Envelope::new(actor.clone(), command));

@@ -103,7 +103,8 @@ impl Jobs {
 
     /// Cancels a job. A job that has already finished is returned unchanged.
     pub async fn cancel(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
-        let ((owner, index), job) = (parts(id), self.get(call, id).await?);
+        let (owner, index) = parts(id);
+        let job = self.get(call, id).await?;
         authorize(&call.caller, operations(job.value.kind, owner).1, resource(owner))?;
         if job.value.state != JobState::Running {
             return Ok(job);

@@ -23,7 +23,8 @@ const VERIFY_STEP_ENTRIES: u64 = 100_000;
 impl Jobs {
     /// Advances jobs indefinitely. Cancel-safe.
     pub async fn run(&self, work: &LeaderWork) {
-        let (jobs, work) = (self.clone(), work.clone());
+        let jobs = self.clone();
+        let work = work.clone();
         let schedule =
             Periodic::new("advance running jobs", ROUND_INTERVAL).throttled(1, Duration::MAX);
         schedule.run(async move || Ok(jobs.advance(&work).await?)).await;
@@ -31,7 +32,9 @@ impl Jobs {
 
     async fn advance(&self, work: &LeaderWork) -> Result<(), Error> {
         for job in work.read(query::running_jobs).await? {
-            let (org_id, index, before) = (job.org_id.clone(), job.index, job.progress.clone());
+            let org_id = job.org_id.clone();
+            let index = job.index;
+            let before = job.progress.clone();
             let progress = match job.task {
                 JobTask::Redrive { .. } => {
                     work.read(move |view| query::job_progress(view, &job)).await?
@@ -56,7 +59,8 @@ impl Jobs {
 
     /// Requests snapshots until a member has saved one that contains the job's own log entry.
     async fn back_up(&self, job: &Job) -> Result<JobProgress, Error> {
-        let (mut is_saving, mut can_save) = (false, false);
+        let mut is_saving = false;
+        let mut can_save = false;
         let mut failure =
             "no responding node is configured to save backups: set PEAT_BACKUP_DIR".to_owned();
         for member in
@@ -84,14 +88,14 @@ impl Jobs {
 
 /// Verifies the next part of a chain.
 fn verify(view: &dyn Reader, job: &Job, head: AuditHead) -> Result<JobProgress, ReadError> {
-    let (chain, floor) = (job.org_id.as_ref(), query::audit_floor(view, job.org_id.as_ref())?);
+    let chain = job.org_id.as_ref();
+    let floor = query::audit_floor(view, job.org_id.as_ref())?;
     // Retention verifies what it removes, and may overtake the job.
-    let (done, head) = (
-        job.progress.done.max(floor.number),
-        if floor.number > head.number { floor } else { head },
-    );
+    let done = job.progress.done.max(floor.number);
+    let head = if floor.number > head.number { floor } else { head };
     let hash = query::audit_entry(view, chain, done)?.map_or(floor.hash, |entry| entry.hash);
-    let (mut end, mut fault) = (AuditHead { number: done, hash }, None);
+    let mut end = AuditHead { number: done, hash };
+    let mut fault = None;
     let last = head.number.min(done + VERIFY_STEP_ENTRIES);
     query::scan_audit(view, chain, done + 1..last + 1, false, &mut |entry| {
         fault = AuditFault::of(&entry, end);

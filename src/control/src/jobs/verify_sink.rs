@@ -22,7 +22,8 @@ impl Jobs {
         repair: bool,
     ) -> Result<Reply<JobView>, Error> {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
-        let (org_id, sink_id) = (org_id(org)?, sink_id(sink)?);
+        let org_id = org_id(org)?;
+        let sink_id = sink_id(sink)?;
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         // If the sink doesn't exist, `apply` rejects the request or, for a retry, returns the earlier result.
         if let Some(detail) =

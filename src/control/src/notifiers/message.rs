@@ -50,7 +50,8 @@ impl Message for Part {
     }
 
     fn split(&self) -> Option<[Self; 2]> {
-        let (mut first, mut second) = (self.notification.clone(), self.notification.clone());
+        let mut first = self.notification.clone();
+        let mut second = self.notification.clone();
         let half =
             Some((first.raised.len() + first.resolved.len()) / 2).filter(|half| *half > 0)?;
         second.raised = first.raised.split_off(half.min(first.raised.len()));
@@ -66,7 +67,8 @@ impl Message for Part {
 /// Returns the message that says that a queued one wasn't accepted. It has no text from a tenant or a device.
 pub(super) fn notice(notifier: &Notifier, notification: &Notification) -> Delivery {
     let mut empty = Notification::default();
-    (empty.index, empty.at) = (notification.index, notification.at);
+    empty.index = notification.index;
+    empty.at = notification.at;
     encode(notifier, NOTICE, &empty, "/notice")
 }
 
@@ -83,8 +85,8 @@ fn encode(
     notification: &Notification,
     part: &str,
 ) -> Delivery {
-    let (owner, Notification { index, at, raised, resolved, .. }) =
-        (chain_name(notifier.org_id.as_ref()), notification);
+    let owner = chain_name(notifier.org_id.as_ref());
+    let Notification { index, at, raised, resolved, .. } = notification;
     let id = Hash32(Sha256::digest(format!("{owner}/{}/{index}/{at}{part}", notifier.name)).into());
     let mut body = match notifier.settings.format {
         NotifierFormat::Slack => json!({ "text": chat_text(notifier, kind, notification) }),
@@ -160,8 +162,9 @@ fn chat_text(notifier: &Notifier, kind: &str, notification: &Notification) -> St
 
 /// Lists problems in a code block, in which neither Slack nor Mattermost sees markup or mentions.
 fn section(title: &str, problems: &[NotifiedProblem]) -> String {
-    let (mut text, mut listed, mut unlisted) =
-        (String::new(), BTreeMap::<&str, usize>::new(), BTreeMap::<&str, usize>::new());
+    let mut text = String::new();
+    let mut listed = BTreeMap::<&str, usize>::new();
+    let mut unlisted = BTreeMap::<&str, usize>::new();
     for problem in problems {
         let count = listed.entry(&problem.kind).or_default();
         if *count == LINES_PER_KIND_MAX || text.len() >= SECTION_BYTES_MAX {
@@ -203,9 +206,12 @@ mod tests {
     #[test]
     fn chat_message_is_bounded_and_keeps_names_from_becoming_markup() {
         let mut problem = NotifiedProblem::default();
-        (problem.kind, problem.message) = ("sinks".into(), "```\n<!channel> @all".into());
-        let (mut notifier, mut notification) = (Notifier::default(), Notification::default());
-        (notifier.open, notification.raised) = (vec![problem.clone(); 7], vec![problem; 7]);
+        problem.kind = "sinks".into();
+        problem.message = "```\n<!channel> @all".into();
+        let mut notifier = Notifier::default();
+        let mut notification = Notification::default();
+        notifier.open = vec![problem.clone(); 7];
+        notification.raised = vec![problem; 7];
         let lines = "cluster: ''' ‹!channel› @all\n".repeat(LINES_PER_KIND_MAX);
         assert_eq!(
             chat_text(&notifier, "problems", &notification),

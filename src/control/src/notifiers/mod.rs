@@ -153,7 +153,8 @@ impl Notifiers {
         body: NotifierBody,
         expected_revision: Option<u64>,
     ) -> Result<Reply<NotifierView>, Error> {
-        let (owner, name) = (owner_to_change(call, org)?, parse_name(name)?);
+        let owner = owner_to_change(call, org)?;
+        let name = parse_name(name)?;
         let mut settings = settings_of(&body)?;
         let stored =
             self.decrypt(self.store.read_linearizable(0).await?, owner.as_ref(), &name).await?;
@@ -163,8 +164,8 @@ impl Notifiers {
         let (endpoint, is_generated) = self.endpoint_of(call, owner.as_ref(), body, stored)?;
         let url = Url::parse(endpoint.url.expose()).map_err(Error::internal)?;
         settings.origin = url.origin().ascii_serialization();
-        let (record, domain) =
-            (keys::notifier_record(&name), seal_domain(&self.store.read_local().await?)?);
+        let record = keys::notifier_record(&name);
+        let domain = seal_domain(&self.store.read_local().await?)?;
         let plaintext = Zeroizing::new(serde_json::to_vec(&endpoint).map_err(Error::internal)?);
         let envelope = self
             .keyring
@@ -216,9 +217,11 @@ impl Notifiers {
         call: &Call,
         (org, name): (Option<&str>, &str),
     ) -> Result<Reply<NotifierTest>, Error> {
-        let (owner, name) = (owner_to_change(call, org)?, parse_name(name)?);
+        let owner = owner_to_change(call, org)?;
+        let name = parse_name(name)?;
         let snapshot = self.store.read_linearizable(0).await?;
-        let (notifier, index) = (existing(&snapshot, owner.as_ref(), &name)?, snapshot.index());
+        let notifier = existing(&snapshot, owner.as_ref(), &name)?;
+        let index = snapshot.index();
         let mut value = NotifierTest::default();
         let target = format!("{}: notifier {name}", chain_target(owner.as_ref()));
         let name = (AuditAction::TestSink, Some(AuditName::TestNotifier));
@@ -249,8 +252,8 @@ impl Notifiers {
             let detail = "url is required for a new notifier, and together with credentials";
             return kept.ok_or_else(|| Error::field(code::INVALID_SETTINGS, "/url", detail));
         };
-        let (given, mut credentials) =
-            (webhook(url.expose().trim()).stored(), body.credentials.map(sink_credentials));
+        let given = webhook(url.expose().trim()).stored();
+        let mut credentials = body.credentials.map(sink_credentials);
         let checked = checked_settings(
             &self.sink_settings,
             call,
@@ -297,7 +300,8 @@ impl Notifiers {
         let Some(sealed) = query::notifier_secret(snapshot.reader(), owner, name)? else {
             return Ok(None);
         };
-        let (record, domain) = (keys::notifier_record(name), seal_domain(&snapshot)?);
+        let record = keys::notifier_record(name);
+        let domain = seal_domain(&snapshot)?;
         drop(snapshot);
         let opened = self
             .keyring
@@ -408,12 +412,16 @@ fn settings_of(body: &NotifierBody) -> Result<NotifierSettings, Error> {
 }
 
 fn view(notifier: Notifier) -> NotifierView {
-    let (mut view, settings) = (NotifierView::default(), notifier.settings);
-    (view.name, view.origin, view.format) =
-        (notifier.name, settings.origin, settings.format.word().to_owned());
-    (view.delay_ms, view.heartbeat_interval_ms) =
-        (settings.delay_ms, settings.heartbeat_interval_ms);
-    (view.open_problems, view.revision) = (notifier.open.len() as u64, notifier.revision);
-    (view.delivered_at, view.failure) = (notifier.delivered_at, notifier.failure);
+    let mut view = NotifierView::default();
+    let settings = notifier.settings;
+    view.name = notifier.name;
+    view.origin = settings.origin;
+    view.format = settings.format.word().to_owned();
+    view.delay_ms = settings.delay_ms;
+    view.heartbeat_interval_ms = settings.heartbeat_interval_ms;
+    view.open_problems = notifier.open.len() as u64;
+    view.revision = notifier.revision;
+    view.delivered_at = notifier.delivered_at;
+    view.failure = notifier.failure;
     view
 }

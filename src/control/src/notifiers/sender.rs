@@ -36,7 +36,8 @@ type Collected = Arc<BTreeMap<Option<String>, Vec<NotifiedProblem>>>;
 impl Notifiers {
     /// Sends the notifiers' messages until the future is dropped.
     pub async fn run(self, work: LeaderWork, registry: ProblemRegistry) {
-        let (collected, leading_since) = (watch::Sender::new(Collected::default()), unix_ms());
+        let collected = watch::Sender::new(Collected::default());
+        let leading_since = unix_ms();
         let mut tasks = BTreeMap::new();
         let activate = async move || -> Activation {
             let notifiers = work.read(query::all_notifiers).await?;
@@ -91,8 +92,11 @@ fn notified(Entry { view, details }: Entry, public_url: Option<&str>) -> Notifie
     };
     let mut notified = NotifiedProblem::default();
     notified.org_id = Some(view.org_id).filter(|org| !org.is_empty());
-    (notified.kind, notified.node, notified.since) = (view.kind, view.node, view.since);
-    (notified.subject, notified.message) = (cut(view.subject), cut(view.message));
+    notified.kind = view.kind;
+    notified.node = view.node;
+    notified.since = view.since;
+    notified.subject = cut(view.subject);
+    notified.message = cut(view.message);
     notified.link = public_url.map(|url| cut(format!("{url}{}", view.link)));
     notified.ending = details.ending.map(str::to_owned);
     notified

@@ -61,7 +61,8 @@ impl Tracker {
             current.iter().map(|one| (identity(one), *one)).collect();
         let down = current.iter().filter(|one| one.kind == ProblemKind::NODE_DOWN.name);
         let down: BTreeSet<&Option<String>> = down.map(|one| &one.node).collect();
-        let (mut open, disappeared) = (Vec::new(), std::mem::take(&mut self.disappeared));
+        let mut open = Vec::new();
+        let disappeared = std::mem::take(&mut self.disappeared);
         for problem in notifier.open.iter().filter(|problem| problem.kind != OVERFLOW_KIND) {
             let id = identity(problem);
             // A node that doesn't respond may still have its problems.
@@ -133,7 +134,8 @@ fn identity(problem: &NotifiedProblem) -> Identity {
 
 fn overflow(now: u64) -> NotifiedProblem {
     let mut problem = NotifiedProblem::default();
-    (problem.kind, problem.since) = (OVERFLOW_KIND.to_owned(), now);
+    problem.kind = OVERFLOW_KIND.to_owned();
+    problem.since = now;
     problem.message = format!(
         "there are more than {NOTIFIED_PROBLEMS_MAX} problems; `peat-gateway problems` lists all"
     );
@@ -146,8 +148,9 @@ mod tests {
 
     fn problem(kind: &str, node: Option<&str>, subject: usize) -> NotifiedProblem {
         let mut problem = NotifiedProblem::default();
-        (problem.kind, problem.node, problem.subject) =
-            (kind.into(), node.map(Into::into), subject.to_string());
+        problem.kind = kind.into();
+        problem.node = node.map(Into::into);
+        problem.subject = subject.to_string();
         problem
     }
 
@@ -159,10 +162,11 @@ mod tests {
         heartbeat_interval_ms: Option<u64>,
         mut current: impl FnMut(u64) -> Vec<NotifiedProblem>,
     ) -> Vec<(u64, usize)> {
-        let (mut notifier, mut tracker, mut sent) =
-            (Notifier::default(), Tracker::new(0), Vec::new());
-        (notifier.settings.delay_ms, notifier.settings.heartbeat_interval_ms) =
-            (30_000, heartbeat_interval_ms);
+        let mut notifier = Notifier::default();
+        let mut tracker = Tracker::new(0);
+        let mut sent = Vec::new();
+        notifier.settings.delay_ms = 30_000;
+        notifier.settings.heartbeat_interval_ms = heartbeat_interval_ms;
         for second in 0..seconds {
             if failovers.contains(&second) {
                 tracker = Tracker::new(second * 1000);
@@ -172,7 +176,8 @@ mod tests {
                 tracker.observe(&notifier, &current.iter().collect::<Vec<_>>(), second * 1000)
             {
                 sent.push((second, open.len()));
-                (notifier.open, notifier.delivered_at) = (open, Some(second * 1000));
+                notifier.open = open;
+                notifier.delivered_at = Some(second * 1000);
             }
         }
         sent

@@ -39,7 +39,8 @@ pub(super) async fn seal(
     key: &SigningKey,
 ) -> Result<Vec<u8>, Error> {
     let (header, stream_key) = Header::generate(keyring, seal_domain).await.map_err(unavailable)?;
-    let (encoded, mut sealed) = (codec::encode(content), Vec::new());
+    let encoded = codec::encode(content);
+    let mut sealed = Vec::new();
     let signature = key.sign(&[CONTEXT, &encoded].concat()).to_bytes();
     let mut encryptor =
         Encryptor::new(&mut sealed, &header, stream_key).map_err(Error::internal)?;

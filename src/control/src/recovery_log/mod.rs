@@ -124,7 +124,8 @@ impl RecoveryLog {
         };
         let mut changes = store.changes();
         loop {
-            let (seen, started) = (*changes.borrow_and_update(), Instant::now());
+            let seen = *changes.borrow_and_update();
+            let started = Instant::now();
             let mut writing = Box::pin(self.write());
             let written = match timeout(SLOW_WRITE, &mut writing).await {
                 Ok(written) => written,

@@ -49,7 +49,8 @@ impl RecoveryLog {
         else {
             return Err(file::unavailable(unreadable.unwrap_or_else(|| destinations.join("; "))));
         };
-        let (view, mut records) = (store.read_local().await?, Vec::new());
+        let view = store.read_local().await?;
+        let mut records = Vec::new();
         for file in lineage(files, origin.cluster_id) {
             for record in file.records {
                 // An operator lifts the revocation of a node ID by certifying a key for it.
@@ -93,7 +94,8 @@ impl RecoveryLog {
                 .map(PathBuf::from)
                 .filter(|one| Some(one) != self.destination.as_ref()),
         );
-        let (key, mut found) = (self.checkpoints.signing_key().await?, Found::default());
+        let key = self.checkpoints.signing_key().await?;
+        let mut found = Found::default();
         for destination in destinations {
             let listed =
                 timeout(LIST_TIMEOUT, file::access(&destination, |files| files.list())).await;

@@ -68,7 +68,8 @@ impl RecoveryLog {
 
     /// Makes later backups expect the log, and returns the records that this node has written before its restart.
     async fn begin(&self, destination: &Path, name: &str) -> Result<Vec<RecoveryRecord>, Error> {
-        let (checkpoints, name) = (&self.checkpoints, name.to_owned());
+        let checkpoints = &self.checkpoints;
+        let name = name.to_owned();
         if checkpoints.signing_key().await?.is_none() {
             let signed = checkpoints.sign(None).await;
             // Another node may have been faster.
@@ -113,8 +114,8 @@ fn read(reader: &dyn Reader) -> Result<Option<(Content, [u8; 16], bool)>, Error>
     let restored_at = query::origin(reader)?
         .map_or(0, |origin| origin.restored_at)
         .max(restore_state(reader)?.arrived_at);
-    let (written_at, records) =
-        (query::clock(reader)?.now.max(restored_at), recovery_records(reader)?);
+    let written_at = query::clock(reader)?.now.max(restored_at);
+    let records = recovery_records(reader)?;
     Ok(Some((
         Content { written_at, records, cluster_id: settings.cluster_id, restored_at },
         settings.seal_domain,

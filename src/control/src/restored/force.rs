@@ -14,7 +14,8 @@ use crate::{Call, Error, Reply};
 pub async fn force_release(restore: &Restore, call: &Call) -> Result<Reply<()>, Error> {
     authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
     let snapshot = restore.store.read_linearizable(0).await?;
-    let (reader, state) = (snapshot.reader(), restore_state(snapshot.reader())?);
+    let reader = snapshot.reader();
+    let state = restore_state(snapshot.reader())?;
     let is_blocked = is_held(reader)?
         && (state.awaits_log
             || state.checks_rotations && !reopened_rotations(reader, &state)?.is_empty());

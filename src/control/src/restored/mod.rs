@@ -130,7 +130,8 @@ fn effect(sink: Sink) -> ReleaseEffect {
     text.clone_into(&mut effect.effect);
     effect.destination =
         Settings::read(&sink.sink_type).map(|one| one.request()).unwrap_or_default();
-    (effect.org_id, effect.sink_id) = (sink.org_id.to_string(), sink.sink_id.to_string());
+    effect.org_id = sink.org_id.to_string();
+    effect.sink_id = sink.sink_id.to_string();
     effect.name = sink.name;
     effect
 }
@@ -139,7 +140,9 @@ fn effect(sink: Sink) -> ReleaseEffect {
 fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
     let reader = snapshot.reader();
     let sinks = query::all_sinks(reader)?.iter().filter(|sink| sink.enabled).count();
-    let (mut certificates, mut open, mut unconfirmed) = (0_u64, Vec::new(), Vec::new());
+    let mut certificates = 0_u64;
+    let mut open = Vec::new();
+    let mut unconfirmed = Vec::new();
     for Formation { org_id: org, app_id: app, enrollment_policy, .. } in all_formations(reader)? {
         certificates += u64::from(query::enrollment_counters(reader, &org, &app)?.certificates);
         if !unconfirmed_certificates(reader, (&org, &app))?.is_empty() {
@@ -147,7 +150,8 @@ fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
         }
         open.extend((enrollment_policy == EnrollmentPolicy::Open).then_some((org, app)));
     }
-    let (state, mut unknown) = (restore_state(reader)?, Vec::new());
+    let state = restore_state(reader)?;
+    let mut unknown = Vec::new();
     if state.awaits_log {
         unknown.push(
             "what the recovery log has: it hasn't been replayed, and `problems` says why"

@@ -47,10 +47,12 @@ impl Sinks {
             app.map_or(whole, |app| Resource::Formation(org, app)),
         )?;
         let not_found = || Error::not_found("document", key);
-        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let org = org_id(org)?;
+        let sink = sink_id(sink)?;
         let key = DocumentKey::parse(key).map_err(|_| not_found())?;
         let snapshot = self.store.read(call).await?;
-        let (reader, sink) = (snapshot.reader(), existing_sink(&snapshot, &org, &sink)?);
+        let reader = snapshot.reader();
+        let sink = existing_sink(&snapshot, &org, &sink)?;
         let apps = match app {
             Some(app) => vec![app_id(app)?],
             None => query::formations(reader, &org, None, usize::MAX)?
@@ -137,7 +139,8 @@ impl Sinks {
         change: CoverageChange,
     ) -> Result<Reply<SinkCoverage>, Error> {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
-        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let org = org_id(org)?;
+        let sink = sink_id(sink)?;
         let command =
             Extension::ChangeCoverage(ChangeCoverage::new(org.clone(), sink.clone(), change));
         let index = self.store.propose(call, command.into()).await?.index;
@@ -163,8 +166,10 @@ fn skip_view(skip: &Skip) -> SkipView {
     let mut view = SkipView::default();
     view.reason = skip.reason.word().to_owned();
     view.description = coverage::describe(skip.reason).to_owned();
-    (view.first, view.last) = (skip.after + 1, skip.through);
-    (view.recorded_at, view.accepted) = (skip.at, skip.is_accepted);
+    view.first = skip.after + 1;
+    view.last = skip.through;
+    view.recorded_at = skip.at;
+    view.accepted = skip.is_accepted;
     view
 }
 
@@ -172,7 +177,9 @@ fn backfill_view(Backfill { index, scope, sent, .. }: Backfill) -> BackfillView 
     let mut view = BackfillView::default();
     view.app_id = scope.app_id.as_ref().map(ToString::to_string);
     view.document_id = scope.document.as_ref().map(ToString::to_string);
-    (view.backfill_id, view.collection, view.sent) = (index, scope.collection, sent);
+    view.backfill_id = index;
+    view.collection = scope.collection;
+    view.sent = sent;
     view
 }
 
@@ -184,7 +191,8 @@ fn explain(
 ) -> Result<DeliveryExplanation, ReadError> {
     let Sink { org_id, sink_id, .. } = sink;
     let mut answer = DeliveryExplanation::default();
-    (answer.app_id, answer.document_id) = (app.to_string(), key.to_string());
+    answer.app_id = app.to_string();
+    answer.document_id = key.to_string();
     answer.sequence = head.sequence.unwrap_or(0);
     let cursor = query::cursor(reader, org_id, sink_id)?.unwrap_or_default();
     let record = coverage::current(reader, sink)?;
@@ -218,7 +226,8 @@ fn explain(
     } else {
         ("delivered", "up to date".to_owned())
     };
-    (answer.state, answer.explanation) = (state.to_owned(), explanation);
+    answer.state = state.to_owned();
+    answer.explanation = explanation;
     Ok(answer)
 }
 

@@ -50,7 +50,8 @@ impl DeadLetters {
     ) -> Result<Reply<Page<DeadLetter>>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let responses = Responses::of(call, org);
-        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let org = org_id(org)?;
+        let sink = sink_id(sink)?;
         let snapshot = self.store.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
         // Reading all dead letters is safe, because their number per sink is bounded.
@@ -77,7 +78,8 @@ impl DeadLetters {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         // A dead letter exposes a document's content, so the caller must also be allowed to read the journal.
         authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
-        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let org = org_id(org)?;
+        let sink = sink_id(sink)?;
         let snapshot = self.store.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
         let letter = query::dead_letter(snapshot.reader(), &org, &sink, sequence)?;
@@ -114,7 +116,8 @@ impl DeadLetters {
                 .count(call, of, &choice, |letter| letter.state == DeadLetterState::Refused)
                 .await;
         }
-        let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
+        let org_id = org_id(of.0)?;
+        let sink_id = sink_id(of.1)?;
         let command = RedriveDeadLetters { org_id, sink_id, choice };
         counted(self.store.propose(call, Command::RedriveLetters(command)).await?)
     }
@@ -135,7 +138,8 @@ impl DeadLetters {
         if dry_run {
             return self.count(call, of, &choice, |_| true).await;
         }
-        let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
+        let org_id = org_id(of.0)?;
+        let sink_id = sink_id(of.1)?;
         let command = DiscardDeadLetters { org_id, sink_id, choice, reason };
         counted(self.store.propose(call, Command::DiscardLetters(command)).await?)
     }

@@ -19,7 +19,9 @@ impl Sinks {
         (org, sink): (&str, &str),
     ) -> Result<Reply<Decoding>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
-        let (org, sink, snapshot) = (org_id(org)?, sink_id(sink)?, self.store.read(call).await?);
+        let org = org_id(org)?;
+        let sink = sink_id(sink)?;
+        let snapshot = self.store.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
         Ok(Reply {
             value: query::sink_decoding(snapshot.reader(), &org, &sink)?,

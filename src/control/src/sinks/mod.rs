@@ -154,7 +154,8 @@ impl Sinks {
         org: &OrgId,
         new: &mut SinkRequest,
     ) -> Result<(Settings, Option<SecretText>), Error> {
-        let (node, given) = (&self.sink_settings, new.take_destination());
+        let node = &self.sink_settings;
+        let given = new.take_destination();
         let given = (&given, new.spec.options.take().unwrap_or_default());
         let settings = checked_settings(node, call, org.as_str(), given, &mut new.credentials)?;
         ownership::require_own((&self.store, node), call, Some(org), &settings.sink_type).await?;
@@ -195,7 +196,8 @@ impl Sinks {
     /// `not_found`.
     pub async fn get(&self, call: &Call, org: &str, sink: &str) -> Result<Reply<Sink>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
-        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let org = org_id(org)?;
+        let sink = sink_id(sink)?;
         let snapshot = self.store.read(call).await?;
         let value = existing_sink(&snapshot, &org, &sink)?;
         Ok(Reply { value, index: snapshot.index() })
@@ -213,7 +215,8 @@ impl Sinks {
         seek: Seek,
     ) -> Result<Reply<Sink>, Error> {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
-        let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
+        let org_id = org_id(of.0)?;
+        let sink_id = sink_id(of.1)?;
         let to = match seek {
             Seek::To(target) => target,
             Seek::Time(time_ms) => {

@@ -34,7 +34,8 @@ impl Sinks {
     ) -> Result<Reply<SinkUpdatePreview>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let changes = SinkRequest::parse(changes, SpecUsage::Update)?;
-        let (org, id) = (org_id(org)?, sink_id(sink)?);
+        let org = org_id(org)?;
+        let id = sink_id(sink)?;
         self.store
             .read_blocking(call, move |reader, _| {
                 let sink = query::sink(reader, &org, &id)?;
@@ -121,7 +122,8 @@ fn widenings(old: &SinkFilter, new: &SinkFilter) -> Vec<String> {
             filter.key_prefixes.clone().unwrap_or_default(),
         ]
     };
-    let (old, new) = (lists(old), lists(new));
+    let old = lists(old);
+    let new = lists(new);
     let nouns = ["formations", "collections", "event kinds", "key prefixes"];
     let describe = |(noun, (old, new)): (&str, (&Vec<String>, &Vec<String>))| {
         let includes =
@@ -148,7 +150,8 @@ fn dropped_events(
     if widenings(filter, &sink.filter).is_empty() {
         return Ok(None);
     }
-    let (org, after) = (&sink.org_id, cursor.acknowledged);
+    let org = &sink.org_id;
+    let after = cursor.acknowledged;
     let bounds = query::journal_bounds(reader, org)?;
     let events =
         query::journal_events(reader, org, after, EXAMINED_EVENTS_MAX, EXAMINED_BYTES_MAX)?;

@@ -127,8 +127,8 @@ impl Sinks {
         let read = |reader: &dyn Reader, sink: &Sink| {
             Ok(query::sink_history(reader, &sink.org_id, &sink.sink_id)?.attempts)
         };
-        let (mut reply, responses) =
-            (self.read_sink(call, of, read).await?, Responses::of(call, of.0));
+        let mut reply = self.read_sink(call, of, read).await?;
+        let responses = Responses::of(call, of.0);
         reply.value.iter_mut().for_each(|attempt| responses.filter(&mut attempt.answer));
         Ok(reply)
     }
@@ -140,7 +140,8 @@ impl Sinks {
         read: fn(&dyn Reader, &Sink) -> Result<T, ReadError>,
     ) -> Result<Reply<T>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
-        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let org = org_id(org)?;
+        let sink = sink_id(sink)?;
         let snapshot = self.store.read(call).await?;
         let sink = existing_sink(&snapshot, &org, &sink)?;
         Ok(Reply { value: read(snapshot.reader(), &sink)?, index: snapshot.index() })

@@ -99,7 +99,8 @@ impl Sinks {
             .unwrap_or_else(|| AppId::from_trusted("test"));
         let index = snapshot.index();
         drop(snapshot);
-        let (events, began) = ([test_event_with(org, app, payload)], Instant::now());
+        let events = [test_event_with(org, app, payload)];
+        let began = Instant::now();
         let credentials = credentials.unwrap_or_default();
         let opened = settings.open(&OpenContext {
             payload,

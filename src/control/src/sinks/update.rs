@@ -43,7 +43,8 @@ impl Sinks {
         mut changes: SinkRequest,
     ) -> Result<Reply<WrittenSink>, Error> {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
-        let (org_id, sink_id) = (org_id(org)?, sink_id(sink_text)?);
+        let org_id = org_id(org)?;
+        let sink_id = sink_id(sink_text)?;
         let spec = changes.spec;
         let is_constrained = spec.payload.is_some()
             || spec.redact.is_some()
@@ -57,10 +58,8 @@ impl Sinks {
             true => self.read_stored(call, &org_id, &sink_id).await?,
             false => None,
         };
-        let (old, given) = (
-            stored.as_ref().map(|stored| &stored.sink.sink_type),
-            (changes.sink_type, spec.options),
-        );
+        let old = stored.as_ref().map(|stored| &stored.sink.sink_type);
+        let given = (changes.sink_type, spec.options);
         let settings =
             self.updated_settings(call, &org_id, old, given, &mut changes.credentials).await?;
         let mut command = UpdateSink {

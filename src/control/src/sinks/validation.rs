@@ -40,7 +40,8 @@ impl Sinks {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         checked_name(new.spec.name.take())?;
         check_collections(new.filter.get_or_insert_default())?;
-        let (given, mut credentials) = (new.take_destination(), new.credentials.take());
+        let given = new.take_destination();
+        let mut credentials = new.credentials.take();
         let settings =
             normalized(&given, new.spec.options.take().unwrap_or_default(), &mut credentials)?;
         let payload = PayloadSettings::of_new(&new.spec);

@@ -246,7 +246,8 @@ async fn repeatedly_rejected_device_leaves_one_audit_entry() {
 #[tokio::test]
 async fn genesis_of_a_deleted_formation_is_rejected_in_its_successor() {
     let (service, cluster) = formation(EnrollmentPolicy::Open).await;
-    let (org, app) = (org_id("acme").unwrap(), app_id("alpha").unwrap());
+    let org = org_id("acme").unwrap();
+    let app = app_id("alpha").unwrap();
     let key = peat_gateway_state::keys::formation(&org, &app);
     let old = {
         let snapshot = cluster.read(Consistency::default(), READ_TIMEOUT).await.unwrap();

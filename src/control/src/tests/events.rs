@@ -105,7 +105,8 @@ async fn documents_are_built_from_their_changes_on_read() {
 async fn the_journal_is_read_in_pages_and_lag_is_counted() {
     let (service, cluster) = with_formation().await;
     let kind = SinkKind::File { name: "out".to_owned() };
-    let (filter, start) = (SinkFilter::default(), SinkStart::Earliest);
+    let filter = SinkFilter::default();
+    let start = SinkStart::Earliest;
     let new = NewSink {
         sink_type: kind,
         filter,

@@ -25,7 +25,8 @@ async fn formation_is_created_with_an_encrypted_genesis_for_its_mesh() {
     let created = service.formations.create(&call(), "acme", new("alpha")).await.unwrap().value;
     assert_eq!(created.status, FormationStatus::Active);
     let snapshot = cluster.read(Consistency::default(), READ_TIMEOUT).await.unwrap();
-    let (org, app) = (org_id("acme").unwrap(), app_id("alpha").unwrap());
+    let org = org_id("acme").unwrap();
+    let app = app_id("alpha").unwrap();
     let sealed = query::genesis(snapshot.reader(), &org, &app).unwrap().unwrap();
     let bound = binding([2; 16], &org, SecretKind::Genesis, "alpha", 1);
     let opened = keyring().open(&bound, &sealed.envelope).await.unwrap();

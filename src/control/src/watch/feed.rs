@@ -58,7 +58,8 @@ impl Feed {
     /// Collects the changes since the last call, and returns the current index. Blocking.
     pub(super) fn poll(&mut self) -> Result<u64, Error> {
         let (view, touched) = self.tap.poll();
-        let (index, before) = (view.applied_index(), std::mem::replace(&mut self.view, view));
+        let index = view.applied_index();
+        let before = std::mem::replace(&mut self.view, view);
         self.polled_at = Instant::now();
         match touched.map(|touched| notices(&touched, &before, &self.view)).transpose() {
             Ok(Some(round)) if round.is_empty() => {}

@@ -87,7 +87,8 @@ impl Watcher {
     /// feed's view.
     async fn send_changes(&self, sender: &UpdateSender) -> Result<(), Error> {
         loop {
-            let (feed, after) = (self.feed.clone(), self.position());
+            let feed = self.feed.clone();
+            let after = self.position();
             if self.watches.store.applied_index() > after {
                 let read = move || feed.lock().unwrap_or_else(PoisonError::into_inner).since(after);
                 let (index, rounds) =
@@ -144,7 +145,8 @@ impl Watcher {
     }
 
     async fn send_cluster(&self, sender: &UpdateSender) -> Result<(), Error> {
-        let (mut sent, mut due) = (Vec::new(), Instant::now());
+        let mut sent = Vec::new();
+        let mut due = Instant::now();
         loop {
             let call = self.call();
             if call.caller.may(Operation::ReadCluster, Resource::Platform) {
@@ -155,7 +157,8 @@ impl Watcher {
                 let cluster = self.watches.hub.cluster.or_read(read).await?;
                 let outline: Vec<_> = cluster.0.nodes.iter().map(outline).collect();
                 if outline != sent || due <= Instant::now() {
-                    (sent, due) = (outline, Instant::now() + QUIET_CLUSTER_INTERVAL);
+                    sent = outline;
+                    due = Instant::now() + QUIET_CLUSTER_INTERVAL;
                     send(sender, self.position(), WatchEvent::Cluster(cluster)).await?;
                 }
             }

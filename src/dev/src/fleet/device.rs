@@ -114,7 +114,8 @@ fn slow_link() -> io::Result<ShapedLink> {
 
 /// Writes the device's document indefinitely, whether or not its link is up.
 async fn write(index: usize, shared: &Shared, fleet: &[NodeHandle], period: Duration) {
-    let (node, key) = (&fleet[index], ROSTER[index].key());
+    let node = &fleet[index];
+    let key = ROSTER[index].key();
     let written = || shared.lock().devices[index].ledger.tally().written;
     let mut changes = node.all_change_hashes(&key).len();
     // If the last run was killed before it saved a delivered write, the saved history would branch off. The gateway

@@ -153,7 +153,8 @@ impl Fleet {
     pub(crate) fn rows(&self) -> Vec<DeviceRow> {
         let state = self.shared.lock();
         let row = |(index, device): (usize, &DeviceState)| {
-            let (member, outage) = (&ROSTER[index], state.outage(index));
+            let member = &ROSTER[index];
+            let outage = state.outage(index);
             let link = match (outage, member.link) {
                 (Some(outage), _) => outage.to_owned(),
                 (None, Link::Direct | Link::Intermittent) => "direct".to_owned(),

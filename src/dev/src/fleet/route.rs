@@ -38,16 +38,20 @@ impl Route {
         let points = self.waypoints.iter().map(|&(east, north)| (east.into(), north.into()));
         let legs = points.clone().zip(points.cycle().skip(1));
         let legs = legs.map(|(from, to): ((f64, f64), (f64, f64))| {
-            let (east, north) = (to.0 - from.0, to.1 - from.1);
+            let east = to.0 - from.0;
+            let north = to.1 - from.1;
             (from, east.atan2(north), east.hypot(north))
         });
         let length: f64 = legs.clone().map(|(_, _, length)| length).sum();
         let moving_s = time_s % (self.stop_s + length / self.speed) - self.stop_s;
         let mut left = moving_s.max(0.0) * self.speed;
-        let (mut east, mut north, mut bearing) = (0.0, 0.0, 0.0_f64);
+        let mut east = 0.0;
+        let mut north = 0.0;
+        let mut bearing = 0.0_f64;
         for (from, direction, length) in legs {
             bearing = direction;
-            (east, north) = (from.0 + left * bearing.sin(), from.1 + left * bearing.cos());
+            east = from.0 + left * bearing.sin();
+            north = from.1 + left * bearing.cos();
             left -= length;
             if left < 0.0 {
                 break;
@@ -98,7 +102,8 @@ mod tests {
     fn no_device_jumps_or_leaves_the_area_of_the_documented_query() {
         for device in &ROSTER {
             for time_s in times() {
-                let (from, to) = (device.route.fix(time_s), device.route.fix(time_s + 1.0));
+                let from = device.route.fix(time_s);
+                let to = device.route.fix(time_s + 1.0);
                 let east = (to.lon - from.lon) * CENTER.0.to_radians().cos();
                 let meters = east.hypot(to.lat - from.lat) * METERS_PER_DEGREE;
                 assert!(meters < device.route.speed + 0.2, "{} at {time_s}", device.name);

@@ -157,7 +157,8 @@ impl Walk<'_> {
     /// Describes the version of a wrapper that an operation wrote; `None` if it or the one before isn't traced.
     fn version(&self, id: &OpId) -> Result<Option<Version<OpId>>, Error> {
         let Some(at) = self.writer(id) else { return Ok(None) };
-        let (operations, mut replaced) = (self.changes[at].decode().operations, Some(id));
+        let operations = self.changes[at].decode().operations;
+        let mut replaced = Some(id);
         // A change may write the wrapper several times. The highest predecessor is the value that the writer saw.
         while let Some(id) = replaced.filter(|id| self.writer(id) == Some(at)) {
             let pred = self.operation(at, &operations, id).and_then(|own| own.pred.iter().max());

@@ -40,7 +40,8 @@ pub(super) fn list<Id>(
         for field in fields.iter_mut().filter(|field| is_open(field)) {
             let before = earlier.as_ref().and_then(|(content, _)| at(content, &field.path));
             if before != Some(&field.current.value) {
-                (field.current.change, field.before) = (origin.clone(), before.cloned());
+                field.current.change = origin.clone();
+                field.before = before.cloned();
             }
         }
         match earlier {

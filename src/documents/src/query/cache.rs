@@ -59,7 +59,8 @@ impl ContentCache {
 
     /// Returns a formation's entries. If they have run out of room, the least recently used formation gives way.
     pub(super) fn of(&mut self, (org, app): Owner<'_>) -> &mut FormationCache {
-        let (id, now) = ((org.clone(), app.clone()), Instant::now());
+        let id = (org.clone(), app.clone());
+        let now = Instant::now();
         let own = self.formations.remove(&id);
         let own = own.filter(|own| !own.is_full || own.created_at.elapsed() < FULL_AGE_MAX);
         let oldest = self.formations.iter().min_by_key(|(_, other)| other.used_at);
@@ -123,7 +124,8 @@ impl FormationCache {
             self.is_full = true;
         } else if json.len() <= DOCUMENT_BYTES_MAX {
             self.bytes += bytes;
-            let (document_sequence, json) = (head.document_sequence, json.clone());
+            let document_sequence = head.document_sequence;
+            let json = json.clone();
             self.entries
                 .insert(key.clone(), Entry { event, document_sequence, json, state, bytes });
         }

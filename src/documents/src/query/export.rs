@@ -125,7 +125,8 @@ impl Export {
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
         let rows = self.scan.take(source, PART_DOCUMENTS_MAX, deadline)?;
-        let (is_first, mut part) = (!std::mem::replace(&mut self.has_begun, true), Vec::new());
+        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        let mut part = Vec::new();
         match self.format {
             Format::Ndjson => rows.iter().try_for_each(|row| write_line(&mut part, row)),
             Format::Csv => self.write_csv(&mut part, &rows, is_first),
@@ -179,16 +180,16 @@ impl Export {
             let point = row
                 .position
                 .map(|at| json!({"type": "Point", "coordinates": [at.longitude, at.latitude]}));
-            let (key, modified) =
-                (to_raw_value(&row.doc_id)?, to_raw_value(&time(row.last_modified))?);
+            let key = to_raw_value(&row.doc_id)?;
+            let modified = to_raw_value(&time(row.last_modified))?;
             let mut properties = fields::members(&row.content);
             for (name, value) in METADATA.into_iter().zip([&key, &modified]) {
                 if let Some(own) = properties.insert(name.to_owned(), value) {
                     properties.insert(own_name(name, |name| properties.contains_key(name)), own);
                 }
             }
-            let (separator, geometry) =
-                (if !self.has_rows && at == 0 { "" } else { "," }, json!(point));
+            let separator = if !self.has_rows && at == 0 { "" } else { "," };
+            let geometry = json!(point);
             let head =
                 format!(r#"{{"type":"Feature","id":{key},"geometry":{geometry},"properties":"#);
             part.extend(

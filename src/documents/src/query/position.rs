@@ -55,7 +55,8 @@ impl BoundingBox {
     }
 
     pub(super) fn contains(&self, position: GeoPosition) -> bool {
-        let (is_east, is_west) = (position.longitude >= self.west, position.longitude <= self.east);
+        let is_east = position.longitude >= self.west;
+        let is_west = position.longitude <= self.east;
         (self.south..=self.north).contains(&position.latitude)
             && if self.west <= self.east { is_east && is_west } else { is_east || is_west }
     }
@@ -175,7 +176,8 @@ fn collect(object: &Object, naming: &Naming, found: &mut Vec<Found>) {
 
 /// Splits a name such as `centerLongitude` or `lon_deg` into lowercase words.
 fn words(name: &str) -> Vec<String> {
-    let (mut spaced, mut follows_lowercase) = (String::with_capacity(name.len() + 2), false);
+    let mut spaced = String::with_capacity(name.len() + 2);
+    let mut follows_lowercase = false;
     for character in name.chars() {
         if follows_lowercase && character.is_ascii_uppercase() {
             spaced.push(' ');

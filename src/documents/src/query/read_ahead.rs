@@ -62,7 +62,9 @@ impl<'r> ReadAhead<'r> {
     }
 
     fn read(&self, space: Space, start: &[u8], rows_max: usize) -> Result<Window, ReadError> {
-        let (mut rows, mut bytes, mut end) = (Vec::new(), 0, self.end.clone());
+        let mut rows = Vec::new();
+        let mut bytes = 0;
+        let mut end = self.end.clone();
         self.view.scan(space, start, &self.end, false, &mut |key, value| {
             bytes += key.len() + value.len();
             let fits = rows.len() < rows_max && bytes <= WINDOW_BYTES_MAX;
@@ -95,7 +97,8 @@ impl Reader for ReadAhead<'_> {
         key: &[u8],
         see: &mut dyn FnMut(&[u8]),
     ) -> Result<bool, ReadError> {
-        let (next, mut exists) = ([key, &[0]].concat(), false);
+        let next = [key, &[0]].concat();
+        let mut exists = false;
         let find = |rows: &[Row]| exists = rows.first().map(|(_, value)| see(value)).is_some();
         match self.visit(space, (key, &next), find)? {
             true => Ok(exists),

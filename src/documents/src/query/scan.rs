@@ -137,7 +137,8 @@ impl Scan {
     /// # Errors
     /// The state can't be read.
     pub fn step(&mut self, source: &mut Source<'_>, deadline: Instant) -> Result<bool, ReadError> {
-        let (reader, formation) = (source.reader, source.formation);
+        let reader = source.reader;
+        let formation = source.formation;
         if let Some(at) = self.query.at {
             self.is_forgotten =
                 at < query::document_totals(reader, formation.0, formation.1)?.forgotten_at;
@@ -199,7 +200,10 @@ impl Scan {
             };
             match version.json.as_deref().map(serde_json::from_str) {
                 None => return Ok(()),
-                Some(Ok(parsed)) => (content, self.has_read_content) = (parsed, true),
+                Some(Ok(parsed)) => {
+                    content = parsed;
+                    self.has_read_content = true;
+                }
                 Some(Err(_)) => {
                     self.unknown += 1;
                     return Ok(());
@@ -244,7 +248,8 @@ impl Scan {
         limit: usize,
         deadline: Instant,
     ) -> Result<Vec<ObservedVersion>, ReadError> {
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let mut rows = Vec::new();
+        let mut bytes = 0;
         while rows.len() < limit
             && bytes < PAGE_BYTES
             && (rows.is_empty() || Instant::now() < deadline)
@@ -286,7 +291,8 @@ impl Scan {
         result.next_cursor = cursor.and_then(|cursor| serde_json::to_string(&cursor).ok());
         result.warnings = std::mem::take(&mut self.warnings);
         result.total = (!self.may_pause()).then_some(self.total);
-        (result.unknown, result.complete) = (self.unknown, self.is_complete());
+        result.unknown = self.unknown;
+        result.complete = self.is_complete();
         Ok(result)
     }
 }

@@ -131,7 +131,8 @@ impl<'s> Source<'s> {
         fields: &Fields,
     ) -> Result<ObservedVersion, ReadError> {
         let mut row = ObservedVersion::default();
-        (row.doc_id, row.last_modified) = (key.to_string(), version.modified);
+        row.doc_id = key.to_string();
+        row.last_modified = version.modified;
         let content = version.json.as_deref().and_then(|json| serde_json::from_str(json).ok());
         row.position = content.and_then(|content| position::find(&content, self.policies.of(key)));
         let sender = self.names_of(version.sender)?;

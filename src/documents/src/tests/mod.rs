@@ -76,7 +76,8 @@ fn automerge(changes: &[Change]) -> Automerge {
 }
 
 fn store(changes: &[Change], layout: Layout) -> Rows {
-    let (((org, app), key), mut rows) = (names(), Rows::default());
+    let ((org, app), key) = names();
+    let mut rows = Rows::default();
     let state = |count: usize| {
         materialized::Document::load(&[], changes[..count].iter().map(Change::raw_bytes))
             .expect("the changes are valid")
@@ -94,7 +95,8 @@ fn store(changes: &[Change], layout: Layout) -> Rows {
             (count, state(count).to_checkpoint())
         }
     };
-    let (row, part) = (keys::document(&org, &app, &key), keys::document_base(&org, &app, &key, 0));
+    let row = keys::document(&org, &app, &key);
+    let part = keys::document_base(&org, &app, &key, 0);
     record.base_sequence = in_base as u64;
     rows.0.insert((Space::DocumentBase, part.clone()), base);
     if let Some(count) = layout.checkpoint {
@@ -104,7 +106,8 @@ fn store(changes: &[Change], layout: Layout) -> Rows {
         rows.0.insert((Space::DocumentCheckpoint, part), state(count).to_checkpoint());
     }
     for (sequence, change) in (1..).zip(changes).skip(in_base) {
-        let (hash, bytes) = (Hash32(change.hash().0), change.raw_bytes().to_vec());
+        let hash = Hash32(change.hash().0);
+        let bytes = change.raw_bytes().to_vec();
         let value = codec::encode(&ChangeRow { hash, bytes, following: None });
         rows.0.insert((Space::DocumentChange, keys::document_change(&row, sequence)), value);
     }
@@ -265,14 +268,16 @@ fn repeated_and_early_rows_of_a_release_are_listed_once_in_causal_order() {
     let mut stored = changes.clone();
     stored.swap(10, 12);
     stored.insert(200, changes[20].clone());
-    let (clean, stored) = (store(&changes, Layout::default()), store(&stored, Layout::default()));
+    let clean = store(&changes, Layout::default());
+    let stored = store(&stored, Layout::default());
     assert_eq!(page(&load(&stored), None, 1000), page(&load(&clean), None, 1000));
 }
 
 #[test]
 fn fields_of_a_very_long_history_are_traced_only_through_its_last_changes() {
     const COUNT: usize = 17_000;
-    let (actor, mut changes) = (ActorId::from([1]), Vec::<Change>::new());
+    let actor = ActorId::from([1]);
+    let mut changes = Vec::<Change>::new();
     for number in 0..COUNT as u64 {
         let key = match COUNT as u64 - number {
             500 => "recent",

@@ -10,7 +10,8 @@ use crate::query::{ContentCache, Source};
 /// arrives at ten times its sequence.
 fn observed(layout: Layout, sequence: impl Fn(u64) -> u64) -> Rows {
     let changes = history(|device, at| device.put(ROOT, "step", at as u64 + 1).unwrap());
-    let (((org, app), key), mut rows) = (names(), store(&changes, layout));
+    let ((org, app), key) = names();
+    let mut rows = store(&changes, layout);
     let row = keys::document(&org, &app, &key);
     for (number, change) in (1..).zip(&changes) {
         let arrival = Arrival { at: 10 * sequence(number), sender: PublicKey([1; 32]) };
@@ -22,7 +23,8 @@ fn observed(layout: Layout, sequence: impl Fn(u64) -> u64) -> Rows {
     }
     let head = rows.0.get_mut(&(Space::Document, row)).unwrap();
     let mut record: Document = codec::decode_exact(head).unwrap();
-    (record.document_sequence, record.last_modified) = (CHANGES as u64, 10 * CHANGES as u64);
+    record.document_sequence = CHANGES as u64;
+    record.last_modified = 10 * CHANGES as u64;
     *head = codec::encode(&record);
     rows
 }
@@ -38,11 +40,14 @@ fn step_at(loaded: &LoadedDocument<'_>, at: u64) -> Option<u64> {
 
 /// Lists the superseded steps in pages.
 fn steps(rows: &Rows, until: u64, limit: usize) -> Vec<u64> {
-    let (((org, app), key), mut cache) = (names(), ContentCache::default());
+    let ((org, app), key) = names();
+    let mut cache = ContentCache::default();
     let source = Source::new(rows, (&org, &app), &mut cache).unwrap();
-    let (mut all, mut before) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut before = None;
     loop {
-        let (full, cursor) = (all.len() + limit, before);
+        let full = all.len() + limit;
+        let cursor = before;
         let list = |position, version: query::Version| {
             let content: Value = serde_json::from_str(&version.json.unwrap()).unwrap();
             all.extend(content["step"].as_u64());
@@ -75,7 +80,9 @@ fn every_retained_version_is_found_by_its_time_and_listed_once() {
         let ((org, app), key) = names();
         for step in (150..160).chain([250]) {
             let mut kept = PastVersion::default();
-            (kept.from, kept.until, kept.document_sequence) = (10 * step, 10 * step + 10, step);
+            kept.from = 10 * step;
+            kept.until = 10 * step + 10;
+            kept.document_sequence = step;
             kept.content = json!({"step": step}).to_string().into_bytes();
             let row = keys::past_version((&org, &app), &key, kept.until, step);
             rows.0.insert((Space::DocumentCheckpoint, row), codec::encode(&kept));

@@ -38,7 +38,9 @@ impl Snapshot {
         let is_restarting =
             |member: &&mut NodeStatus| restarting.is_some_and(|pod| pod.name == member.name);
         for member in cluster.nodes.iter_mut().filter(is_restarting) {
-            (member.role, member.reachable, member.lag) = (Role::Follower, true, None);
+            member.role = Role::Follower;
+            member.reachable = true;
+            member.lag = None;
             member.alarms.clear();
         }
         self.pods.iter().enumerate().rev().find_map(|(index, pod)| {
@@ -53,7 +55,8 @@ impl Snapshot {
     /// The controller updates pods from the highest ordinal down, and stops at the first one that isn't ready.
     pub(super) fn awaited_pod(&self) -> Option<(&Pod, bool)> {
         let index = self.pods.iter().rposition(|pod| !(pod.is_updated && pod.is_ready))?;
-        let (pod, is_highest) = (&self.pods[index], index + 1 == self.pods.len());
+        let pod = &self.pods[index];
+        let is_highest = index + 1 == self.pods.len();
         let in_progress = self.has_outdated_pods()
             || self.rollout.current_revision != self.rollout.update_revision;
         (!pod.is_ready && (is_highest || in_progress)).then_some((pod, is_highest))
@@ -124,7 +127,8 @@ impl Snapshot {
             let pod = self.pods.iter().find(|pod| pod.name == member.name);
             let is_silent = member.last_contact_ms.is_some_and(|ms| ms >= SILENCE_MS_MIN);
             if pod.is_some_and(&is_down) || is_silent || self.surplus.contains(&member.name) {
-                (member.role, member.reachable) = (Role::Down, false);
+                member.role = Role::Down;
+                member.reachable = false;
             }
             // With any other alarm a node still votes, and the rollout may be what clears the alarm.
             member.alarms.retain(|alarm| peat_gateway_cluster::internal::is_disabling(&alarm.code));

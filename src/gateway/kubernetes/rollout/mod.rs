@@ -66,7 +66,8 @@ impl StatefulSet {
         if !rollout.is_guarded || self.pods_of(&set)?.names().is_empty() {
             return self.resume(&rollout).await.map(|()| None);
         }
-        let (is_leader, is_ready) = (leads(node), node.check_readiness().is_ok());
+        let is_leader = leads(node);
+        let is_ready = node.check_readiness().is_ok();
         if is_ready && !is_leader && !was_paused && rollout.is_complete {
             return Ok(None);
         }
@@ -151,7 +152,8 @@ impl StatefulSet {
     }
 
     async fn snapshot(&self, node: &Handle, set: &Value) -> Result<Snapshot, String> {
-        let (rollout, wanted) = (Rollout::parse(set), self.pods_of(set)?);
+        let rollout = Rollout::parse(set);
+        let wanted = self.pods_of(set)?;
         let pods = wanted.names().into_iter().map(|name| async {
             let found = self.client.find(POD, &name).await?.unwrap_or_default();
             Ok::<_, String>(Pod::parse(name, &found, &rollout))

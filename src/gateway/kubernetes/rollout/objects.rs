@@ -31,7 +31,8 @@ pub(super) struct Rollout {
 
 impl Rollout {
     pub(super) fn parse(set: &Value) -> Self {
-        let (annotations, status) = (&set["metadata"]["annotations"], &set["status"]);
+        let annotations = &set["metadata"]["annotations"];
+        let status = &set["status"];
         let strategy = &set["spec"]["updateStrategy"];
         let partition = strategy["rollingUpdate"]["partition"].as_u64().unwrap_or(0);
         let partition = usize::try_from(partition).unwrap_or(usize::MAX);
@@ -72,7 +73,8 @@ pub(super) struct Pod {
 
 impl Pod {
     pub(super) fn parse(name: String, pod: &Value, rollout: &Rollout) -> Self {
-        let (metadata, status) = (&pod["metadata"], &pod["status"]);
+        let metadata = &pod["metadata"];
+        let status = &pod["status"];
         let revision = metadata["labels"]["controller-revision-hash"].as_str();
         let grace_period_s = metadata["deletionGracePeriodSeconds"].as_u64();
         let container = find(&status["containerStatuses"], "name", CONTAINER);

@@ -36,7 +36,9 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs for as long as it is polled, which must be only while this node is the leader.
 pub(super) async fn run(handle: Handle, prober: Prober, peers: Peers) {
-    let (mut known, mut pause, mut next_probe) = (Vec::new(), INTERVAL, Instant::now());
+    let mut known = Vec::new();
+    let mut pause = INTERVAL;
+    let mut next_probe = Instant::now();
     let mut rounds = BTreeMap::<NodeId, u32>::new();
     loop {
         sleep(INTERVAL).await;
@@ -50,7 +52,8 @@ pub(super) async fn run(handle: Handle, prober: Prober, peers: Peers) {
         };
         if failing.iter().any(|target| !known.contains(target)) {
             // A failure gets one interval to pass by itself.
-            (pause, next_probe) = (INTERVAL, Instant::now() + INTERVAL / 2);
+            pause = INTERVAL;
+            next_probe = Instant::now() + INTERVAL / 2;
         }
         known = failing;
         if known.is_empty() || Instant::now() < next_probe {
@@ -75,7 +78,8 @@ pub(super) async fn run(handle: Handle, prober: Prober, peers: Peers) {
 
 /// Returns the targets that fail and those that work, each with the most recent first.
 fn targets(view: &dyn Reader, peers: &Peers) -> Result<(Vec<Target>, Vec<Target>), ReadError> {
-    let (mut failing, mut working) = (Vec::new(), Vec::new());
+    let mut failing = Vec::new();
+    let mut working = Vec::new();
     for sink in query::all_sinks(view)?.into_iter().filter(|sink| sink.enabled) {
         let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
         let target = Target::Sink { org: sink.org_id.to_string(), id: sink.sink_id.to_string() };
@@ -85,7 +89,8 @@ fn targets(view: &dyn Reader, peers: &Peers) -> Result<(Vec<Target>, Vec<Target>
         }
     }
     for formation in query::active_formations(view)? {
-        let (org, app) = (&formation.org_id, &formation.app_id);
+        let org = &formation.org_id;
+        let app = &formation.app_id;
         let target = Target::Formation { org: org.to_string(), app: app.to_string() };
         if !peers.connected(org, app).is_empty() {
             working.push((u64::MAX, target));

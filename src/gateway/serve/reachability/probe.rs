@@ -109,8 +109,8 @@ pub(super) fn device_addresses(
     org: &OrgId,
     app: &AppId,
 ) -> Result<Vec<(u64, SocketAddr)>, ReadError> {
-    let (mut peers, settings) =
-        (query::peers(view, org, app)?, query::link_settings(view, org, app)?);
+    let mut peers = query::peers(view, org, app)?;
+    let settings = query::link_settings(view, org, app)?;
     peers.retain(|peer| {
         PublicKey::from_hex(&peer.peer_id)
             .is_some_and(|key| settings.of(&key).hourly_budget_bytes.is_none())

@@ -96,7 +96,8 @@ fn tenant_problem(one: &FormationCompleteness, includes_unknown: bool) -> Option
     let message =
         format!("formation {0} {state}; see `peat-gateway formation completeness {0}`", one.app_id);
     let mut problem = Problem::new(ProblemKind::COMPLETENESS, message).about(one.app_id.clone());
-    let (details, name) = (&mut problem.details, format!("{}/{}", one.org_id, one.app_id));
+    let details = &mut problem.details;
+    let name = format!("{}/{}", one.org_id, one.app_id);
     details.is_critical = one.status == CompletenessStatus::Incomplete;
     details.title = Some(match details.is_critical {
         true => format!("Formation {name} is incomplete"),

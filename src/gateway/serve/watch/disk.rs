@@ -26,8 +26,8 @@ const HOLD_SAMPLES: u32 = 60;
 
 /// Keeps the metric and the problem up to date for as long as it is polled.
 pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
-    let (gauge, mut forecast) =
-        (register(&registry, catalog::DISK_FULL_IN_SECONDS.int_gauge()), Forecast::default());
+    let gauge = register(&registry, catalog::DISK_FULL_IN_SECONDS.int_gauge());
+    let mut forecast = Forecast::default();
     let refresh = async move || {
         let space = handle.health().space;
         // The size is 0 until the disk has been measured, and if its monitor is turned off.

@@ -28,7 +28,8 @@ pub(super) async fn watch(Context { problems, handle, .. }: Context) {
 fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
     let mut found = Vec::new();
     for formation in query::active_formations(view)? {
-        let (org, app) = (&formation.org_id, &formation.app_id);
+        let org = &formation.org_id;
+        let app = &formation.app_id;
         let mut waiting = query::enrollment_requests(view, org, app, None, usize::MAX)?;
         waiting.retain(|request| request.denied.is_none());
         let Some(oldest) = waiting.iter().min_by_key(|request| request.requested_at) else {
@@ -39,8 +40,8 @@ fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
             format!("{devices} waiting for approval in formation {app}, first {}", oldest.node_id);
         let mut problem = Problem::new(kinds::PENDING_ENROLLMENTS, message).about(app.to_string());
         problem.details.title = Some(format!("{devices} waiting for approval in {org}/{app}"));
-        (problem.details.since, problem.details.page) =
-            (Some(oldest.requested_at), Some("/inbox".to_owned()));
+        problem.details.since = Some(oldest.requested_at);
+        problem.details.page = Some("/inbox".to_owned());
         found.push(problem.of_tenant(org.as_str(), Some(app.as_str())));
     }
     Ok(found)

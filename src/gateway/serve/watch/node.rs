@@ -58,7 +58,8 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
     let backup = status.and_then(|status| backup(&status, unix_ms()));
     let backup = backup.map(|(title, message, since)| {
         let mut problem = Problem::new(ProblemKind::BACKUPS, message);
-        (problem.details.title, problem.details.since) = (Some(title.to_owned()), since);
+        problem.details.title = Some(title.to_owned());
+        problem.details.since = since;
         problem
     });
     report(ProblemKind::BACKUPS, Vec::from_iter(backup));

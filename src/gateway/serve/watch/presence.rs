@@ -95,7 +95,8 @@ fn read(
         return Ok(samples);
     }
     for formation in query::active_formations(view)? {
-        let (org, app) = (formation.org_id.to_string(), formation.app_id.to_string());
+        let org = formation.org_id.to_string();
+        let app = formation.app_id.to_string();
         let ids = (formation.org_id.clone(), formation.app_id.clone());
         let roster = Roster::read(view, formation, gateway, unix_ms())?;
         let mut found = Vec::new();
@@ -184,8 +185,8 @@ fn lost([org, app]: &[String; 2], since: u64) -> TenantProblem {
     let mut problem = Problem::new(ProblemKind::FORMATION_LOST, message).about(app.clone());
     problem.details.title = Some(format!("Formation {org}/{app} has lost all its devices"));
     // If the gateway rejects the devices, that problem says why.
-    (problem.details.since, problem.details.shared_cause) =
-        (Some(since), Some(INVALID_CERTIFICATES));
+    problem.details.since = Some(since);
+    problem.details.shared_cause = Some(INVALID_CERTIFICATES);
     problem.of_tenant(org, Some(app))
 }
 

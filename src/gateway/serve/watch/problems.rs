@@ -19,7 +19,8 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 pub(super) async fn watch(Context { registry, problems, .. }: Context) {
     let mut counts = Series::register(&registry, &catalog::internal::PROBLEMS);
     let refresh = async move || {
-        let (shared, own) = (shared_problems(&problems), problems_of_node(&problems));
+        let shared = shared_problems(&problems);
+        let own = problems_of_node(&problems);
         counts.replace(all_kinds().map(|kind| {
             let shared = shared.iter().filter(|one| one.is_open() && one.view.kind == kind.name);
             let own = own.iter().filter(|one| one.kind == kind);

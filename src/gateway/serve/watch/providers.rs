@@ -52,7 +52,8 @@ impl Probed {
             if let Some(Err(_)) = self.result.replace(Ok(())) {
                 tracing::info!(provider = %name, "identity provider is available again");
             }
-            (self.failures, self.due) = (0, Some(Instant::now() + interval));
+            self.failures = 0;
+            self.due = Some(Instant::now() + interval);
             return;
         };
         let delay = RETRY_DELAY.saturating_mul(2_u32.saturating_pow(self.failures));
@@ -114,7 +115,8 @@ pub(super) async fn watch(Context { providers, registry, problems, handle, .. }:
 }
 
 async fn probe(providers: Providers, record: Provider, results: Arc<Mutex<Results>>) {
-    let (name, revision) = (record.name.clone(), record.stamp.revision);
+    let name = record.name.clone();
+    let revision = record.stamp.revision;
     let result = Box::pin(providers.health(record)).await;
     let results = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(probed) = results.known.get_mut(&name).filter(|probed| probed.revision == revision)
@@ -133,7 +135,8 @@ fn labels(name: &ScopedId) -> [&str; 2] {
 
 /// Returns the enabled providers that have a server to probe. `crls` covers certificate providers.
 fn read(view: &dyn Reader) -> Result<Vec<Provider>, ReadError> {
-    let (mut found, mut after) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut after = None;
     loop {
         let page = query::all_providers(view, after.as_ref(), SCAN_PAGE)?;
         let Some(last) = page.last() else { return Ok(found) };
@@ -151,7 +154,8 @@ fn take_due(known: &mut Known, records: Vec<Provider>, mut in_flight: usize) -> 
     let now = Instant::now();
     let mut waiting = Vec::new();
     for record in records {
-        let (revision, due) = (record.stamp.revision, Some(now));
+        let revision = record.stamp.revision;
+        let due = Some(now);
         let new = Probed { revision, due, failures: 0, result: None };
         let probed = known.entry(record.name.clone()).or_insert(new);
         if probed.revision != revision {
@@ -173,7 +177,8 @@ fn take_due(known: &mut Known, records: Vec<Provider>, mut in_flight: usize) -> 
 
 /// Describes the failing providers; `None` if there are none.
 fn problem(failures: &[(&ScopedId, Cause)]) -> Option<String> {
-    let (mut parts, mut counts) = (Vec::new(), BTreeMap::<Cause, usize>::new());
+    let mut parts = Vec::new();
+    let mut counts = BTreeMap::<Cause, usize>::new();
     for (name, cause) in failures {
         match name.org {
             Some(_) => *counts.entry(*cause).or_default() += 1,

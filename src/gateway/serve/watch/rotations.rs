@@ -34,7 +34,8 @@ pub(super) async fn watch(Context { problems, handle, .. }: Context) {
 }
 
 fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
-    let (state, mut found) = (restore_state(view)?, Vec::new());
+    let state = restore_state(view)?;
+    let mut found = Vec::new();
     if state.index == 0 {
         return Ok(found);
     }

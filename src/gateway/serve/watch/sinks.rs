@@ -89,7 +89,8 @@ fn read(view: &dyn Reader) -> Result<Vec<SinkSample>, ReadError> {
 
 /// Returns a sink's problem, and how its other ones have ended unless it has recovered.
 fn tenant_problems((sink, cursor, _, warning): &SinkSample) -> Vec<TenantProblem> {
-    let (state, Sink { org_id: org, sink_id: id, .. }) = (SinkState::of(sink, cursor), sink);
+    let state = SinkState::of(sink, cursor);
+    let Sink { org_id: org, sink_id: id, .. } = sink;
     let name = sink.name.as_deref().unwrap_or(id.as_str());
     let lasting = trouble((state, cursor, warning.is_some()), unix_ms());
     let failure = cursor.trouble.as_ref();

@@ -81,8 +81,8 @@ fn problem(
     let noun = if kind == "api" { "API token" } else { "SCIM token of" };
     let message = format!("the {noun} {name} expires at {}", timestamp(*until));
     let mut problem = Problem::new(kinds::TOKEN_EXPIRY, message).about(format!("{kind}/{name}"));
-    (problem.details.since, problem.details.ending) =
-        (Some(since), (*until <= now).then_some("expired"));
+    problem.details.since = Some(since);
+    problem.details.ending = (*until <= now).then_some("expired");
     (since..until.saturating_add(ENDING_KEPT_MS))
         .contains(&now)
         .then(|| problem.of_tenant(org, None))

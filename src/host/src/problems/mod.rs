@@ -117,8 +117,8 @@ pub struct ProblemRegistry(Arc<Mutex<Entries>>);
 impl ProblemRegistry {
     /// Raises or updates the problem of this kind, or resolves it for `None`. Returns `false` if nothing changed.
     pub fn report(&self, kind: ProblemKind, message: Option<String>) -> bool {
-        let (mut entries, problem) =
-            (self.lock(), message.map(|message| Problem::new(kind, message)));
+        let mut entries = self.lock();
+        let problem = message.map(|message| Problem::new(kind, message));
         entries.note(kind, false, problem.iter().map(|problem| ("", problem)));
         let reported = &mut entries.reported;
         match problem {
@@ -207,7 +207,8 @@ mod tests {
 
     #[test]
     fn reported_problems_precede_those_of_the_latest_source() {
-        let (registry, kind) = (ProblemRegistry::default(), ProblemKind::KEY_PROVIDER);
+        let registry = ProblemRegistry::default();
+        let kind = ProblemKind::KEY_PROVIDER;
         for message in ["replaced", "vault:a is failing"] {
             registry.set_source(kind, move || vec![Problem::new(kind, message.into())]);
         }

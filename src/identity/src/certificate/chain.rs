@@ -86,7 +86,8 @@ impl TrustStore {
     pub(super) fn check(&self) -> Vec<Finding> {
         let issuers = self.issuers();
         let check = |intermediate: &ParsedCertificate| {
-            let (subject, name) = (&intermediate.fields.subject, &intermediate.fields.issuer);
+            let subject = &intermediate.fields.subject;
+            let name = &intermediate.fields.issuer;
             let mut named = issuers.iter().filter(|issuer| issuer.fields.subject == *name);
             match check_extensions(intermediate) {
                 Err(why) => Some(Finding::failed(format!("{why}: remove or replace it"))),

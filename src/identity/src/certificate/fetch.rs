@@ -77,7 +77,9 @@ pub(super) async fn list(
     check_status(response.status())?;
     let version =
         [ETAG, LAST_MODIFIED].iter().find_map(|name| response.headers().get(name).cloned());
-    let (started, mut received, mut resumed_at) = (Instant::now(), 0, 0);
+    let started = Instant::now();
+    let mut received = 0;
+    let mut resumed_at = 0;
     while started.elapsed() < LIST_TIMEOUT {
         match timeout(LIST_STALL_TIMEOUT, response.chunk()).await {
             Ok(Ok(None)) => return Ok(()),
@@ -96,7 +98,8 @@ pub(super) async fn list(
                 let rest =
                     fetcher.open(rest.header(IF_RANGE, version), LIST_RESPONSE_TIMEOUT).await;
                 let is_rest = |rest: &Response| rest.status() == StatusCode::PARTIAL_CONTENT;
-                (response, resumed_at) = (rest.ok().filter(is_rest).ok_or_else(broken)?, received);
+                response = rest.ok().filter(is_rest).ok_or_else(broken)?;
+                resumed_at = received;
             }
         }
     }

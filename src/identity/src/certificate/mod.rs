@@ -65,7 +65,8 @@ impl Checker {
     pub fn with_store(mut self, store: Arc<CrlStore>, imported: Vec<ImportedCrl>) -> Self {
         // The settings may have changed in a way that makes a failed download succeed.
         store.expire_sources();
-        (self.sources.downloader.store, self.sources.imported) = (store, imported);
+        self.sources.downloader.store = store;
+        self.sources.imported = imported;
         self
     }
 
@@ -107,7 +108,8 @@ impl Checker {
         chain: &[CertificateDer<'static>],
         now_ms: u64,
     ) -> Result<Identity, Error> {
-        let (trust, presented) = (self.trust.clone(), chain.to_vec());
+        let trust = self.trust.clone();
+        let presented = chain.to_vec();
         let path = tokio::task::spawn_blocking(move || trust.path(&presented, now_ms))
             .await
             .map_err(|error| {
@@ -136,7 +138,8 @@ impl Checker {
         let authorities = self.trust.issuers();
         let responders = self.sources.responders.iter().map(|one| ("OCSP responder", one));
         for (role, one) in authorities.iter().map(|one| ("CA", one)).chain(responders) {
-            let (name, validity) = (&one.fields.subject, one.fields.validity);
+            let name = &one.fields.subject;
+            let validity = one.fields.validity;
             let period = format!("from {} until {}", validity.not_before, validity.not_after);
             findings.push(match one.validity_ms() {
                 valid if !valid.contains(&now_ms) => {

@@ -82,7 +82,8 @@ fn is_within(name: &GeneralName, subtree: &GeneralSubtree) -> Option<bool> {
     match (name, &subtree.base) {
         (DirectoryName(name), DirectoryName(base)) => starts_with(name, base),
         (DnsName(name), DnsName(base)) => {
-            let (name, base) = (name.as_str(), base.as_str());
+            let name = name.as_str();
+            let base = base.as_str();
             Some(matches_host(name, base)? || matches_host(name, &format!(".{base}"))?)
         }
         (Rfc822Name(name), Rfc822Name(base)) => {
@@ -97,7 +98,8 @@ fn is_within(name: &GeneralName, subtree: &GeneralSubtree) -> Option<bool> {
             matches_host(Url::parse(name.as_str()).ok()?.domain()?, base.as_str())
         }
         (IpAddress(address), IpAddress(base)) => {
-            let (address, base) = (address.as_bytes(), base.as_bytes());
+            let address = address.as_bytes();
+            let base = base.as_bytes();
             let (network, mask) = base.split_at(base.len() / 2);
             let mut bytes = address.iter().zip(network).zip(mask);
             (matches!(address.len(), 4 | 16) && matches!(base.len(), 8 | 32)).then(|| {
@@ -113,7 +115,8 @@ fn matches_host(host: &str, base: &str) -> Option<bool> {
     // Another spelling of an excluded host, such as one with a final period, must not escape the comparison.
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_*".contains(&byte);
     let is_valid = host.split('.').all(|label| !label.is_empty() && label.bytes().all(is_plain));
-    let (host, base) = (host.to_ascii_lowercase(), base.to_ascii_lowercase());
+    let host = host.to_ascii_lowercase();
+    let base = base.to_ascii_lowercase();
     is_valid
         .then(|| base.is_empty() || host == base || base.starts_with('.') && host.ends_with(&base))
 }

@@ -18,7 +18,10 @@ const EDIPI_DIGITS: usize = 10;
 
 /// Returns the fields as claims. A field that the certificate lacks is omitted, so that rules see it as missing.
 pub(super) fn claims(holder: &ParsedCertificate) -> Claims {
-    let (mut email, mut upn, mut dns, mut uri) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut email = Vec::new();
+    let mut upn = Vec::new();
+    let mut dns = Vec::new();
+    let mut uri = Vec::new();
     for name in holder.extension::<SubjectAltName>().into_iter().flat_map(|names| names.0) {
         match name {
             GeneralName::Rfc822Name(name) => email.push(name.to_string()),

@@ -23,8 +23,9 @@ pub(super) fn check(
     required: &[ObjectIdentifier],
 ) -> Result<(), String> {
     // Each counter is the number of certificates until a restriction applies.
-    let (mut until_no_any, mut until_no_mapping, mut until_explicit) =
-        (u32::MAX, u32::MAX, u32::MAX);
+    let mut until_no_any = u32::MAX;
+    let mut until_no_mapping = u32::MAX;
+    let mut until_explicit = u32::MAX;
     let mut level = Level::from([(ANY, ANY)]);
     for (depth, certificate) in path.iter().enumerate().rev() {
         let is_leaf = depth == 0;
@@ -84,7 +85,8 @@ fn map(level: Level, mappings: &[PolicyMapping], is_allowed: bool) -> Result<Lev
     let mut next = level.clone();
     next.retain(|pair| mappings.iter().all(|mapping| mapping.issuer_domain_policy != pair.1));
     for mapping in mappings {
-        let (from, to) = (mapping.issuer_domain_policy, mapping.subject_domain_policy);
+        let from = mapping.issuer_domain_policy;
+        let to = mapping.subject_domain_policy;
         if from == ANY || to == ANY {
             return Err("a CA in its chain maps anyPolicy, which isn't allowed".to_owned());
         }

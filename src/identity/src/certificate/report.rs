@@ -93,7 +93,8 @@ impl Sources {
 
     fn status_of(&self, source: &str, list: &Crl, now_ms: u64) -> CrlStatus {
         let dated = list.dated(());
-        let (ok, until) = (dated.is_valid_at(now_ms, 0), date(dated.next_update_ms));
+        let ok = dated.is_valid_at(now_ms, 0);
+        let until = date(dated.next_update_ms);
         let detail = if ok {
             format!("is up to date until {until}")
         } else if dated.is_valid_at(now_ms, self.grace_ms) {
@@ -149,7 +150,9 @@ const NOT_COPIED: &str =
 
 fn missing(source: &str, issuer: Option<String>, detail: &str) -> CrlStatus {
     let mut status = CrlStatus::default();
-    (status.source, status.issuer, status.detail) = (source.to_owned(), issuer, detail.to_owned());
+    status.source = source.to_owned();
+    status.issuer = issuer;
+    status.detail = detail.to_owned();
     status
 }
 

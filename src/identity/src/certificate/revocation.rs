@@ -156,10 +156,13 @@ impl Sources {
         if self.mode == Revocation::Off {
             return Ok(());
         }
-        let (store, deadline) = (&self.downloader.store, Instant::now() + DOWNLOAD_WAIT);
+        let store = &self.downloader.store;
+        let deadline = Instant::now() + DOWNLOAD_WAIT;
         let mut unknown = None;
         for (depth, link) in path.windows(2).enumerate().rev() {
-            let (certificate, issuer, is_holder) = (&link[0], &link[1], depth == 0);
+            let certificate = &link[0];
+            let issuer = &link[1];
+            let is_holder = depth == 0;
             let named_responder = ocsp::responder_of(certificate);
             // Offline root CAs often publish no revocation information for their intermediates.
             let needs_status =
@@ -232,7 +235,8 @@ impl Sources {
         let Search { certificate, issuer, now_ms, .. } = *search;
         if let Some(url) = responder {
             let key = format!("{} {}", issuer.ca_id(), certificate.fields.serial_number);
-            let (fetcher, trusted) = (&self.downloader.fetcher, &self.responders);
+            let fetcher = &self.downloader.fetcher;
+            let trusted = &self.responders;
             let request = ocsp::status(fetcher, &url, certificate, issuer, trusted, now_ms);
             let cached = self.ocsp_responses.get(key, now_ms, request).await;
             let is_unknown = cached.response.as_ref().is_some_and(|it| it.value == Status::Unknown);
@@ -335,7 +339,8 @@ impl Sources {
             return Ok(());
         }
         let errors: Vec<_> = search.errors.iter().map(|error| error.text.as_str()).collect();
-        let (subject, errors) = (&search.certificate.fields.subject, errors.join("; "));
+        let subject = &search.certificate.fields.subject;
+        let errors = errors.join("; ");
         if self.mode == Revocation::BestEffort && is_outage {
             tracing::warn!(%subject, troubles = errors, "accepted a certificate with unknown revocation status");
             return Ok(());

@@ -34,7 +34,8 @@ pub(super) fn check(claims: &Claims, settings: &Settings, now_ms: u64) -> Result
         let why = "max_age_s is set, but the token has no sign-in time: configure the provider to send `auth_time`";
         return Err(Error::Refused(why.to_owned()));
     };
-    let (at_ms, skew_ms) = ((seconds * 1000.0) as u64, settings.clock_skew_ms());
+    let at_ms = (seconds * 1000.0) as u64;
+    let skew_ms = settings.clock_skew_ms();
     if at_ms.saturating_sub(now_ms) > skew_ms {
         let why = "the token's `auth_time` is in the future: check the provider and gateway clocks";
         return Err(Error::Refused(why.to_owned()));

@@ -67,7 +67,8 @@ impl Checker {
         now_ms: u64,
     ) -> Result<VerifiedClaims, Error> {
         let algorithm = Algorithm::of(&token)?;
-        let (token, requested_at) = (Arc::new(token), Instant::now());
+        let token = Arc::new(token);
+        let requested_at = Instant::now();
         let cached = self.discovery.current().await?;
         if !is_signed(token.clone(), algorithm, cached.clone()).await {
             // The provider may have rotated its keys.

@@ -158,7 +158,8 @@ impl Checker {
         SystemRandom::new().fill(&mut id).map_err(|_| {
             Error::Unavailable("the system's random number generator failed".to_owned())
         })?;
-        let (client, now) = (&self.settings.client_id, unix_s());
+        let client = &self.settings.client_id;
+        let now = unix_s();
         let claims = json!({
             "iss": client, "sub": client, "aud": audience, "jti": hex::encode(id),
             "iat": now, "nbf": now, "exp": now + ASSERTION_LIFE_S,

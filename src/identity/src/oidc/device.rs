@@ -201,7 +201,8 @@ impl AsyncHttpClient<'_> for SingleAttempt {
     type Future = Pin<Box<dyn Future<Output = Result<HttpResponse, Infallible>> + Send>>;
 
     fn call(&self, request: HttpRequest) -> Self::Future {
-        let (response, errors) = (self.transport.call(request), self.errors.clone());
+        let response = self.transport.call(request);
+        let errors = self.errors.clone();
         Box::pin(async move {
             match response.await {
                 Ok(response) => Ok(response),

@@ -167,7 +167,8 @@ impl Checker {
 
     fn check_claims(&self, metadata: &Metadata) -> Vec<Finding> {
         let settings = &self.settings;
-        let (name, groups) = (settings.name_claim(), settings.groups_claim());
+        let name = settings.name_claim();
+        let groups = settings.groups_claim();
         let mut warnings = Vec::new();
         if EDITABLE_CLAIMS.contains(&name) {
             warnings.push(format!(

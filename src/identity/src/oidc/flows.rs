@@ -189,7 +189,8 @@ fn authorization_url(endpoint: &str, settings: &Settings, attempt: &Attempt) -> 
     let client = bare_client(settings)?
         .set_auth_uri(typed_url(AuthUrl::new, endpoint)?)
         .set_redirect_uri(typed_url(RedirectUrl::new, &attempt.redirect_uri)?);
-    let (state, nonce) = (CsrfToken::new(attempt.state.clone()), Nonce::new(attempt.nonce.clone()));
+    let state = CsrfToken::new(attempt.state.clone());
+    let nonce = Nonce::new(attempt.nonce.clone());
     let challenge = PkceCodeChallenge::from_code_verifier_sha256(&pkce_verifier(attempt.verifier));
     let mut request = client
         .authorize_url(CoreAuthenticationFlow::AuthorizationCode, || state, || nonce)

@@ -107,7 +107,8 @@ impl Key {
         if !agrees(&self.id, "kid") || !agrees(&self.algorithm, "alg") {
             return false;
         }
-        let (message, signature) = (token.signed.as_bytes(), &token.signature);
+        let message = token.signed.as_bytes();
+        let signature = &token.signature;
         match (algorithm, self.public.kind()) {
             (Algorithm::Rsa(parameters), DecodingKeyKind::RsaModulusExponent { n, e }) => {
                 // Some Java libraries put a sign byte before the modulus.

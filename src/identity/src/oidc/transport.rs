@@ -65,7 +65,8 @@ impl From<RequestError> for Error {
 
 impl Transport {
     pub(super) fn new(fetcher: &Fetcher, url: &str, expected: Expected) -> Self {
-        let (fetcher, url) = (fetcher.clone(), url.to_owned());
+        let fetcher = fetcher.clone();
+        let url = url.to_owned();
         Self { fetcher, url, expected, parameters: Vec::new(), redacted: None }
     }
 

@@ -181,7 +181,8 @@ fn check_times(
     if confirmation.attribute("NotOnOrAfter").is_none() {
         return Err("its SubjectConfirmationData has no NotOnOrAfter".to_owned());
     }
-    let (mut start, mut end) = (issued, issued + AGE_MS_MAX);
+    let mut start = issued;
+    let mut end = issued + AGE_MS_MAX;
     for element in [conditions, confirmation] {
         start = start.max(time_ms(element, "NotBefore")?.unwrap_or(start));
         end = end.min(time_ms(element, "NotOnOrAfter")?.unwrap_or(end));

@@ -128,7 +128,8 @@ impl Checker {
 
     /// Returns the gateway's metadata, which the provider's administrator imports.
     pub fn metadata(&self) -> String {
-        let (entity_id, acs_url) = (xml_escape(&self.entity_id), xml_escape(&self.acs_url));
+        let entity_id = xml_escape(&self.entity_id);
+        let acs_url = xml_escape(&self.acs_url);
         let descriptor = |purpose: &str, key: &Key, methods: &str| {
             format!(
                 r#"    <KeyDescriptor use="{purpose}">

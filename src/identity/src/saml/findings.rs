@@ -40,7 +40,8 @@ impl Checker {
     }
 
     fn check_metadata(&self, provider: &Metadata, now_ms: u64, findings: &mut Vec<Finding>) {
-        let (end_ms, can_fetch) = (provider.certificates_expire_at_ms, self.can_fetch());
+        let end_ms = provider.certificates_expire_at_ms;
+        let can_fetch = self.can_fetch();
         let end = timestamp(end_ms);
         let remedy = if can_fetch { "renew it at the provider" } else { "store its new metadata" };
         findings.push(match end_ms.saturating_sub(now_ms) {

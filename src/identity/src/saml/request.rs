@@ -64,8 +64,8 @@ impl Checker {
     /// [`Error::Misconfigured`] if the provider doesn't support that binding.
     pub fn request_form(&self, request_id: &str, now_ms: u64) -> Result<RequestForm, Error> {
         let destination = self.sign_in_url(Binding::Post, now_ms)?;
-        let (start, end) =
-            (self.request_start(request_id, destination, now_ms), self.request_end());
+        let start = self.request_start(request_id, destination, now_ms);
+        let end = self.request_end();
         let signature = match self.signing_key()? {
             Some(key) => enveloped_signature(key, request_id, &format!("{start}{end}"))?,
             None => String::new(),
@@ -95,7 +95,8 @@ impl Checker {
     /// Returns the request up to the position of its signature.
     fn request_start(&self, id: &str, destination: &str, now_ms: u64) -> String {
         let [id, destination, acs_url] = [id, destination, &self.acs_url].map(canonical_attribute);
-        let (issuer, now) = (canonical_text(&self.entity_id), timestamp(now_ms));
+        let issuer = canonical_text(&self.entity_id);
+        let now = timestamp(now_ms);
         format!(
             "<samlp:AuthnRequest xmlns:samlp=\"{PROTOCOL}\" xmlns:saml=\"{ASSERTION}\" \
              AssertionConsumerServiceURL=\"{acs_url}\" Destination=\"{destination}\" ID=\"{id}\" IssueInstant=\"{now}\" \

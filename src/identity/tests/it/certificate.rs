@@ -59,7 +59,8 @@ async fn chain_time_purpose_and_policy_must_all_be_valid() {
     let settings =
         json!({"policies": [POLICY], "purposes": [SMART_CARD_LOGON], "revocation": "best_effort"});
     let strict = checker(&authority, settings).unwrap();
-    let (ann, card) = (authority.issue_card("ann"), authority.card("bob"));
+    let ann = authority.issue_card("ann");
+    let card = authority.card("bob");
     verify(&strict, &ann, 0).await.unwrap();
     assert_error_contains(verify(&strict, &ann, 31 * DAY_MS).await, "expired");
     let foreign = namesake.issue_card("ann") + &namesake.files.read("root.crt");

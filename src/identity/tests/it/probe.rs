@@ -29,7 +29,8 @@ fn present_self_signed_certificate(mut stream: TcpStream) {
 
 #[tokio::test]
 async fn probes_distinguish_untrusted_unreachable_and_misconfigured_servers() {
-    let (untrusted, closing) = (server(present_self_signed_certificate), server(drop));
+    let untrusted = server(present_self_signed_certificate);
+    let closing = server(drop);
     for (url, cause) in [
         (untrusted, Cause::Untrusted),
         (closing, Cause::Unreachable),

@@ -21,10 +21,8 @@ fn claims_are_found_by_path_and_compared_as_text_or_number() {
         "realm_access": {"roles": ["pilot", "medic"]}, "https://example.com/app": {"a.b": 7},
         "email": "ann@example.com", "verified": true, "level": ["10"], "nothing": null, "groups": [],
     });
-    let (pilot, lost) = (
-        json!({"claim": "realm_access.roles", "equals": "pilot"}),
-        json!({"claim": "x.y", "equals": 1}),
-    );
+    let pilot = json!({"claim": "realm_access.roles", "equals": "pilot"});
+    let lost = json!({"claim": "x.y", "equals": 1});
     for (written, truth) in [
         (json!({"claim": "realm_access.roles", "one_of": ["cook", "medic"]}), True),
         (json!({"claim": "realm_access.roles", "one_of": ["Pilot", "pil"]}), False),

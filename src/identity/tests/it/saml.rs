@@ -29,7 +29,8 @@ fn finish(provider: &SamlProvider, xml: &str) -> Result<Identity, Error> {
 
 /// Returns the first element with the given name, including its tags.
 fn element(xml: &str, name: &str) -> String {
-    let (start, end) = (format!("<{name}"), format!("</{name}>"));
+    let start = format!("<{name}");
+    let end = format!("</{name}>");
     let inside = xml.split_once(&start).and_then(|(_, rest)| rest.split_once(&end));
     format!("{start}{}{end}", inside.expect("the element is there").0)
 }
@@ -96,7 +97,8 @@ fn every_encoding_of_an_assertion_yields_the_same_hash_and_identity() {
 fn wrapped_signatures_are_rejected() {
     let Some(provider) = SamlProvider::new() else { return };
     let plain = plain();
-    let (signed, saml_response) = (provider.sign(&plain), provider.sign(&response(&plain)));
+    let signed = provider.sign(&plain);
+    let saml_response = provider.sign(&response(&plain));
     let empty_response = provider.sign(&response(""));
     finish(&provider, &response(&signed)).unwrap();
     let [signature, outer, of_empty] =

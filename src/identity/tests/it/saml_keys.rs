@@ -75,7 +75,8 @@ fn an_encrypted_assertion_needs_a_signature_on_it_or_on_the_response() {
     // The plaintext then uses a prefix that only the response declares.
     let declaration = r#"Assertion xmlns:saml="urn:oasis:names:tc:SAML:2.0:assertion""#;
     let inheriting = encrypt(&signed.replace(declaration, "Assertion"));
-    let (unsigned, sealed) = (encrypt(&response(&plain)), encrypt(&signed));
+    let unsigned = encrypt(&response(&plain));
+    let sealed = encrypt(&signed);
     for xml in [&inheriting, &sealed, &provider.sign(&sealed), &provider.sign(&unsigned)] {
         assert_eq!(read(&both, xml).unwrap().name, "ann@example.com");
     }
@@ -128,7 +129,8 @@ fn the_key_may_be_next_to_the_data_and_use_sha_256() {
     files.write("gateway", checker.certificate_pem(None).unwrap());
     files.write("key", [7; 32]);
     files.write("plain", format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>{signed}"));
-    let (key, iv) = ("07".repeat(32), "00".repeat(16));
+    let key = "07".repeat(32);
+    let iv = "00".repeat(16);
     let data = files.run(&format!("openssl enc -aes-256-cbc -K {key} -iv {iv} -in plain"));
     let data = STANDARD.encode([vec![0; 16], data].concat());
     let wrapped = STANDARD.encode(files.run(

@@ -19,7 +19,8 @@ pub(super) fn rules(org: &str, rows: &[Row], report: &mut Report) -> Vec<Item> {
     let mut items = Vec::new();
     for mut rule in rules {
         let records::Rule { claim_key, claim_value, permissions, .. } = &rule.record;
-        let (permissions, is_dotted) = (*permissions, claim_key.contains('.'));
+        let permissions = *permissions;
+        let is_dotted = claim_key.contains('.');
         if claim_key.trim().is_empty() || claim_value.trim().is_empty() {
             report.skip(&rule.subject, Outcome::Obsolete, "its claim or its value is empty");
             continue;

@@ -32,7 +32,8 @@ pub(super) fn entries(
         is_duplicate
     });
     entries.sort_by_key(|entry| entry.record.timestamp_ms);
-    let (mut items, mut has_secrets) = (Vec::new(), false);
+    let mut items = Vec::new();
+    let mut has_secrets = false;
     for mut entry in entries {
         let record = &mut entry.record;
         if let Some(secret) = record.subject.strip_prefix("token:") {

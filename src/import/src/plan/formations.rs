@@ -42,7 +42,8 @@ impl Planner<'_> {
                 Subject { table: Table::Genesis, org: org.to_owned(), id: Some(app.clone()) };
             report.add(&subject, Outcome::Obsolete, "its formation no longer exists");
         }
-        let (mut planned, mut taken) = (Vec::new(), BTreeSet::new());
+        let mut planned = Vec::new();
+        let mut taken = BTreeSet::new();
         for mut parsed in parse_rows::<records::Formation>(org, Table::Formations, &rows, report) {
             let app = parsed.subject.id.clone().unwrap_or_default();
             let app_id = renames::new_id(&self.arguments.rename, org, Some(&app));
@@ -179,7 +180,8 @@ fn token_items(
             *hash,
         )
     });
-    let (mut items, mut expired) = (Vec::new(), Vec::new());
+    let mut items = Vec::new();
+    let mut expired = Vec::new();
     for (mut token, hash) in tokens {
         if shorten(&mut token.record.label, TOKEN_LABEL_BYTES_MAX) {
             token.changed(format!("its label was shortened to {TOKEN_LABEL_BYTES_MAX} bytes"));

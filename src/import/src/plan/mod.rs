@@ -166,8 +166,8 @@ impl<'a> Planner<'a> {
         if formations.iter().any(|(_, tokens)| !tokens.is_empty()) {
             parsed.changed("its tokens have new IDs, because the old ID is the secret; devices still send the same `peat_…` text");
         }
-        let (usage, source_created_at) =
-            ((formations.len(), sinks.len()), parsed.record.created_at);
+        let usage = (formations.len(), sinks.len());
+        let source_created_at = parsed.record.created_at;
         resources.extend(providers);
         resources.extend(sinks.into_iter().map(|parsed| sink(parsed, &org_id)));
         let organization = organization_item(parsed, &org_id, usage);

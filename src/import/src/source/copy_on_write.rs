@@ -140,7 +140,8 @@ mod tests {
             let original: Vec<u8> = (0..size).map(|at| (at % 251) as u8 + 1).collect();
             let file = tempfile::NamedTempFile::new()?;
             std::fs::write(&file, &original)?;
-            let (backend, mut model) = (CopyOnWrite::new(File::open(&file)?)?, original.clone());
+            let backend = CopyOnWrite::new(File::open(&file)?)?;
+            let mut model = original.clone();
             for (resizes, offset, length) in steps {
                 if resizes {
                     backend.set_len(offset as u64)?;

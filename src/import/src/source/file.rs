@@ -66,8 +66,9 @@ fn read_tables(file: File) -> Result<Option<Store>, redb::Error> {
         .set_check_integrity_on_open(true)
         .create_with_backend(CopyOnWrite::new(file)?)?;
     let view = database.begin_read()?;
-    let (mut store, mut tables, mut progress) =
-        (Store::default(), Vec::new(), Progress { rows: 0, rows_total: 0 });
+    let mut store = Store::default();
+    let mut tables = Vec::new();
+    let mut progress = Progress { rows: 0, rows_total: 0 };
     for handle in view.list_tables()? {
         match Table::ALL.into_iter().find(|table| table.name() == handle.name()) {
             Some(table) => {
@@ -83,7 +84,8 @@ fn read_tables(file: File) -> Result<Option<Store>, redb::Error> {
     let mut meter = ProgressMeter::new("reading");
     for table in tables {
         scan(&view, table, &mut |key, value| {
-            let (org, id) = (key.split('\0').next(), key.rsplit('\0').next());
+            let org = key.split('\0').next();
+            let id = key.rsplit('\0').next();
             store.add(table, org.unwrap_or(key), id.unwrap_or(key), value.to_vec());
             progress.rows += 1;
             meter.show(progress);

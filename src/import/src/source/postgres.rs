@@ -29,7 +29,8 @@ async fn read_tables(reader: &PostgresReader) -> Result<Store, String> {
     reader.query(BEGIN).await?;
     let mut store =
         Store { other_sessions: number(reader, OTHER_SESSIONS).await?, ..Store::default() };
-    let (mut tables, mut progress) = (Vec::new(), Progress { rows: 0, rows_total: 0 });
+    let mut tables = Vec::new();
+    let mut progress = Progress { rows: 0, rows_total: 0 };
     for table in Table::ALL {
         let name = table.name();
         if number(reader, &format!("SELECT count(to_regclass('{name}'))")).await? > 0 {
@@ -44,7 +45,8 @@ async fn read_tables(reader: &PostgresReader) -> Result<Store, String> {
     }
     let mut meter = ProgressMeter::new("reading");
     for table in tables {
-        let (name, (id, value)) = (table.name(), columns(table));
+        let name = table.name();
+        let (id, value) = columns(table);
         reader
             .query(&format!(
                 "DECLARE {name} NO SCROLL CURSOR FOR SELECT org_id, {id}, {value} FROM {name}"

@@ -23,7 +23,8 @@ impl Keyring {
         record: &str,
         envelope: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, KeyError> {
-        let (kind, record) = ("version 1 secret", record.to_owned());
+        let kind = "version 1 secret";
+        let record = record.to_owned();
         let decrypt_error = |reason| KeyError::Refused { kind, record: record.clone(), reason };
         let parsed =
             EnvelopeV1::parse(envelope).map_err(|fault| decrypt_error(fault.to_string()))?;

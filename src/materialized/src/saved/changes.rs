@@ -128,7 +128,8 @@ impl SavedDocument<'_> {
             if is_wanted(&row.id) {
                 charge(&mut bytes_left, OPERATION_BYTES + row.bytes())?;
                 let pending = operations.entry(row.id).or_insert_with(deletion);
-                (pending.key, pending.insert) = (row.key, row.insert);
+                pending.key = row.key;
+                pending.insert = row.insert;
                 pending.action = row.decode_action()?;
             }
             for successor in successors.iter().filter(|id| is_wanted(id)) {

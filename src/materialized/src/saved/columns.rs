@@ -117,7 +117,8 @@ impl<'a, T: Copy> Runs<'a, T> {
         while rows > 0 && !self.is_exhausted() {
             let value = self.next()?;
             let repeats = if self.is_literal { 0 } else { self.left.min(rows - 1) };
-            (self.left, rows) = (self.left - repeats, rows - 1 - repeats);
+            self.left = self.left - repeats;
+            rows = rows - 1 - repeats;
             value.into_iter().for_each(|value| see(value, 1 + repeats));
         }
         Ok(())
@@ -180,7 +181,8 @@ impl Booleans<'_> {
         while rows > 0 && (self.left > 0 || !self.data.is_empty()) {
             self.next()?;
             let repeats = self.left.min(rows - 1);
-            (self.left, rows) = (self.left - repeats, rows - 1 - repeats);
+            self.left = self.left - repeats;
+            rows = rows - 1 - repeats;
         }
         Ok(())
     }
@@ -190,7 +192,8 @@ impl Booleans<'_> {
             if self.data.is_empty() {
                 return Ok(false);
             }
-            (self.left, self.value) = (unsigned(&mut self.data)?, !self.value);
+            self.left = unsigned(&mut self.data)?;
+            self.value = !self.value;
         }
         self.left -= 1;
         Ok(self.value)

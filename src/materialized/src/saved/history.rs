@@ -48,18 +48,23 @@ pub(super) struct History<'a> {
 
 impl<'a> History<'a> {
     pub(super) fn read(table: &'a Table<'_>, actors: usize) -> Result<Self, DecodeError> {
-        let (mut authors, mut seqs) = (table.numbers(ACTOR), table.deltas(SEQ));
-        let (mut counters, mut times) = (table.deltas(COUNTER_MAX), table.deltas(TIME));
-        let (mut counts, mut indexes) = (table.numbers(DEPENDENCY_COUNT), table.deltas(DEPENDENCY));
-        let (mut metas, mut extras) = (table.numbers(EXTRA_META), table.bytes(EXTRA));
+        let mut authors = table.numbers(ACTOR);
+        let mut seqs = table.deltas(SEQ);
+        let mut counters = table.deltas(COUNTER_MAX);
+        let mut times = table.deltas(TIME);
+        let mut counts = table.numbers(DEPENDENCY_COUNT);
+        let mut indexes = table.deltas(DEPENDENCY);
+        let mut metas = table.numbers(EXTRA_META);
+        let mut extras = table.bytes(EXTRA);
         let mut messages = table.strings(MESSAGE);
         // Every actor has made a change, and most devices use each actor only once.
-        let (mut changes, mut dependencies) =
-            (Vec::with_capacity(actors), Vec::with_capacity(actors));
+        let mut changes = Vec::with_capacity(actors);
+        let mut dependencies = Vec::with_capacity(actors);
         // Each actor's latest sequence number, and the counter after its latest operation.
         let mut latest = vec![(0, 1); actors];
         while !authors.is_exhausted() {
-            let (first, count) = (dependencies.len(), counts.next()?.unwrap_or(0));
+            let first = dependencies.len();
+            let count = counts.next()?.unwrap_or(0);
             if changes.len() == CHANGES_MAX || count > (DEPENDENCIES_MAX - first) as u64 {
                 return Err(DecodeError::TooLarge("too many changes"));
             }
@@ -69,7 +74,8 @@ impl<'a> History<'a> {
                 dependencies.push(index.ok_or(DecodeError::Malformed("a dependency is unknown"))?);
             }
             let actor = actor_index(authors.next()?, actors)?;
-            let (seq, end) = (required(seqs.next()?)?, required(counters.next()?)? + 1);
+            let seq = required(seqs.next()?)?;
+            let end = required(counters.next()?)? + 1;
             let (previous, start) = std::mem::replace(&mut latest[actor], (seq, end));
             if seq != previous + 1 || end < start {
                 return Err(DecodeError::Malformed("an actor's changes are not in order"));

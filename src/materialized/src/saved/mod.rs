@@ -56,8 +56,10 @@ impl<'a> SavedDocument<'a> {
         if array(&mut bytes)? != MAGIC {
             return Err(DecodeError::Malformed("the bytes aren't an Automerge chunk"));
         }
-        let (checksum, hashed) = (array::<4>(&mut bytes)?, bytes);
-        let ([kind], mut body) = (array(&mut bytes)?, field(&mut bytes)?);
+        let checksum = array::<4>(&mut bytes)?;
+        let hashed = bytes;
+        let [kind] = array(&mut bytes)?;
+        let mut body = field(&mut bytes)?;
         if kind != DOCUMENT_CHUNK || !bytes.is_empty() {
             return Err(DecodeError::Unsupported("it isn't a single document chunk"));
         }
@@ -71,7 +73,8 @@ impl<'a> SavedDocument<'a> {
         if !heads.is_sorted_by(|a, b| a < b) {
             return Err(DecodeError::Unsupported("the heads are not in order"));
         }
-        let (changes, operations) = (Layout::read(rest)?, Layout::read(rest)?);
+        let changes = Layout::read(rest)?;
+        let operations = Layout::read(rest)?;
         let mut bytes_left = INFLATED_BYTES_MAX;
         let changes = changes.read_table(rest, &mut bytes_left)?;
         let operations = operations.read_table(rest, &mut bytes_left)?;

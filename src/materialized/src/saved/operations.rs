@@ -99,7 +99,8 @@ impl<'a> Row<'a> {
     }
 
     pub(super) fn decode_action(&self) -> Result<OpType, DecodeError> {
-        let (value, expand) = (scalar(self.value.0, self.value.1)?, self.expand);
+        let value = scalar(self.value.0, self.value.1)?;
+        let expand = self.expand;
         Ok(match (self.action, value, self.mark_name) {
             (0, ..) => OpType::Make(ObjType::Map),
             (ACTION_PUT, value, _) => OpType::Put(value),
@@ -125,16 +126,21 @@ pub(super) fn scan<'a>(
     is_wanted: impl Fn(usize) -> bool,
     mut visit: impl FnMut(&Row<'a>, &[RawId]) -> Result<(), DecodeError>,
 ) -> Result<(), DecodeError> {
-    let (mut authors, mut counts) = (table.numbers(ID_ACTOR), table.numbers(SUCCESSOR_COUNT));
+    let mut authors = table.numbers(ID_ACTOR);
+    let mut counts = table.numbers(SUCCESSOR_COUNT);
     let mut successor_actors = table.numbers(SUCCESSOR_ACTOR);
     let mut successor_counters = table.deltas(SUCCESSOR_COUNTER);
-    let (mut details, mut rows) = (Details::of(table), 0);
-    let (mut followers, mut successors) = (Vec::new(), Vec::new());
-    let (mut skipped_rows, mut skipped_successors) = (0, 0);
+    let mut details = Details::of(table);
+    let mut rows = 0;
+    let mut followers = Vec::new();
+    let mut successors = Vec::new();
+    let mut skipped_rows = 0;
+    let mut skipped_successors = 0;
     // Decoding an operation with an invalid actor reports the error.
     let is_decoded = |actor: &Option<u64>| actor_index(*actor, actors).map_or(true, &is_wanted);
     while !authors.is_exhausted() {
-        let (author, count) = (authors.next()?, counts.next()?.unwrap_or(0));
+        let author = authors.next()?;
+        let count = counts.next()?.unwrap_or(0);
         rows += 1 + count.min(ROWS_MAX);
         if rows > ROWS_MAX || count > SUCCESSORS_MAX {
             return Err(DecodeError::TooLarge("too many operations"));
@@ -144,7 +150,8 @@ pub(super) fn scan<'a>(
             followers.push(Some(required(successor_actors.next()?)?));
         }
         if !is_decoded(&author) && !followers.iter().any(is_decoded) {
-            (skipped_rows, skipped_successors) = (skipped_rows + 1, skipped_successors + count);
+            skipped_rows = skipped_rows + 1;
+            skipped_successors = skipped_successors + count;
             continue;
         }
         if skipped_rows > 0 {

@@ -47,7 +47,8 @@ impl SavedDocument<'_> {
     fn empty_state(&self) -> Result<Document, DecodeError> {
         const BAD_HEADS: DecodeError = DecodeError::Malformed("the heads don't match the changes");
         let history = History::read(&self.changes, self.actors.len())?;
-        let (derived, mut rest) = (history.heads(), self.head_indexes);
+        let derived = history.heads();
+        let mut rest = self.head_indexes;
         if derived.len() != self.heads.len() {
             return Err(BAD_HEADS);
         }
@@ -101,7 +102,8 @@ impl<'s> Builder<'s> {
         }
         let Some(object) = &self.object.1 else { return Ok(()) };
         let is_needed = successors.is_empty() || row.outlasts_successors();
-        let (mut content, mut boundary) = (None, None);
+        let mut content = None;
+        let mut boundary = None;
         match is_needed.then(|| row.decode_action()).transpose()? {
             Some(OpType::Put(value)) => content = Some(Content::Scalar(value)),
             Some(OpType::Make(kind)) => content = Some(Content::Object(kind.into())),

@@ -51,7 +51,8 @@ impl Device {
 
     /// Overwrites the field `n` with 0, 1, … 63, 0, ….
     fn overwriting(updates: u64) -> Self {
-        let (mut device, mut previous) = (Self::default(), None);
+        let mut device = Self::default();
+        let mut previous = None;
         for number in 0..updates {
             let action = OpType::Put((number % 64).into());
             previous =
@@ -70,7 +71,9 @@ fn operation(object: Option<&OpId>, key: Key, action: OpType, pred: Option<OpId>
 /// Applies the changes, and returns the document and its memory usage halfway.
 fn measure(name: &str, changes: &[Change]) -> (Document, usize) {
     let (earlier, last) = changes.split_at(changes.len() - SAMPLES);
-    let (mut young, mut old, mut halfway) = (Document::default(), Document::default(), 0);
+    let mut young = Document::default();
+    let mut old = Document::default();
+    let mut halfway = 0;
     for (number, change) in earlier.iter().enumerate() {
         old.apply(change).expect("the change is valid");
         if number == changes.len() / 2 {
@@ -88,8 +91,10 @@ fn measure(name: &str, changes: &[Change]) -> (Document, usize) {
         pairs.map(|(first, last)| (time(&mut young, first), time(&mut old, last))).unzip();
     firsts.sort();
     lasts.sort();
-    let (first, last) = (firsts[SAMPLES / 2], lasts[SAMPLES / 2]);
-    let (memory, checkpoint) = (old.memory_bytes(), old.to_checkpoint().len());
+    let first = firsts[SAMPLES / 2];
+    let last = lasts[SAMPLES / 2];
+    let memory = old.memory_bytes();
+    let checkpoint = old.to_checkpoint().len();
     eprintln!(
         "{name}: first {first:?}, last {last:?}, memory {memory} B, checkpoint {checkpoint} B"
     );
@@ -108,7 +113,8 @@ fn overwriting_a_field_has_constant_cost() {
 
 #[test]
 fn replacing_an_object_has_constant_cost() {
-    let (mut device, mut previous) = (Device::default(), None);
+    let mut device = Device::default();
+    let mut previous = None;
     for number in 0..updates() {
         let id = OpId::new(device.counter + 1, &ActorId::from(u128::from(number).to_be_bytes()));
         let put = |key: &str| {
@@ -124,7 +130,8 @@ fn replacing_an_object_has_constant_cost() {
 
 #[test]
 fn tombstones_of_a_queue_do_not_slow_it_down() {
-    let (mut device, mut previous) = (Device::default(), None::<OpId>);
+    let mut device = Device::default();
+    let mut previous = None::<OpId>;
     let list = device.commit(vec![operation(
         None,
         Key::Map("l".into()),

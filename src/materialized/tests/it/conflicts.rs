@@ -20,7 +20,8 @@ fn last_of(padding_bytes: usize, edits: &[Edit<'_>]) -> Result<Value, Box<dyn st
         base.put(&map, "padding", vec![0; padding_bytes])?;
         base.insert(&list, 1, vec![0; padding_bytes])?;
     }
-    let (mut document, mut patches) = (Document::default(), String::new());
+    let mut document = Document::default();
+    let mut patches = String::new();
     document.apply(&base.get_changes(&[])[0])?;
     for (actor, edit) in (0..=u8::MAX).rev().zip(edits) {
         let mut fork = base.fork().with_actor(ActorId::from([actor]));

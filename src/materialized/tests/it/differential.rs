@@ -31,8 +31,10 @@ fn hashes(document: &Document) -> Vec<ChangeHash> {
 /// Checks content, heads, replay and checkpoints after every change. `compare` receives the actual and the
 /// expected patches.
 fn check(workload: Workload, seed: u64, mut compare: impl FnMut(&Automerge, &str, &str)) {
-    let (mut reference, mut consumer) = (Automerge::new(), json!({}));
-    let (mut document, mut restored) = (Document::default(), Document::default());
+    let mut reference = Automerge::new();
+    let mut consumer = json!({});
+    let mut document = Document::default();
+    let mut restored = Document::default();
     for (number, change) in history(seed, workload, 50).iter().enumerate() {
         let expected = apply_reference(&mut reference, change);
         let actual = document.apply_with_patches(change, usize::MAX).expect("the change is valid");
@@ -91,10 +93,13 @@ fn sequential_changes_have_identical_patches() {
 #[test]
 fn concurrent_changes_have_identical_edits_unless_automerge_repeats_a_value() {
     for workload in [Workload::Plain, Workload::Wrapped] {
-        let (mut all, mut identical, mut with_identical_edits) = (0, 0, 0);
+        let mut all = 0;
+        let mut identical = 0;
+        let mut with_identical_edits = 0;
         for seed in seeds(6) {
             check(workload, seed, |_, actual, expected| {
-                let (ours, theirs) = (edits(actual), edits(expected));
+                let ours = edits(actual);
+                let theirs = edits(expected);
                 let repeats =
                     theirs.iter().any(|one| one["action"] == "put" && !ours.contains(one));
                 assert!(ours == theirs || repeats, "seed {seed}: {actual} instead of {expected}");
@@ -176,8 +181,8 @@ fn state_does_not_depend_on_the_order_of_changes() {
 #[test]
 fn long_text_with_concurrent_insertions_matches_automerge() {
     for seed in seeds(2) {
-        let (mut random, mut merged) =
-            (Rng::with_seed(seed), AutoCommit::new().with_actor(ActorId::from([0])));
+        let mut random = Rng::with_seed(seed);
+        let mut merged = AutoCommit::new().with_actor(ActorId::from([0]));
         let text = merged.put_object(ROOT, "t", ObjType::Text).unwrap();
         for _ in 0..3 {
             let mut devices: Vec<AutoCommit> = (0..5).map(|_| merged.fork()).collect();
@@ -195,7 +200,8 @@ fn long_text_with_concurrent_insertions_matches_automerge() {
                 merged.merge(device).unwrap();
             }
         }
-        let (mut document, mut consumer) = (Document::default(), json!({}));
+        let mut document = Document::default();
+        let mut consumer = json!({});
         for change in shuffle(merged.get_changes(&[]), &mut random) {
             replay(&mut consumer, &document.apply_with_patches(&change, usize::MAX).unwrap());
         }
@@ -243,7 +249,8 @@ fn saved_document_yields_the_same_changes_and_state() {
 #[test]
 fn newest_change_is_rebuilt_exactly_whichever_operations_are_skipped() {
     for seed in seeds(3) {
-        let (changes, mut reference) = (history(seed, Workload::Rich, 60), Automerge::new());
+        let changes = history(seed, Workload::Rich, 60);
+        let mut reference = Automerge::new();
         reference.apply_changes(changes.clone()).unwrap();
         for change in changes {
             let before = Document::of(&reference.fork_at(change.deps()).unwrap()).unwrap();

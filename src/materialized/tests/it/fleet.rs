@@ -46,7 +46,8 @@ pub(crate) fn history(seed: u64, workload: Workload, changes: usize) -> Vec<Chan
         (0..count).map(|_| AutoCommit::new().with_actor(actor(&mut random))).collect();
     let mut all = Vec::new();
     for _ in 0..changes {
-        let (at, other) = (random.usize(..devices.len()), random.usize(..devices.len()));
+        let at = random.usize(..devices.len());
+        let other = random.usize(..devices.len());
         if random.u8(..3) == 0 {
             let mut other = devices[other].clone();
             devices[at].merge(&mut other).expect("devices have distinct actors");
@@ -70,7 +71,8 @@ pub(crate) fn history(seed: u64, workload: Workload, changes: usize) -> Vec<Chan
 
 /// Returns the changes in a random causal order.
 pub(crate) fn shuffle(mut changes: Vec<Change>, random: &mut Rng) -> Vec<Change> {
-    let (mut ordered, mut applied) = (Vec::new(), HashSet::new());
+    let mut ordered = Vec::new();
+    let mut applied = HashSet::new();
     while !changes.is_empty() {
         let is_ready = |at: &usize| changes[*at].deps().iter().all(|dep| applied.contains(dep));
         let ready: Vec<usize> = (0..changes.len()).filter(is_ready).collect();
@@ -92,7 +94,8 @@ impl Editor<'_> {
         if self.workload == Workload::Wrapped {
             return self.edit_wrapped();
         }
-        let (mut object, mut kind) = (ROOT, ObjType::Map);
+        let mut object = ROOT;
+        let mut kind = ObjType::Map;
         while kind != ObjType::Text {
             let length = self.device.length(&object);
             let prop = match kind {
@@ -104,7 +107,8 @@ impl Editor<'_> {
             };
             match self.device.get(&object, prop.clone())? {
                 Some((Value::Object(child), id)) if self.random.u8(..10) > 0 => {
-                    (object, kind) = (id, child);
+                    object = id;
+                    kind = child;
                 }
                 Some((value, _)) if value.is_counter() && self.random.u8(..4) > 0 => {
                     return self.device.increment(&object, prop, self.random.i64(-3..9));

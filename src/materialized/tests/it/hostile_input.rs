@@ -44,7 +44,9 @@ fn fuzz(name: &str, encode: impl Fn(&[Change]) -> Vec<u8>, check: impl Fn(&[u8],
     let seed = variable("PEAT_TEST_SEED").unwrap_or_else(|| fastrand::u64(..));
     eprintln!("{name}: PEAT_TEST_SEED={seed}");
     let time = variable("PEAT_TEST_FUZZ_SECONDS").map_or(FUZZ_TIME, Duration::from_secs);
-    let (mut random, began, mut inputs) = (Rng::with_seed(seed), Instant::now(), 0);
+    let mut random = Rng::with_seed(seed);
+    let began = Instant::now();
+    let mut inputs = 0;
     while inputs == 0 || began.elapsed() < time {
         let changes = history(random.u64(..), Workload::Rich, CHANGES + 3);
         let original = encode(&changes[..CHANGES]);

@@ -39,7 +39,8 @@ fn every_kind_of_base_loads_to_the_same_state() {
         let workload = if seed % 4 == 3 { Workload::Wrapped } else { Workload::Rich };
         let changes = history(seed, workload, 40);
         let (earlier, later) = changes.split_at(Rng::with_seed(seed).usize(2..=changes.len()));
-        let (reference, saved) = (automerge(&changes), automerge(earlier));
+        let reference = automerge(&changes);
+        let saved = automerge(earlier);
         let (first, second) = earlier.split_at(earlier.len() / 2);
         let mut compressed = earlier.to_vec();
         let expected = Document::of(&reference).unwrap();
@@ -69,8 +70,10 @@ fn every_kind_of_base_loads_to_the_same_state() {
 #[test]
 fn repeated_early_and_orphaned_changes_are_treated_as_in_automerge() {
     for seed in seeds(6) {
-        let (mut random, changes) = (Rng::with_seed(seed), history(seed, Workload::Rich, 40));
-        let (earlier, mut later) = (&changes[..20], changes[20..].to_vec());
+        let mut random = Rng::with_seed(seed);
+        let changes = history(seed, Workload::Rich, 40);
+        let earlier = &changes[..20];
+        let mut later = changes[20..].to_vec();
         later.remove(random.usize(5..15));
         later.extend([changes[random.usize(..20)].clone(), later[0].clone()]);
         random.shuffle(&mut later);

@@ -28,17 +28,19 @@ fn mutate(change: &mut ExpandedChange, ids: &[OpId], random: &mut Rng) {
         8 => operation.action = OpType::Increment(i64::MAX),
         9 => operation.action = OpType::MarkEnd(true),
         _ => {
-            (change.start_op, change.actor_id) =
-                (NonZeroU64::new(id.0).unwrap_or(NonZeroU64::MIN), id.1)
+            change.start_op = NonZeroU64::new(id.0).unwrap_or(NonZeroU64::MIN);
+            change.actor_id = id.1;
         }
     }
 }
 
 #[test]
 fn rejected_change_leaves_the_document_unchanged() {
-    let (mut accepted, mut rejected) = (0, 0);
+    let mut accepted = 0;
+    let mut rejected = 0;
     for seed in seeds(8) {
-        let (mut random, mut document) = (Rng::with_seed(seed), Document::default());
+        let mut random = Rng::with_seed(seed);
+        let mut document = Document::default();
         let changes = history(seed, Workload::Rich, 40);
         let ids = |change: &Change| -> Vec<OpId> {
             (change.start_op().get()..=change.max_op())
@@ -81,20 +83,24 @@ fn checkpoint_of_a_newer_release_is_rejected() {
 
 #[test]
 fn deep_nesting_is_cut_off_and_its_patches_are_limited() {
-    let (mut device, mut object, mut document) = (AutoCommit::new(), ROOT, Document::default());
+    let mut device = AutoCommit::new();
+    let mut object = ROOT;
+    let mut document = Document::default();
     for levels in 2..=JSON_DEPTH_MAX + 1 {
         object = device.put_object(&object, "o", ObjType::Map).unwrap();
         document.apply(&device.get_last_local_change().unwrap()).unwrap();
         assert_eq!(document.is_too_deep(), levels > JSON_DEPTH_MAX);
     }
     let mut change = device.get_last_local_change().unwrap().decode();
-    let (first, template) = (change.start_op.get(), change.operations[0].clone());
+    let first = change.start_op.get();
+    let template = change.operations[0].clone();
     let nested = |counter| automerge::legacy::Op {
         obj: ObjectId::Id(OpId::new(counter, &change.actor_id)),
         ..template.clone()
     };
     change.operations = (first..first + 20_000).map(nested).collect();
-    (change.start_op, change.deps) = (change.start_op.saturating_add(1), device.get_heads());
+    change.start_op = change.start_op.saturating_add(1);
+    change.deps = device.get_heads();
     let patches = document.apply_with_patches(&change.into(), 100_000);
     assert_eq!(patches, Err(ApplyError::PatchesTooLarge(100_000)));
     assert_eq!(

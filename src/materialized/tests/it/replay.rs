@@ -14,7 +14,8 @@ pub(crate) fn parse(patches: &str) -> Vec<Value> {
 }
 
 fn apply(document: &mut Value, patch: &Value) -> Option<()> {
-    let (action, value) = (patch["action"].as_str()?, patch["value"].clone());
+    let action = patch["action"].as_str()?;
+    let value = patch["value"].clone();
     if matches!(action, "conflict" | "mark") {
         return Some(());
     }

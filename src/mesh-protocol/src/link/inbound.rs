@@ -35,7 +35,8 @@ pub(super) async fn read_all(
     inbound: Inbound,
     mut own_streams: mpsc::Receiver<Stream>,
 ) {
-    let (mut readers, held) = (JoinSet::new(), Arc::clone(&inbound.held));
+    let mut readers = JoinSet::new();
+    let held = Arc::clone(&inbound.held);
     // On its own task, because this loop runs several times per frame.
     tokio::spawn(ignore_heartbeats(connection.clone()));
     loop {

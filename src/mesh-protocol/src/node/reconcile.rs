@@ -37,7 +37,8 @@ fn reconcile<'a>(
 ) -> Result<Reconciled, ::negentropy::Error> {
     let keys: HashMap<Id, &String> =
         keys.map(|key| (Id::from_byte_array(item_id(key)), key)).collect();
-    let (mut storage, second) = (NegentropyStorageVector::new(), now_ms() / 1000);
+    let mut storage = NegentropyStorageVector::new();
+    let second = now_ms() / 1000;
     keys.keys().try_for_each(|id| storage.insert(second, *id))?;
     storage.seal()?;
     let mut session = Negentropy::owned(storage, 0)?;

@@ -299,7 +299,8 @@ mod tests {
         let write = Change::PutText { key: "messages:1".to_owned(), text: "hello".to_owned() };
         let heads = device.write(&write).unwrap();
         let (link, _) = device.open_session(SecretKey::from_bytes(&[2; 32]).public());
-        let (mut peer, mut state) = (AutoCommit::new(), State::new());
+        let mut peer = AutoCommit::new();
+        let mut state = State::new();
 
         let offer = device.next_frame(link).unwrap();
         let message = Message::decode(&offer.payload).unwrap();

@@ -48,7 +48,8 @@ struct TokenEnroller {
 
 impl TokenEnroller {
     fn open() -> Arc<Self> {
-        let (requests, rejections) = (AtomicUsize::new(0), Mutex::default());
+        let requests = AtomicUsize::new(0);
+        let rejections = Mutex::default();
         Arc::new(Self { genesis: genesis(), requests, rejections })
     }
 }
@@ -63,7 +64,8 @@ impl Enroll for TokenEnroller {
         self.requests.fetch_add(1, Ordering::Relaxed);
         let application = request.application();
         let decision = if *application.token == b"let me in" {
-            let (key, node_id) = (request.subject_key(), &application.node_id);
+            let key = request.subject_key();
+            let node_id = &application.node_id;
             let issued = self.genesis.issue_certificate(
                 key,
                 node_id,
@@ -303,7 +305,8 @@ async fn device_that_requires_certificates_syncs_only_with_the_certified_key() {
 #[tokio::test]
 async fn wire_format_matches_released_versions() {
     let file = vector_file("enrollment");
-    let (device, service) = (endpoint("device").await, raw_endpoint().await);
+    let device = endpoint("device").await;
+    let service = raw_endpoint().await;
     let address = PeerAddress { id: service.id(), sockets: service.bound_sockets() };
     let responses = list(&file, "responses");
     assert!(responses.len() >= list(&file, "requests").len());

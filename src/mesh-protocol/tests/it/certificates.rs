@@ -50,7 +50,8 @@ fn certificates_match_released_versions() {
         assert_eq!(certificate(case, "encoded"), issued);
         issued.verify().unwrap();
         assert!(!issued.is_root());
-        let (issued_at, expiry) = (number(case, "issued_at_ms"), number(case, "expires_at_ms"));
+        let issued_at = number(case, "issued_at_ms");
+        let expiry = number(case, "expires_at_ms");
         let remaining = issued.time_remaining_ms(issued_at);
         assert_eq!(remaining.to_string(), text(case, "time_remaining_at_issue"));
         let valid = &case["valid_at"];
@@ -194,7 +195,8 @@ fn forged_certificate_and_issuer_without_the_enroll_permission_are_rejected() {
     let forged = certificate(&list(&file, "decode_edge_cases")[1], "bytes");
     assert_eq!(bundle.add(forged, NOW_MS), Err(Untrusted::Forged(CertificateError::BadSignature)));
     let authority = signing_key(&file, "authority_secret");
-    let (member, other) = (SigningKey::from_bytes(&[3; 32]), SigningKey::from_bytes(&[4; 32]));
+    let member = SigningKey::from_bytes(&[3; 32]);
+    let other = SigningKey::from_bytes(&[4; 32]);
     let ordinary = claims(&member, "member", Permissions::STANDARD | Permissions::ADMIN);
     bundle.add(MeshCertificate::issue(ordinary, &authority).unwrap(), NOW_MS).unwrap();
     let issued = claims(&other, "other", Permissions::STANDARD);
@@ -206,7 +208,8 @@ fn a_name_belongs_to_the_device_that_took_it_last_and_a_renamed_device_loses_its
     let file = vector_file("certificates");
     let mut bundle = bundle(&file);
     let authority = signing_key(&file, "authority_secret");
-    let (first, second) = (SigningKey::from_bytes(&[3; 32]), SigningKey::from_bytes(&[4; 32]));
+    let first = SigningKey::from_bytes(&[3; 32]);
+    let second = SigningKey::from_bytes(&[4; 32]);
     let mut add = |device: &SigningKey, node_id: &str| {
         let claims = claims(device, node_id, Permissions::STANDARD);
         bundle.add(MeshCertificate::issue(claims, &authority).unwrap(), NOW_MS).unwrap();

@@ -102,7 +102,8 @@ async fn handshake_in_another_dialect_blocks_all_other_peers() {
 
     let loopback = ([127, 0, 0, 1], 0).into();
     let member = MeshEndpoint::bind(endpoint_secret(&SECRET, "member"), loopback).await.unwrap();
-    let (address, key) = (device.address(), raw::key());
+    let address = device.address();
+    let key = raw::key();
     let mut connecting = Box::pin(member.connect(&address, &key, Dialect::Named));
     assert!(timeout(Duration::from_secs(2), &mut connecting).await.is_err());
     foreign.close(0_u32.into(), b"");

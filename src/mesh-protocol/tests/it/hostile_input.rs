@@ -145,7 +145,8 @@ fn frames_survive_hostile_input_and_the_stream_reader_agrees() {
             assert_eq!(frame.encode().unwrap(), input);
         }
         let streamed = runtime.block_on(async {
-            let (mut stream, mut frames) = (input, Vec::new());
+            let mut stream = input;
+            let mut frames = Vec::new();
             while let Some(frame) = read_frame(&mut stream, &FrameLimits::default()).await? {
                 frames.push(frame);
             }

@@ -190,7 +190,8 @@ async fn unauthenticated_peers_at_one_address_leave_slots_for_other_members() {
     let mut connected = vec![first];
     let mut waiting = JoinSet::new();
     for _ in 0..2 * HANDSHAKES_MAX {
-        let (outsider, to) = (outsider.clone(), to.clone());
+        let outsider = outsider.clone();
+        let to = to.clone();
         waiting.spawn(async move { outsider.connect(to, SYNC_ALPN).await });
     }
     while connected.len() < HANDSHAKES_PER_ADDRESS_MAX {

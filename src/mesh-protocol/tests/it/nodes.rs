@@ -135,7 +135,8 @@ async fn restarted_device_keeps_its_documents_and_tombstones() {
     put(&node, "docs:1", json!({"x": 2}));
     put(&node, "tracks:1", json!({"x": 1}));
     node.write(&Change::Delete { key: "tracks:1".to_owned(), reason: None }).unwrap();
-    let (documents, tombstones) = (node.documents(), node.tombstones());
+    let documents = node.documents();
+    let tombstones = node.tombstones();
     let hashes = node.all_change_hashes("docs:1");
     node.stop().await;
     let node = MeshNode::start(settings.clone()).await.unwrap();

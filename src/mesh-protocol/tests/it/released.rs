@@ -235,7 +235,8 @@ async fn each_accepts_its_own_dialect_only() {
     let member = member().await;
     for theirs in dialects {
         let node = keyless(|profile| profile.dialect = theirs).await;
-        let (address, key) = (node.address(), raw::key());
+        let address = node.address();
+        let key = raw::key();
         let connect_with = |ours| member.connect(&address, &key, ours);
         connect_with(theirs).await.unwrap();
         if theirs == Dialect::Unversioned {

@@ -56,7 +56,8 @@ pub(crate) fn of_change(
     let wrapping = match (before, after) {
         (Storage::Empty | Storage::PEAT_NODE, Storage::PEAT_NODE) => Some(Wrapping::Wrapped),
         (Storage::PEAT_NODE, _) | (_, Storage::PEAT_NODE) => {
-            let (content, field) = (document.unwrapped_text(), document.stored_in());
+            let content = document.unwrapped_text();
+            let field = document.stored_in();
             Some(Wrapping::Changed(patches::replacing(&content, field, &patches).into_bytes()))
         }
         _ => None,

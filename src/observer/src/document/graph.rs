@@ -48,8 +48,10 @@ pub(crate) fn since_base<'c>(
     is_base: impl Fn(&ChangeHash) -> bool,
     find: impl Fn(&ChangeHash) -> Option<&'c Change>,
 ) -> Option<(Vec<ChangeHash>, Vec<Change>)> {
-    let (mut base, mut changes) = (Vec::new(), Vec::new());
-    let (mut visited, mut path) = (HashSet::new(), heads.to_vec());
+    let mut base = Vec::new();
+    let mut changes = Vec::new();
+    let mut visited = HashSet::new();
+    let mut path = heads.to_vec();
     while let Some(hash) = path.pop() {
         if !visited.insert(hash) {
             continue;

@@ -52,7 +52,8 @@ impl ImageRecorder {
 
     /// Completes the images of the document's next event. A change must already have its [`after`] image.
     pub(crate) fn complete(&mut self, event: &mut NewEvent) {
-        let (previous, given) = (std::mem::take(self), event.images.take());
+        let previous = std::mem::take(self);
+        let given = event.images.take();
         let (mut images, next) = match (event.kind(), given) {
             _ if !previous.is_on() => return,
             (EventKind::Change, None) => return,

@@ -93,7 +93,8 @@ impl<'v> StoredHistory<'v> {
     /// Returns points of the history at exponentially growing distances, newest first.
     pub(crate) fn earlier_heads(&self) -> Result<Vec<Vec<ChangeHash>>, ReadError> {
         let Document { document_sequence, base_sequence, .. } = self.head;
-        let (mut points, mut distance) = (Vec::new(), FIRST_DISTANCE_EVENTS);
+        let mut points = Vec::new();
+        let mut distance = FIRST_DISTANCE_EVENTS;
         while document_sequence.saturating_sub(distance) > base_sequence {
             self.scan(document_sequence - distance, |stored| {
                 points.extend(stored.last().map(|hash| vec![*hash]));

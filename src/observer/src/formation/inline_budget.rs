@@ -38,8 +38,10 @@ mod tests {
     #[test]
     fn work_gets_its_share_of_the_time_however_long_each_job_takes() {
         for job in [50, 1_000, 100_000].map(Duration::from_micros) {
-            let (budget, start) = (InlineBudget(Mutex::new(None)), Instant::now());
-            let (mut now, mut worked) = (start, Duration::ZERO);
+            let budget = InlineBudget(Mutex::new(None));
+            let start = Instant::now();
+            let mut now = start;
+            let mut worked = Duration::ZERO;
             while now < start + Duration::from_secs(8) {
                 if budget.has_room(now) {
                     budget.charge(now, job);

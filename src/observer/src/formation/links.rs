@@ -84,7 +84,8 @@ impl Links {
             }
         }
         observation.connect(link, PublicKey(*handle.id.as_bytes()));
-        let (sample, mut stats) = (handle.sample(), LinkStats::default());
+        let sample = handle.sample();
+        let mut stats = LinkStats::default();
         // A dial goes unanswered until the device is reachable, which says nothing about the link's loss.
         stats.sent_packets = sample.stats.sent_packets;
         stats.lost_packets = sample.stats.lost_packets;
@@ -152,7 +153,8 @@ impl Links {
 
     /// Runs each link's periodic work. Returns the reminders, which have to read documents.
     pub(crate) fn run_round<J: Journal>(&mut self, observation: &mut Observation<J>) -> Reminders {
-        let (now, announcement) = (Instant::now(), self.announcement.borrow().clone());
+        let now = Instant::now();
+        let announcement = self.announcement.borrow().clone();
         observation.links.trim_exchanges(observation.output.committed(), now);
         let mut actions = Vec::new();
         for (link, open) in &mut self.open {
@@ -225,7 +227,8 @@ impl Links {
             Action::RecordPushing(is_pushing) => observation.record_pushing(link, is_pushing),
             Action::Redial => close.close(CloseReason::Silent),
             Action::TimeOut => {
-                let (org, app) = (&self.org, &self.app);
+                let org = &self.org;
+                let app = &self.app;
                 tracing::info!(%org, %app, peer = %id, "timed out waiting for the device; reconnecting");
                 self.observer.metrics.links_unanswered.inc();
                 close.close(CloseReason::TimedOut);

@@ -65,7 +65,8 @@ impl Membership {
     }
 
     async fn check_on_change(&self) -> RestartRequired {
-        let (mut triggers, mut delay) = (self.triggers.clone(), None);
+        let mut triggers = self.triggers.clone();
+        let mut delay = None;
         loop {
             let links = triggers.next(delay).await;
             match self.check_access(&links).await {
@@ -78,7 +79,8 @@ impl Membership {
     /// Checks that every connected device is still admitted. Returns the time until the next certificate expires.
     async fn check_access(&self, links: &Roster) -> Result<Duration, String> {
         let keys = Vec::from_iter(links.values().map(|open| open.id).collect::<BTreeSet<_>>());
-        let (checked_at, mut certified) = (unix_ms(), Vec::new());
+        let checked_at = unix_ms();
+        let mut certified = Vec::new();
         for (key, admission_status) in self.access.admission_statuses(keys, true).await? {
             certified.extend((admission_status == AdmissionStatus::Admitted).then_some(key));
             if admission_status.is_admitted() {
@@ -95,7 +97,8 @@ impl Membership {
     }
 
     async fn detect_duplicate_keys(&self) -> Infallible {
-        let (mut triggers, mut delay) = (self.triggers.clone(), None);
+        let mut triggers = self.triggers.clone();
+        let mut delay = None;
         let mut detector = DuplicateKeyDetector::default();
         loop {
             let links = triggers.next(delay).await;
@@ -110,7 +113,8 @@ impl Membership {
 
 /// Relearns what a restored cluster's backup lacks from the documents that devices deliver.
 async fn relearn(access: Access, mut revocations: mpsc::Receiver<Value>) -> Infallible {
-    let (started, mut seen) = (tokio::time::Instant::now(), HashMap::new());
+    let started = tokio::time::Instant::now();
+    let mut seen = HashMap::new();
     while access.relearns().await {
         access.relearn_journaled(&mut seen).await;
         let (shortest, longest) = RELEARN_INTERVAL;
@@ -129,7 +133,8 @@ async fn relearn(access: Access, mut revocations: mpsc::Receiver<Value>) -> Infa
 
 /// Adopts the certificates of devices that were admitted without one, once their documents are journaled.
 async fn adopt_connected(access: Access, mut triggers: Triggers) -> Infallible {
-    let (mut decided, mut delay) = (HashMap::new(), None);
+    let mut decided = HashMap::new();
+    let mut delay = None;
     loop {
         let links = triggers.next(delay.take()).await;
         if !access.adopts().await {

@@ -69,12 +69,16 @@ pub(crate) async fn run<J: Journal>(
     let Some(opened) = open_with_retries(&context, &formation).await else {
         return Ok(());
     };
-    let (credentials, endpoint) = (opened.credentials.clone(), opened.credentials.endpoint.clone());
-    let (org, app) = (context.proposer.org.clone(), formation.app_id.clone());
+    let credentials = opened.credentials.clone();
+    let endpoint = opened.credentials.endpoint.clone();
+    let org = context.proposer.org.clone();
+    let app = formation.app_id.clone();
     let metrics = context.proposer.metrics.clone();
     let _observed = metrics.count_formation();
     let (stored_peers, stored_summaries, origin) = {
-        let (journal, org, app) = (context.proposer.journal.clone(), org.clone(), app.clone());
+        let journal = context.proposer.journal.clone();
+        let org = org.clone();
+        let app = app.clone();
         let read = move || {
             let peers = journal.stored_peers(&org, &app)?;
             let summaries = stored_peers::read_summaries(&journal, (&org, &app), &peers)?;
@@ -143,7 +147,8 @@ pub(crate) async fn run<J: Journal>(
         shutdown: links_shutdown.clone(),
     };
     let dialing = tokio::spawn(dialing::run(dial_context, targets, Arc::new(enrollment)));
-    let (formation_id, summaries) = ((org.clone(), app.clone()), Summaries::default());
+    let formation_id = (org.clone(), app.clone());
+    let summaries = Summaries::default();
     let writer = PeerWriter {
         proposer: context.proposer.clone(),
         app: app.clone(),

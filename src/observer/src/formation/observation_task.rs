@@ -176,7 +176,8 @@ impl<J: Journal> ObservationTask<J> {
             let has_room = self.observation.output.has_room();
             if !has_room {
                 // Other formations can use the permission in the meantime.
-                (self.admission, self.decoder) = (None, None);
+                self.admission = None;
+                self.decoder = None;
             }
             let deferred_until = self.observation.deferred_until().filter(|_| has_room);
             let review_due = self.observation.review_due().filter(|_| has_room);
@@ -240,8 +241,8 @@ impl<J: Journal> ObservationTask<J> {
     fn process(&mut self, mut frames: VecDeque<Arrival>) -> Result<(), ReadError> {
         self.has_reviewed = false;
         drop_superseded_snapshots(&mut frames);
-        let (before, has_frames) =
-            (self.observation.output.uncommitted_bytes(), !frames.is_empty());
+        let before = self.observation.output.uncommitted_bytes();
+        let has_frames = !frames.is_empty();
         observe(&mut self.observation, &mut frames, &self.context.observer.metrics)?;
         if has_frames {
             self.has_large_output =
@@ -272,10 +273,12 @@ impl<J: Journal> ObservationTask<J> {
         if !self.has_new_settings() {
             return Ok(());
         }
-        let (journal, org) = (&self.context.proposer.journal, &self.context.proposer.org);
+        let journal = &self.context.proposer.journal;
+        let org = &self.context.proposer.org;
         // The counter is read before the view, so the view has every change that the counter counts.
         self.settings_counter = Some(journal.settings_counter());
-        let (view, devices) = (journal.view(), &mut self.observation.devices);
+        let view = journal.view();
+        let devices = &mut self.observation.devices;
         devices.set_settings(query::link_settings(&*view, org, &self.app)?);
         for key in devices.absent().collect::<Vec<_>>() {
             if query::revocation(&*view, org, &self.app, &key)?.is_some() {
@@ -306,8 +309,8 @@ impl<J: Journal> ObservationTask<J> {
 
     /// Starts to wait for permission to decode.
     fn admit(&self, frame_bytes: usize) -> AbortOnDropHandle<Option<OwnedSemaphorePermit>> {
-        let (budget, jobs) =
-            (self.context.observer.metrics.memory.clone(), self.context.jobs.clone());
+        let budget = self.context.observer.metrics.memory.clone();
+        let jobs = self.context.jobs.clone();
         let bytes = frame_bytes.max(usize::from(self.has_large_output) * LARGE_OUTPUT_BYTES_MIN);
         let wait = async move {
             budget.admit_decoding(bytes, || jobs.capacity() < jobs.max_capacity()).await

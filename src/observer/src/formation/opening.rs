@@ -49,7 +49,8 @@ pub(super) async fn open_with_retries<J: Journal>(
     context: &FormationContext<J>,
     formation: &Formation,
 ) -> Option<Opened> {
-    let (org, app) = (&context.proposer.org, &formation.app_id);
+    let org = &context.proposer.org;
+    let app = &formation.app_id;
     let mut delays = OPEN_BACKOFF.build();
     let mut last_reason = None;
     let gaps = context.proposer.metrics.gaps.of(org, app);
@@ -76,7 +77,8 @@ async fn open<J: Journal>(
     context: &FormationContext<J>,
     formation: &Formation,
 ) -> Result<Opened, String> {
-    let (org, app) = (&context.proposer.org, &formation.app_id);
+    let org = &context.proposer.org;
+    let app = &formation.app_id;
     let NodeState { ports, formations, rejections, node_name, .. } = &context.observer;
     let secrets = |genesis: Genesis| {
         let key = FormationKey::from_secret(genesis.mesh_name(), &genesis.formation_secret());
@@ -90,7 +92,8 @@ async fn open<J: Journal>(
         0 => None,
         _ => formations.previous_genesis(org, app).await.map_err(|error| chain(&error))?,
     };
-    let (mut previous, mut previous_secret) = (None, None);
+    let mut previous = None;
+    let mut previous_secret = None;
     if let Some((key, secret)) = before.map(secrets).transpose()? {
         let key = rotation.accepts_previous_secret().then_some(key);
         let identity = identity::endpoint_secret(secret.as_slice(), node_name);
@@ -206,7 +209,9 @@ async fn bind_first_time<F: Future<Output = Result<MeshEndpoint, BindError>>>(
     let probe = UdpSocket::bind((formations.mesh_addresses().bind.ip(), 0));
     let free = probe.and_then(|socket| socket.local_addr()).map_or(0, |address| address.port());
     let endpoint = at(free).await?;
-    let (org, app, addresses) = (&formation.org_id, &formation.app_id, endpoint.local_addrs());
+    let org = &formation.org_id;
+    let app = &formation.app_id;
+    let addresses = endpoint.local_addrs();
     tracing::warn!(%org, %app, port = own, ?addresses, "UDP port is in use; the formation gets a free port instead");
     Ok(endpoint)
 }

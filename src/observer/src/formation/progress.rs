@@ -87,7 +87,8 @@ impl Progress {
             self.reported = Some((outstanding, Instant::now()));
             is_urgent = true;
             if outstanding != reported && reported.max(outstanding) >= LOGGED_LAG_MIN {
-                let (org, app) = (&self.org, &self.app);
+                let org = &self.org;
+                let app = &self.app;
                 tracing::info!(%org, %app, documents = outstanding, "documents left to sync from devices");
             }
         }

@@ -30,13 +30,17 @@ pub(super) async fn announce<J: Journal>(
     (org, app): (OrgId, AppId),
     mut triggers: Triggers,
 ) -> RestartRequired {
-    let (mut known, mut subjects) = (None, BTreeSet::new());
-    let (mut frames, mut sent) = (Vec::<Frame>::new(), HashMap::new());
-    let (mut unsigned, mut retry_at) = (Vec::<Revocation>::new(), Instant::now());
+    let mut known = None;
+    let mut subjects = BTreeSet::new();
+    let mut frames = Vec::<Frame>::new();
+    let mut sent = HashMap::new();
+    let mut unsigned = Vec::<Revocation>::new();
+    let mut retry_at = Instant::now();
     loop {
         let retry_delay = retry_at.saturating_duration_since(Instant::now());
         let links = triggers.next((!unsigned.is_empty()).then_some(retry_delay)).await;
-        let (journal, ids) = (journal.clone(), (org.clone(), app.clone()));
+        let journal = journal.clone();
+        let ids = (org.clone(), app.clone());
         let mut new = match blocking(move || journal.revocations(&ids.0, &ids.1, known)).await {
             Ok(Some((newest, all))) => {
                 known = Some(newest);

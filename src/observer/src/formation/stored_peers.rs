@@ -143,8 +143,8 @@ impl<J: Journal> PeerWriter<J> {
 
     /// Returns the records of the connected devices.
     async fn connected(&self) -> Result<BTreeMap<PublicKey, Peer>, String> {
-        let (journal, connected) =
-            (&self.proposer.journal, self.peers.connected(&self.proposer.org, &self.app));
+        let journal = &self.proposer.journal;
+        let connected = self.peers.connected(&self.proposer.org, &self.app);
         let ids = connected.iter().filter_map(|peer| peer.peer_id.parse().ok()).collect();
         let statuses = self.access.admission_statuses(ids, true).await?;
         let uncertified: BTreeSet<PublicKey> = (statuses.into_iter())
@@ -173,7 +173,9 @@ impl<J: Journal> PeerWriter<J> {
     async fn propose(&self, devices: &[(PublicKey, Written)]) -> Result<(), String> {
         let Proposer { journal, org, .. } = &self.proposer;
         let peers = devices.iter().map(|(_, (peer, _))| peer.clone()).collect();
-        let (fence, org_id, app_id) = (journal.fence(), org.clone(), self.app.clone());
+        let fence = journal.fence();
+        let org_id = org.clone();
+        let app_id = self.app.clone();
         let command = Command::RememberPeers(RecordPeers { fence, org_id, app_id, peers });
         self.proposer.propose(&command).await.map_err(|error| error.to_string())?;
         let reports: Vec<_> =

@@ -83,7 +83,8 @@ impl WorkQueue {
             return;
         }
         state.last_worker += 1;
-        let (queue, worker) = (self.clone(), state.last_worker);
+        let queue = self.clone();
+        let worker = state.last_worker;
         state.workers.insert(worker, Instant::now());
         drop(state);
         spawn_blocking(move || {
@@ -131,7 +132,8 @@ mod tests {
 
     /// Occupies a worker until the result is dropped.
     async fn occupy(queue: &WorkQueue) -> mpsc::Sender<()> {
-        let ((release, released), (start, started)) = (mpsc::channel(), oneshot::channel());
+        let (release, released) = mpsc::channel();
+        let (start, started) = oneshot::channel();
         let queue = queue.clone();
         tokio::spawn(async move { queue.run(move || (start.send(()), released.recv())).await });
         started.await.unwrap();
@@ -140,7 +142,8 @@ mod tests {
 
     #[tokio::test]
     async fn jobs_wait_for_a_worker_in_order() {
-        let (queue, (finish, finished)) = (WorkQueue::new(1, NEVER_SLOW), mpsc::channel());
+        let queue = WorkQueue::new(1, NEVER_SLOW);
+        let (finish, finished) = mpsc::channel();
         let busy = occupy(&queue).await;
         let mut jobs = join_all((0..5).map(|number| {
             let finish = finish.clone();
@@ -165,7 +168,8 @@ mod tests {
 
     #[tokio::test]
     async fn canceled_job_releases_what_it_holds_and_never_runs() {
-        let (queue, (finish, finished)) = (WorkQueue::new(1, NEVER_SLOW), mpsc::channel());
+        let queue = WorkQueue::new(1, NEVER_SLOW);
+        let (finish, finished) = mpsc::channel();
         let busy = occupy(&queue).await;
         assert!(queue.run(move || finish.send(())).now_or_never().is_none());
         assert_eq!(finished.try_recv(), Err(mpsc::TryRecvError::Disconnected));

@@ -349,7 +349,8 @@ impl FormationGaps {
     /// Records the devices' outstanding documents, and whether any device is owed a check.
     pub(super) fn record_outstanding(&self, documents: u64, is_checking: bool) {
         self.update(|tracked| {
-            (tracked.outstanding, tracked.is_checking) = (documents, is_checking)
+            tracked.outstanding = documents;
+            tracked.is_checking = is_checking;
         });
     }
 
@@ -398,7 +399,8 @@ mod tests {
     const DEVICE: PublicKey = PublicKey([1; 32]);
 
     fn formation() -> (Gaps, FormationGaps, Guard) {
-        let (org, app) = (OrgId::from_trusted("acme"), AppId::from_trusted("field"));
+        let org = OrgId::from_trusted("acme");
+        let app = AppId::from_trusted("field");
         let gaps = Gaps::default();
         (gaps.clone(), gaps.of(&org, &app), gaps.track(&org, &app))
     }

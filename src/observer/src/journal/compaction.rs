@@ -73,7 +73,8 @@ impl Growth {
         }
         let hash = self.counts.hasher().hash_one(document);
         let count = self.counts.entry(hash).or_default();
-        let (events, bytes) = (count.0 as usize + events, count.1 as usize + bytes);
+        let events = count.0 as usize + events;
+        let bytes = count.1 as usize + bytes;
         let due = events > CHANGES_MAX || bytes > CHANGE_BYTES_MAX;
         if due {
             self.counts.remove(&hash);
@@ -333,7 +334,8 @@ mod tests {
 
     #[test]
     fn checkpoints_that_are_due_together_are_spread_out() {
-        let (pacer, now) = (Pacer(Mutex::new(None)), Instant::now());
+        let pacer = Pacer(Mutex::new(None));
+        let now = Instant::now();
         let delays: Vec<Duration> = (0..3).map(|_| pacer.reserve(now) - now).collect();
         assert_eq!(delays, [1, 2, 3].map(|turn| turn * CHECKPOINT_INTERVAL));
         let later = now + 100 * CHECKPOINT_INTERVAL;

@@ -116,7 +116,8 @@ impl Journal for LeaderJournal {
             return Ok(None);
         }
         // A paused sink counts too, because it resumes from the journal.
-        let (view, mut is_needed) = (self.work.handle.local_view(), false);
+        let view = self.work.handle.local_view();
+        let mut is_needed = false;
         for sink in query::sinks(&view, org, None, usize::MAX)? {
             is_needed |= sink.needs_images()
                 || !SinkOptions::of(&sink.sink_type).keep_fields.is_empty()

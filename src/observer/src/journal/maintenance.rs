@@ -109,7 +109,8 @@ pub(super) async fn read<J: Journal, S: Clone + Send + 'static, T: Send + 'stati
     subject: &S,
     work: impl FnOnce(&dyn Reader, &S) -> Result<T, MaintenanceError> + Send + 'static,
 ) -> Result<T, MaintenanceError> {
-    let (journal, subject) = (proposer.journal.clone(), subject.clone());
+    let journal = proposer.journal.clone();
+    let subject = subject.clone();
     let work = tokio::task::spawn_blocking(move || work(&*journal.view(), &subject));
     work.await.map_err(MaintenanceError::failed)?
 }

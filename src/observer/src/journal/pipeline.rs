@@ -310,7 +310,8 @@ mod tests {
             };
             assert!(submit.try_send(Job { item, notices: mpsc::channel(1).0 }).is_ok());
         }
-        let (first, started) = (queue.recv().await.expect("a job is queued"), Instant::now());
+        let first = queue.recv().await.expect("a job is queued");
+        let started = Instant::now();
         (group(first, &mut queue, started + GROUP_DELAY).await.len(), started.elapsed())
     }
 

@@ -55,9 +55,11 @@ impl Access {
     ) -> Self {
         let (org, app) = formation_id.clone();
         let own = PublicKey(*own.as_bytes());
-        let (reading, (of_org, of_app)) = (journal.clone(), formation_id.clone());
+        let reading = journal.clone();
+        let (of_org, of_app) = formation_id.clone();
         let expiry = Arc::new(move |key| expiry(&*reading.view(), (&of_org, &of_app), key));
-        let (reading, (of_org, of_app)) = (journal.clone(), formation_id.clone());
+        let reading = journal.clone();
+        let (of_org, of_app) = formation_id.clone();
         let is_expected =
             Arc::new(move |key| is_expected(&*reading.view(), (&of_org, &of_app), key));
         let check = Arc::new(move |key, is_connected| {
@@ -109,7 +111,8 @@ impl Access {
     /// Returns whether a device is expected, and would be admitted or could be once it has shown its certificate. With
     /// `reports`, a rejection is reported.
     pub(crate) async fn may_dial(&self, peer: EndpointId, reports: bool) -> bool {
-        let (is_expected, key) = (self.is_expected.clone(), PublicKey(*peer.as_bytes()));
+        let is_expected = self.is_expected.clone();
+        let key = PublicKey(*peer.as_bytes());
         if !matches!(spawn_blocking(move || is_expected(key)).await, Ok(Ok(true))) {
             return false;
         }
@@ -137,8 +140,9 @@ impl Access {
     /// Like [`Access::admits`], but first adopts the device's certificate if that can admit it. Returns what the
     /// device has sent in the meantime, or `None` if it is rejected.
     pub(crate) async fn admit_link(&self, link: &mut Link) -> Option<Vec<LinkEvent>> {
-        let ((org, app), peer, address) =
-            (&self.formation_id, link.peer_id(), link.remote_address());
+        let (org, app) = &self.formation_id;
+        let peer = link.peer_id();
+        let address = link.remote_address();
         let mut probation = Probation::new(link);
         if self.awaits_adoption(peer).await
             && let Some(certificate) = probation.certificate().await
@@ -155,7 +159,8 @@ impl Access {
             return Some(probation.into_received());
         }
         // TLS has proved the key, so a device that has no way to enroll can still ask to return.
-        let (key, request_id) = (PublicKey(*peer.as_bytes()), ulid::Ulid::generate().to_string());
+        let key = PublicKey(*peer.as_bytes());
+        let request_id = ulid::Ulid::generate().to_string();
         let device = (&*source(address), &*request_id);
         if let Err(error) = self.enrollment.record_return((org, app), key, device).await {
             tracing::debug!(%org, %app, %peer, %error, "failed to record the return of an expired device");
@@ -202,7 +207,8 @@ impl Access {
 
     /// Returns the certificate that a device has published in the journaled documents.
     pub(crate) async fn stored_publication(&self, peer: EndpointId) -> Option<MeshCertificate> {
-        let ((org, app), key) = (&self.formation_id, PublicKey(*peer.as_bytes()));
+        let (org, app) = &self.formation_id;
+        let key = PublicKey(*peer.as_bytes());
         self.enrollment.stored_publication((org, app), key).await.ok().flatten()
     }
 
@@ -212,7 +218,8 @@ impl Access {
         certificate: &MeshCertificate,
         address: Option<SocketAddr>,
     ) -> bool {
-        let ((org, app), source) = (&self.formation_id, source(address));
+        let (org, app) = &self.formation_id;
+        let source = source(address);
         let request_id = ulid::Ulid::generate().to_string();
         let adopted = self.enrollment.adopt((org, app), certificate, (&source, &request_id));
         let Err(error) = adopted.await else { return true };
@@ -222,7 +229,8 @@ impl Access {
         if matches!(error.kind, Kind::Unavailable | Kind::UnknownOutcome | Kind::NoSpace) {
             return false;
         }
-        let (target, code) = (format!("mesh link {org}/{app}"), error.code.to_string());
+        let target = format!("mesh link {org}/{app}");
+        let code = error.code.to_string();
         self.rejections.counts().count(&source, &Caller::Anonymous, target, code);
         true
     }

@@ -137,7 +137,8 @@ impl LinkHandle {
     /// Returns the link's current state.
     pub(crate) fn sample(&self) -> Sample {
         let processed = self.inbound.processed.load(Ordering::Relaxed);
-        let (stats, (queued_replies, frames_sent)) = (self.sender.stats(), self.outbox.counts());
+        let stats = self.sender.stats();
+        let (queued_replies, frames_sent) = self.outbox.counts();
         Sample {
             stats,
             unprocessed: stats.events.saturating_sub(processed),
@@ -193,7 +194,8 @@ impl LinkServer {
         let in_flight = Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX / PERMIT_BYTES));
         let permits = Arc::clone(&in_flight);
         let reserve: Reserve = Arc::new(move |bytes| {
-            let (budget, permits) = (budget.clone(), Arc::clone(&permits));
+            let budget = budget.clone();
+            let permits = Arc::clone(&permits);
             let has_backlog = move || {
                 permits.available_permits()
                     < (IN_FLIGHT_BYTES_MAX - RESERVED_BYTES_MIN) / PERMIT_BYTES
@@ -286,7 +288,9 @@ impl LinkServer {
             let is_listed = matches!(event, LinkEvent::Listed(_));
             let arrival = match event {
                 LinkEvent::Frame(frame) | LinkEvent::Listed(frame) => {
-                    let (kind, key, bytes) = (frame.kind, &frame.key, frame.payload.len());
+                    let kind = frame.kind;
+                    let key = &frame.key;
+                    let bytes = frame.payload.len();
                     tracing::trace!(link = number, ?kind, key, bytes, is_listed, "received frame");
                     let permits = (frame.payload.len() / PERMIT_BYTES + 1)
                         .min(IN_FLIGHT_BYTES_MAX / PERMIT_BYTES)
@@ -319,7 +323,9 @@ async fn write(link: LinkId, sender: &LinkSender, outbox: &Outbox) -> Infallible
     let mut load = sender.load();
     loop {
         let frame = outbox.pop(&mut load).await;
-        let (kind, key, bytes) = (frame.kind, &frame.key, frame.payload.len());
+        let kind = frame.kind;
+        let key = &frame.key;
+        let bytes = frame.payload.len();
         tracing::trace!(link, ?kind, key, bytes, "sending frame");
         match sender.send(frame).await {
             // An old device that doesn't support the request stops the stream. Others may read only one frame.

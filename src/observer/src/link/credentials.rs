@@ -30,7 +30,8 @@ impl Credentials {
         previous: Option<PreviousSecret>,
         generation: u64,
     ) -> Self {
-        let (key, previous) = (Arc::new(key), previous.map(Arc::new));
+        let key = Arc::new(key);
+        let previous = previous.map(Arc::new);
         Self { endpoint, key, previous, generation, unmoved: Arc::default() }
     }
 

@@ -107,8 +107,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn connection_that_is_further_along_wins() {
-        let (all, id) = (Crossings::default(), endpoint_id(&[1; 32], "unit"));
-        let (address, other) = (([127, 0, 0, 1], 1).into(), ([127, 0, 0, 1], 2).into());
+        let all = Crossings::default();
+        let id = endpoint_id(&[1; 32], "unit");
+        let address = ([127, 0, 0, 1], 1).into();
+        let other = ([127, 0, 0, 1], 2).into();
         let crossing = all.register(id);
         let authenticating = all.admit(id, Some(address)).unwrap();
         assert!(crossing.until_authenticating(true).now_or_never().is_some());

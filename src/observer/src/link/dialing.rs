@@ -121,7 +121,9 @@ pub(crate) struct DialContext {
 /// Dials all targets and accepts incoming connections until shutdown. Devices that aren't members are passed
 /// to `enrollment`.
 pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<dyn Enroll>) {
-    let (dialed, mut tasks, mut silent) = (Dialed::default(), JoinSet::new(), BTreeSet::new());
+    let dialed = Dialed::default();
+    let mut tasks = JoinSet::new();
+    let mut silent = BTreeSet::new();
     for (id, target) in targets {
         let inbound = dialed.lock().entry(id).or_default().subscribe();
         tasks.spawn(dial(context.clone(), dialed.clone(), (id, target), inbound));
@@ -140,7 +142,8 @@ pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<
             None => break,
             Some(Ok((link, has_previous_secret))) => {
                 credentials.record(link.peer_id(), has_previous_secret);
-                let (id, mut all) = (link.peer_id(), dialed.lock());
+                let id = link.peer_id();
+                let mut all = dialed.lock();
                 let is_new = !all.contains_key(&id);
                 let guard = InboundGuard::enter(all.entry(id).or_default().clone());
                 if is_new {
@@ -179,7 +182,9 @@ pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<
 
 /// Serves an incoming link, and leaves its address for redialing, because peat-node 0.1.1 never redials.
 async fn serve_inbound(context: DialContext, guard: InboundGuard, mut link: Link) {
-    let (id, address, dialect) = (link.peer_id(), link.remote_address(), link.dialect());
+    let id = link.peer_id();
+    let address = link.remote_address();
+    let dialect = link.dialect();
     let Some(received) = context.access.admit_link(&mut link).await else {
         return reject_link(&link.sender());
     };
@@ -239,11 +244,13 @@ async fn dial_with_backoff(
     crossing: &Crossing,
     inbound: &mut watch::Receiver<Inbound>,
 ) {
-    let (mut delays, mut lost_at) = (REDIAL_BACKOFF.build(), Instant::now());
+    let mut delays = REDIAL_BACKOFF.build();
+    let mut lost_at = Instant::now();
     let mut redials_if_empty = true;
     loop {
         if wait_for_inbound(inbound, target).await {
-            (delays, lost_at) = (REDIAL_BACKOFF.build(), Instant::now());
+            delays = REDIAL_BACKOFF.build();
+            lost_at = Instant::now();
         }
         if !target.is_static && (target.addresses.is_empty() || lost_at.elapsed() > ABSENCE_MAX) {
             return;
@@ -268,8 +275,9 @@ async fn dial_with_backoff(
             pause(delay, inbound).await;
             continue;
         }
-        let (peer, mut rival, mut is_displaced) =
-            (PeerAddress { id, sockets }, inbound.clone(), false);
+        let peer = PeerAddress { id, sockets };
+        let mut rival = inbound.clone();
+        let mut is_displaced = false;
         // The dials of devices with other dialects fail, or those devices close one of two connections themselves.
         let yields = target.dialect == Some(Dialect::Versioned);
         let connected = tokio::select! {
@@ -301,7 +309,8 @@ async fn dial_with_backoff(
                     context.server.serve((link, received), direction, &context.shutdown).await;
                 drop(occupancy);
                 crossing.set_outbound(None);
-                (delays, lost_at) = (REDIAL_BACKOFF.build(), Instant::now());
+                delays = REDIAL_BACKOFF.build();
+                lost_at = Instant::now();
                 redials_if_empty = reason != Some(CloseReason::Silent);
                 if let Some(reason) = reason {
                     tracing::info!(peer = %id, ?reason, "reconnecting to device");
@@ -398,7 +407,8 @@ fn suggests_other_dialect(error: &LinkError) -> bool {
 /// Resolves addresses on every attempt, because pod addresses change.
 async fn resolve(context: &DialContext, id: EndpointId, target: &Target) -> Vec<SocketAddr> {
     let guard = if target.is_static { &context.outbound } else { &Guard::unrestricted() };
-    let (mut sockets, mut denial) = (Vec::new(), None);
+    let mut sockets = Vec::new();
+    let mut denial = None;
     for address in &target.addresses {
         let Some((host, Ok(port))) =
             address.rsplit_once(':').map(|(host, port)| (host, port.parse()))
@@ -425,8 +435,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn device_is_dialed_at_its_last_address_once_it_has_had_time_to_redial() {
         let (sender, mut inbound) = watch::channel(Inbound::default());
-        let (first, second) =
-            (InboundGuard::enter(sender.clone()), InboundGuard::enter(sender.clone()));
+        let first = InboundGuard::enter(sender.clone());
+        let second = InboundGuard::enter(sender.clone());
         drop(first);
         let mut target = Target::default();
         let mut waiting = Box::pin(wait_for_inbound(&mut inbound, &mut target));

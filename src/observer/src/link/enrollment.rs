@@ -139,7 +139,8 @@ impl EnrollmentHandler {
         let reason = error.detail.clone();
         match error.kind {
             Kind::Internal | Kind::UnknownOutcome => {
-                let (org, app) = (&self.org, &self.app);
+                let org = &self.org;
+                let app = &self.app;
                 let error: &dyn std::error::Error = error;
                 tracing::error!(%org, %app, error, "failed to enroll device");
                 return ExplainedResponse::pending(UNAVAILABLE, timestamp_ms);

@@ -294,7 +294,8 @@ mod tests {
 
     #[tokio::test]
     async fn live_write_overtakes_a_backlog_that_waits_for_the_link() {
-        let (outbox, (load, mut watched)) = (Outbox::default(), watch::channel(2));
+        let outbox = Outbox::default();
+        let (load, mut watched) = watch::channel(2);
         outbox.set_pace(Pace { window: Some(2), ..Pace::UNLIMITED });
         for (number, urgency) in [(1, Urgency::Backlog), (2, Urgency::Critical), (3, Urgency::Live)]
         {

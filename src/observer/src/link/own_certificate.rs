@@ -56,7 +56,8 @@ impl OwnCertificate {
         key: PublicKey,
         actor: Actor,
     ) {
-        let (org, app) = (org.as_str(), app.as_str());
+        let org = org.as_str();
+        let app = app.as_str();
         match certificates.get(org, app, key).await {
             Ok(Some(certificate)) => self.announce(&certificate),
             Ok(None) => {}

@@ -73,7 +73,8 @@ impl FormationPeerErrors {
         let reason = GapReason::HandshakeFailed;
         self.gaps.record_connection(reason, key(peer), &chain(error), Some(advice));
         if self.store_advice(peer, advice) {
-            let (org, app) = (&self.org, &self.app);
+            let org = &self.org;
+            let app = &self.app;
             tracing::warn!(%org, %app, %peer, %error, advice, "failed to connect to device; retrying");
         }
     }
@@ -82,7 +83,8 @@ impl FormationPeerErrors {
     pub(crate) fn handshake_failed(&self, peer: EndpointId, error: &LinkError) {
         let error = chain(error);
         if self.gaps.record_connection(GapReason::HandshakeFailed, key(peer), &error, None) {
-            let (org, app) = (&self.org, &self.app);
+            let org = &self.org;
+            let app = &self.app;
             tracing::warn!(%org, %app, %peer, error, "handshake failed; check the device's app ID and secret");
         }
     }
@@ -102,7 +104,8 @@ impl FormationPeerErrors {
     /// Records that a device was rejected, and logs each reason once.
     pub(crate) fn record_rejected(&self, peer: EndpointId, advice: &'static str) {
         if self.store_advice(peer, advice) {
-            let (org, app) = (&self.org, &self.app);
+            let org = &self.org;
+            let app = &self.app;
             tracing::warn!(%org, %app, %peer, advice, "rejected device");
         }
     }
@@ -124,7 +127,8 @@ impl FormationPeerErrors {
             true => drop(all.remove(&formation_id)),
             false => drop(all.insert(formation_id, keys.clone())),
         }
-        let (org, app) = (&self.org, &self.app);
+        let org = &self.org;
+        let app = &self.app;
         for peer in keys {
             tracing::error!(%org, %app, %peer, "two devices are using the same key");
         }

@@ -101,7 +101,8 @@ impl<'l> Probation<'l> {
                 self.received.push(event);
             }
         };
-        let (kind, payload) = (entry.kind, entry.payload.clone());
+        let kind = entry.kind;
+        let payload = entry.payload.clone();
         let read = move || match kind {
             FrameKind::StateSnapshot => standalone::read_snapshot(&payload),
             FrameKind::DeltaSync => standalone::read_sync(&payload),
@@ -133,7 +134,8 @@ impl FirstContact {
         probation: &mut Probation<'_>,
         relearn: impl Fn(Value) -> F,
     ) {
-        let (sender, own) = (probation.link.sender(), *probation.link.peer_id().as_bytes());
+        let sender = probation.link.sender();
+        let own = *probation.link.peer_id().as_bytes();
         let time = FIRST_CONTACT_TIME + sender.stats().round_trip * FIRST_CONTACT_ROUND_TRIPS;
         let deadline = *self.deadline.get_or_init(|| Instant::now() + time);
         if deadline <= Instant::now() {

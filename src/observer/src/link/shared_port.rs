@@ -92,7 +92,8 @@ impl fmt::Debug for StateDirectory {
 impl StateDirectory {
     /// Counts a rejection for the audit log.
     fn audit(&self, from: Option<SocketAddr>, code: &str) {
-        let (target, code) = (AUDIT_TARGET.to_owned(), code.to_owned());
+        let target = AUDIT_TARGET.to_owned();
+        let code = code.to_owned();
         self.rejections.counts().count(&source(from), &Caller::Anonymous, target, code);
     }
 }

@@ -165,8 +165,8 @@ impl<J: Journal> Observation<J> {
         let ticket = self.output.newest_ticket();
         let Novelty { is_change, is_irregular } =
             self.take_version(&document, (mention, handling), message, now)?;
-        let (pending, has_events) =
-            (self.pending(link, &document, now), self.output.newest_ticket() > ticket);
+        let pending = self.pending(link, &document, now);
+        let has_events = self.output.newest_ticket() > ticket;
         let effect = Effect { pending, has_events, is_change, is_irregular };
         self.devices.record_message(&document, (mention, handling), effect, now);
         if let Some(state) =
@@ -214,7 +214,8 @@ impl<J: Journal> Observation<J> {
         if handling.probe_delay.is_zero() {
             state.probes.record_present(document);
         }
-        let (key, device) = (state.peer, state.device);
+        let key = state.peer;
+        let device = state.device;
         let is_on_hold = state.rejected.until(document, now).is_some()
             || self.quarantine.until(document, now).is_some();
         let is_ignored = self.reviews.is_ignored(document);

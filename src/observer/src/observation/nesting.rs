@@ -8,7 +8,8 @@ const PATH_DEPTH: usize = 3;
 /// Whether an event's JSON, patches or a whole document, comes close to the limit. This spares
 /// nearly every change a walk over its whole document.
 pub(super) fn may_be_too_deep(json: &[u8]) -> bool {
-    let (mut depth, mut steps) = (0_usize, 0);
+    let mut depth = 0_usize;
+    let mut steps = 0;
     let mut is_in_string = false;
     let mut bytes = json.iter();
     while let Some(byte) = bytes.next() {
@@ -16,8 +17,14 @@ pub(super) fn may_be_too_deep(json: &[u8]) -> bool {
             b'"' => is_in_string = !is_in_string,
             b'\\' => drop(bytes.next()),
             _ if is_in_string => {}
-            b'[' | b'{' => (depth, steps) = (depth + 1, 0),
-            b']' | b'}' => (depth, steps) = (depth.saturating_sub(1), 0),
+            b'[' | b'{' => {
+                depth = depth + 1;
+                steps = 0;
+            }
+            b']' | b'}' => {
+                depth = depth.saturating_sub(1);
+                steps = 0;
+            }
             b',' if depth == PATH_DEPTH => steps += 1,
             _ => {}
         }
@@ -39,7 +46,8 @@ mod tests {
 
     #[test]
     fn nesting_is_reported_from_the_first_level_that_reads_as_null() {
-        let (mut document, mut object) = (AutoCommit::new(), ROOT);
+        let mut document = AutoCommit::new();
+        let mut object = ROOT;
         for levels in 2..=JSON_DEPTH_MAX + 1 {
             object = document.put_object(&object, "]\"", ObjType::Map).unwrap();
             let patches = patches::to_json(&document.diff_incremental());

@@ -187,7 +187,8 @@ mod tests {
 
     #[test]
     fn document_is_probed_twice_after_its_last_change() {
-        let (mut probes, start) = (Probes::default(), Instant::now());
+        let mut probes = Probes::default();
+        let start = Instant::now();
         probes.changed.add(&key(1), start);
         probes.changed.add(&key(1), start + SECOND);
         assert_eq!(probes.take_due(start + PUSH_DELAY, Pace::UNLIMITED), []);
@@ -208,7 +209,8 @@ mod tests {
 
     #[test]
     fn backlog_delays_neither_a_live_change_nor_a_requested_recheck() {
-        let (mut probes, start) = (Probes::default(), Instant::now());
+        let mut probes = Probes::default();
+        let start = Instant::now();
         (2..5000).for_each(|number| probes.changed.add(&key(number), start));
         probes.requested.add(&key(0), start);
         probes.changed.add(&key(1), start + SECOND);

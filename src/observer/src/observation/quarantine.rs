@@ -47,7 +47,8 @@ mod tests {
 
     #[test]
     fn holds_back_off() {
-        let (mut held, key) = (Quarantine::default(), DocumentKey::from_trusted("docs:1"));
+        let mut held = Quarantine::default();
+        let key = DocumentKey::from_trusted("docs:1");
         let mut now = Instant::now();
         assert!(held.hold(&key, now));
         for delay in [HOLD_DURATION_MIN, HOLD_DURATION_MIN * 2, HOLD_DURATION_MIN * 4] {

@@ -92,7 +92,8 @@ impl<J: Journal> Observation<J> {
         self.forget_exchanges(document);
         self.metrics.documents_unanswered.inc();
         // If the journal rejected the document, the pipeline has already recorded that, with the device.
-        let (gaps, key) = (self.gaps(), document.as_str());
+        let gaps = self.gaps();
+        let key = document.as_str();
         if !gaps.has(GapReason::DocumentQuota, key) && !gaps.has(GapReason::DocumentRejected, key) {
             gaps.record(GapReason::DocumentRejected, Some(key), None, reason);
         }
@@ -146,7 +147,9 @@ impl<J: Journal> Observation<J> {
         replica: &Replica,
         events: &[NewEvent],
     ) -> bool {
-        let (gaps, key, sender) = (self.gaps(), document.as_str(), self.links.key_of(link));
+        let gaps = self.gaps();
+        let key = document.as_str();
+        let sender = self.links.key_of(link);
         let was_too_deep = gaps.has(GapReason::NestingTooDeep, key);
         let is_too_deep = !replica.is_deleted()
             && (was_too_deep

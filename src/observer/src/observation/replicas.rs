@@ -110,7 +110,8 @@ mod tests {
     #[test]
     fn busy_formation_evicts_the_least_recently_used_replicas_of_an_idle_one() {
         let budget = budget_for(4);
-        let (mut idle, mut busy) = (Replicas::new(budget.clone()), Replicas::new(budget));
+        let mut idle = Replicas::new(budget.clone());
+        let mut busy = Replicas::new(budget);
         (0..3).for_each(|number| idle.put(key(number), replica(0), 0));
         let used = idle.take(&key(0)).unwrap();
         idle.put(key(0), used, 0);
@@ -134,8 +135,8 @@ mod tests {
     #[test]
     fn uncommitted_replica_is_evicted_only_after_its_commit() {
         let budget = budget_for(2);
-        let (mut waiting, mut busy) =
-            (Replicas::new(budget.clone()), Replicas::new(budget.clone()));
+        let mut waiting = Replicas::new(budget.clone());
+        let mut busy = Replicas::new(budget.clone());
         (1..=3).for_each(|ticket| waiting.put(key(ticket), replica(ticket), 0));
         waiting.take(&key(1)).unwrap();
         waiting.put(key(1), replica(4), 0);

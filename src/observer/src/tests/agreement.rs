@@ -174,8 +174,8 @@ fn agreed(fleet: &Fleet) -> Option<Option<u64>> {
 
 /// Takes one random step. A version's value is the time at which it was written.
 fn step(fleet: &mut Fleet, write: Write, random: &mut SplitMix64, time: u64) {
-    let (action, [one, other]) =
-        (random.below(28), [(); 2].map(|()| random.below(DEVICES as u64) as usize));
+    let action = random.below(28);
+    let [one, other] = [(); 2].map(|()| random.below(DEVICES as u64) as usize);
     println!("time {time}: action {action}, devices {one} and {other}");
     match action {
         0..4 => fleet.connect(one),
@@ -227,10 +227,11 @@ fn old_tombstone_never_silently_hides_a_later_version_that_the_connected_devices
     for seed in 0..2 * SEEDS {
         for (kind, (mut fleet, write)) in fleets().enumerate() {
             println!("seed {seed}, fleet {kind}");
-            let (mut random, mut deleted_at) = (SplitMix64::seed_from_u64(seed), None);
+            let mut random = SplitMix64::seed_from_u64(seed);
+            let mut deleted_at = None;
             for time in 1..10 + seed % 24 {
-                let (action, [one, other]) =
-                    (random.below(20), [(); 2].map(|()| random.below(DEVICES as u64) as usize));
+                let action = random.below(20);
+                let [one, other] = [(); 2].map(|()| random.below(DEVICES as u64) as usize);
                 match action {
                     0..4 => fleet.connect(one),
                     4..6 => fleet.disconnect(one),

@@ -114,7 +114,8 @@ fn replayed_captures_produce_the_recorded_heads_and_documents() {
     for (name, text) in CAPTURES {
         println!("capture {name}");
         let capture: Capture = serde_json::from_str(text).unwrap();
-        let (org, app) = (OrgId::from_trusted("acme"), AppId::from_trusted("alpha"));
+        let org = OrgId::from_trusted("acme");
+        let app = AppId::from_trusted("alpha");
         let journal = FakeJournal::new();
         let metrics = Metrics::register(&Registry::new()).unwrap();
         let mut observation =

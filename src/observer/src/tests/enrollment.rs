@@ -126,7 +126,8 @@ impl Gateway {
 
     /// Enrolls a device as the HTTP route does, and returns the result.
     async fn enroll_over_http(&self, device: u8, token: &str) -> Result<Admission, Error> {
-        let (node_id, timestamp_ms) = (format!("unit-{device}"), unix_ms());
+        let node_id = format!("unit-{device}");
+        let timestamp_ms = unix_ms();
         let text = statement(Purpose::Enroll, "acme", "alpha", timestamp_ms, &node_id);
         let signature = key(device).sign(text.as_bytes()).to_bytes();
         let applicant = Applicant {
@@ -157,7 +158,8 @@ async fn device_in_a_strict_formation_waits_for_an_operator_and_gets_the_decisio
         service.enrollment_requests.list(&call(), "acme", "alpha", None, 10).await.unwrap();
     assert_eq!(waiting.value.items.len(), 2);
 
-    let (first, second) = (public(1).to_string(), public(2).to_string());
+    let first = public(1).to_string();
+    let second = public(2).to_string();
     let approval = Approval { node_id: "unit-1".to_owned(), ..Approval::default() };
     service.enrollment_requests.approve(&call(), "acme", "alpha", &first, approval).await.unwrap();
     let decision = gateway.enroll(1, "").await;
@@ -188,7 +190,8 @@ async fn exhausted_token_and_revoked_key_get_the_same_error_as_over_http() {
     assert_eq!(error.code, "token_refused");
     assert_eq!(gateway.enroll(2, &token).await, Decision::Denied { reason: error.detail });
 
-    let (service, lost) = (&gateway.service, RevocationRequest::default());
+    let service = &gateway.service;
+    let lost = RevocationRequest::default();
     service.certificates.revoke(&call(), "acme", "alpha", "unit-1", lost).await.unwrap();
     let error = gateway.enroll_over_http(1, &token).await.map(drop).unwrap_err();
     assert_eq!(error.code, "key_revoked");

@@ -47,7 +47,8 @@ async fn listed_document_is_loaded_and_requested_only_if_it_has_changed() {
 #[tokio::test]
 async fn list_completes_a_request_that_another_device_fulfilled_before_an_eviction() {
     let document = written(3);
-    let (mut harness, newer) = (after_failover(&document).await, edited(&document));
+    let mut harness = after_failover(&document).await;
+    let newer = edited(&document);
     harness.proposer.metrics.memory.set_limit(0);
     list(&mut harness, &newer);
     harness.observation.connect(2, device(2));
@@ -66,7 +67,8 @@ async fn list_completes_a_request_that_another_device_fulfilled_before_an_evicti
 #[tokio::test]
 async fn unchanged_document_gets_the_same_replies_without_being_loaded() {
     let mut document = written(3);
-    let (mut loaded, mut evicted) = (Harness::new(), Harness::new());
+    let mut loaded = Harness::new();
+    let mut evicted = Harness::new();
     evicted.proposer.metrics.memory.set_limit(0);
     for harness in [&mut loaded, &mut evicted] {
         for key in ["docs:a", "docs:b"] {
@@ -77,8 +79,10 @@ async fn unchanged_document_gets_the_same_replies_without_being_loaded() {
         harness.observation.output.take_replies();
     }
 
-    let (start, mut sync) = (Instant::now(), State::new());
-    let (mut probes, mut confirmations) = (0, 0);
+    let start = Instant::now();
+    let mut sync = State::new();
+    let mut probes = 0;
+    let mut confirmations = 0;
     // Each step is longer than the delays of probes and confirmations, however long the setup took.
     for step in 1..=6 {
         let now = start + Duration::from_secs(3 * step);

@@ -32,7 +32,8 @@ fn extended(document: &Automerge, nulls: usize) -> Automerge {
 
 #[tokio::test]
 async fn small_change_and_known_snapshot_are_light_once_their_document_is_loaded() {
-    let (mut harness, document) = (Harness::new(), written(3));
+    let mut harness = Harness::new();
+    let document = written(3);
     let next = extended(&document, 3);
     assert!(
         !is_light(&harness, FrameKind::DeltaSync, newest(&next).encode()),
@@ -46,9 +47,11 @@ async fn small_change_and_known_snapshot_are_light_once_their_document_is_loaded
 
 #[tokio::test]
 async fn small_frame_that_can_cause_much_work_is_not_light() {
-    let (mut harness, document) = (Harness::new(), written(3));
+    let mut harness = Harness::new();
+    let document = written(3);
     harness.push(KEY, &document);
-    let (small, large) = (extended(&document, 1), extended(&document, 5_000));
+    let small = extended(&document, 1);
+    let large = extended(&document, 5_000);
     let many_operations = newest(&large).encode();
     assert!(many_operations.len() < 400, "{} bytes", many_operations.len());
     assert!(!is_light(&harness, FrameKind::DeltaSync, many_operations));

@@ -172,7 +172,8 @@ async fn device_that_never_redials_is_dialed_after_the_gateway_closes_its_link()
 /// A leader that fails soon after its election must leave the wait to its successor.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn device_of_an_earlier_leader_stays_recorded_as_its_device_until_the_wait_is_over() {
-    let (journal, started) = (FakeJournal::new(), Instant::now());
+    let journal = FakeJournal::new();
+    let started = Instant::now();
     journal.stored.lock().unwrap().peers.push(Peer {
         peer_id: identity::endpoint_id(&SECRET, "node-a").to_string(),
         addresses: Vec::new(),

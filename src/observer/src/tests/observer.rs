@@ -108,8 +108,10 @@ impl Observer {
         };
         let (formations, receiver) = watch::channel(vec![formation]);
         let observer = node_state(bind);
-        let (metrics, peers) = (observer.metrics.clone(), observer.peers.clone());
-        let (shutdown, settings) = (CancellationToken::new(), observer.settings.clone());
+        let metrics = observer.metrics.clone();
+        let peers = observer.peers.clone();
+        let shutdown = CancellationToken::new();
+        let settings = observer.settings.clone();
         let organization = Organization {
             proposer: Proposer { org: org(), journal: journal.clone(), metrics: metrics.clone() },
             observer,

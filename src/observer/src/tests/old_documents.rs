@@ -53,7 +53,8 @@ fn memory_of_a_replica_does_not_grow_with_its_history() {
             assert_agrees(&fleet, A);
             fleet.replica_bytes()
         };
-        let (young, old) = (memory_after(LONG), memory_after(4 * LONG));
+        let young = memory_after(LONG);
+        let old = memory_after(4 * LONG);
         assert!(old <= young + young / 10, "from {young} to {old} bytes");
     }
 }
@@ -106,7 +107,8 @@ async fn branch_from_before_a_trim_is_an_alternative_until_it_is_merged() {
         assert_eq!((fleet.current_value(), fleet.is_diverged()), (fleet.held(A), true));
         assert!(fleet.was_delivered("offline"));
 
-        let (offline, events) = (fleet.devices[B].heads(), fleet.change_events());
+        let offline = fleet.devices[B].heads();
+        let events = fleet.change_events();
         fleet.merge(A, B);
         fleet.update(B, "merged");
         fleet.settle();

@@ -252,7 +252,8 @@ fn relaying_devices_rarely_cause_a_divergence_or_an_extra_event() {
     const DEVICES: usize = 20;
     const WRITES: usize = 400;
     for (has_field, percent_max) in [(true, 1), (false, 5)] {
-        let (mut fleet, mut random) = (fleet_of(DEVICES, has_field), SplitMix64::seed_from_u64(1));
+        let mut fleet = fleet_of(DEVICES, has_field);
+        let mut random = SplitMix64::seed_from_u64(1);
         let periods = [(); DEVICES].map(|()| 30 + random.below(20));
         for time in 1..=WRITES as u64 {
             spread(&mut fleet, time, &periods, &mut random);
@@ -290,8 +291,9 @@ fn spread(fleet: &mut Fleet, time: u64, periods: &[u64], random: &mut SplitMix64
 
 /// Takes one random step. Versions reach the other devices in any order, and overwrite whatever those have.
 fn step(fleet: &mut Fleet, random: &mut SplitMix64, (time, has_field): (u64, bool)) -> u64 {
-    let (action, from, to) =
-        (random.below(24), random.below(4) as usize, 1 + random.below(3) as usize);
+    let action = random.below(24);
+    let from = random.below(4) as usize;
+    let to = 1 + random.below(3) as usize;
     println!("time {time}: action {action}, from {from} to {to}");
     match action {
         0..5 => fleet.connect(from),
@@ -312,8 +314,11 @@ fn step(fleet: &mut Fleet, random: &mut SplitMix64, (time, has_field): (u64, boo
 fn version_field_keeps_a_document_from_ever_going_back() {
     for seed in 0..SEEDS {
         println!("seed {seed}");
-        let (mut fleet, mut random) = (fleet(true), SplitMix64::seed_from_u64(seed));
-        let (mut previous, mut newest, mut expired) = (None, None, None);
+        let mut fleet = fleet(true);
+        let mut random = SplitMix64::seed_from_u64(seed);
+        let mut previous = None;
+        let mut newest = None;
+        let mut expired = None;
         for time in 1..40 {
             if step(&mut fleet, &mut random, (time, true)) == 20 {
                 expired = newest;
@@ -324,7 +329,8 @@ fn version_field_keeps_a_document_from_ever_going_back() {
                 "{current:?} after {newest:?}"
             );
             assert!(!is_diverged);
-            (previous, newest) = (current, newest.max(current));
+            previous = current;
+            newest = newest.max(current);
         }
         fleet.connect(WRITER);
         fleet.settle();
@@ -337,7 +343,8 @@ fn version_field_keeps_a_document_from_ever_going_back() {
 fn without_a_version_field_the_writers_state_is_shown_or_the_document_is_diverged() {
     for seed in 0..SEEDS {
         println!("seed {seed}");
-        let (mut fleet, mut random) = (fleet(false), SplitMix64::seed_from_u64(seed));
+        let mut fleet = fleet(false);
+        let mut random = SplitMix64::seed_from_u64(seed);
         // The gateway can only learn who writes from a writer that it has seen.
         fleet.connect(WRITER);
         write(&mut fleet, 1);

@@ -224,7 +224,8 @@ async fn idle_mesh_puts_almost_no_load_on_its_devices() {
         // Long enough for three liveness probes, which a new link gets.
         sleep(Duration::from_secs(15)).await;
         let before = std::mem::replace(&mut quiet, node.status());
-        let (stored, sent) = (quiet.stored - before.stored, quiet.bytes_sent - before.bytes_sent);
+        let stored = quiet.stored - before.stored;
+        let sent = quiet.bytes_sent - before.bytes_sent;
         if stored <= 5 && sent < 10_000 {
             break;
         }

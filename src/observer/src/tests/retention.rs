@@ -38,7 +38,8 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        let (journal, metrics) = (FakeJournal::new(), Metrics::register(&Registry::new()).unwrap());
+        let journal = FakeJournal::new();
+        let metrics = Metrics::register(&Registry::new()).unwrap();
         Self { proposer: Proposer { org: org(), journal: journal.clone(), metrics }, journal }
     }
 
@@ -114,7 +115,9 @@ impl Fixture {
 
     /// Returns the total size of the keys and values in these spaces.
     fn stored_bytes(&self, spaces: &[Space]) -> u64 {
-        let (view, (start, end), mut bytes) = (self.journal.view(), keys::full_range(), 0);
+        let view = self.journal.view();
+        let (start, end) = keys::full_range();
+        let mut bytes = 0;
         for space in spaces {
             let mut count = |key: &[u8], value: &[u8]| {
                 bytes += (key.len() + value.len()) as u64;
@@ -139,7 +142,8 @@ impl Fixture {
     /// Checks that both the checkpoint and the retained history lead to `expected`.
     #[track_caller]
     fn assert_loads_as(&self, name: &str, expected: &Automerge) {
-        let (view, expected) = (self.journal.view(), State::Automerge(Box::new(expected.clone())));
+        let view = self.journal.view();
+        let expected = State::Automerge(Box::new(expected.clone()));
         for read in [query::document_state, query::document_content] {
             let content = read(&*view, &org(), &app(), &key(name)).unwrap().unwrap();
             let rows = content.changes.iter().map(|change| &change.bytes[..]);
@@ -174,7 +178,8 @@ async fn next_millisecond() -> u64 {
 
 #[tokio::test]
 async fn a_long_history_gets_a_checkpoint_every_256_changes_and_keeps_its_rows() {
-    let (fixture, (document, changes)) = (Fixture::new(), history(600));
+    let fixture = Fixture::new();
+    let (document, changes) = history(600);
     for (range, through) in [(0..256, None), (256..300, Some(300)), (300..556, Some(300))] {
         fixture.add("a", &changes[range]);
         fixture.compact("a").await;
@@ -193,7 +198,8 @@ async fn a_long_history_gets_a_checkpoint_every_256_changes_and_keeps_its_rows()
 
 #[tokio::test]
 async fn a_large_text_is_compacted_instead() {
-    let (fixture, mut document) = (Fixture::new(), AutoCommit::new());
+    let fixture = Fixture::new();
+    let mut document = AutoCommit::new();
     let text = document.put_object(ROOT, "text", ObjType::Text).unwrap();
     for edit in 0..300 {
         document.splice_text(&text, edit * 40, 0, &"x".repeat(40)).unwrap();
@@ -208,7 +214,8 @@ async fn a_large_text_is_compacted_instead() {
 
 #[tokio::test]
 async fn usage_is_measured_without_retention_and_an_unchanged_organization_causes_no_write() {
-    let (fixture, (_, changes)) = (Fixture::new(), history(400));
+    let fixture = Fixture::new();
+    let (_, changes) = history(400);
     changes.chunks(1).for_each(|change| fixture.add("grown", change));
     (0..20).for_each(|_| fixture.replace("replaced", &written(2)));
     fixture.add("deleted", &changes[..100]);
@@ -229,7 +236,8 @@ async fn usage_is_measured_without_retention_and_an_unchanged_organization_cause
 
 #[tokio::test]
 async fn age_trims_only_expired_events_and_never_the_newest_256() {
-    let (fixture, (document, changes)) = (Fixture::new(), history(5000));
+    let fixture = Fixture::new();
+    let (document, changes) = history(5000);
     fixture.retain(Some(1000), None);
     fixture.add("a", &changes[..4500]);
     let first_at = fixture.record("a").last_modified;
@@ -255,7 +263,8 @@ async fn age_trims_only_expired_events_and_never_the_newest_256() {
 
 #[tokio::test]
 async fn size_limit_trims_the_largest_history_first_and_reports_when_it_cannot_be_met() {
-    let (fixture, (document, changes)) = (Fixture::new(), history(3000));
+    let fixture = Fixture::new();
+    let (document, changes) = history(3000);
     fixture.add("large", &changes);
     fixture.add("small", &changes[..400]);
     pass_at(&fixture.proposer, unix_ms()).await;
@@ -319,7 +328,8 @@ async fn indexes_of_a_document_that_is_always_replaced_stop_growing() {
 
 #[tokio::test]
 async fn changes_that_were_restored_before_the_first_floor_are_not_forgotten() {
-    let (fixture, (document, changes)) = (Fixture::new(), history(10));
+    let fixture = Fixture::new();
+    let (document, changes) = history(10);
     let root = document.fork_at(&[changes[0].hash()]).unwrap();
     let (other, other_changes) = history(3);
     fixture.retain(Some(HOUR_MS), None);
@@ -347,7 +357,8 @@ async fn changes_that_were_restored_before_the_first_floor_are_not_forgotten() {
 
 #[tokio::test]
 async fn a_new_leader_finishes_an_interrupted_trim_and_purge() {
-    let (fixture, (_, changes)) = (Fixture::new(), history(4200));
+    let fixture = Fixture::new();
+    let (_, changes) = history(4200);
     changes.chunks(1).for_each(|change| fixture.add("a", change));
     fixture.compact("a").await;
     fixture.append("a", [(unique_hash(), EventBody::Tombstone)]);
@@ -368,7 +379,8 @@ async fn a_new_leader_finishes_an_interrupted_trim_and_purge() {
 
 #[tokio::test]
 async fn the_task_follows_the_setting_and_trims_an_idle_organization_when_its_history_expires() {
-    let (fixture, (_, changes)) = (Fixture::new(), history(400));
+    let fixture = Fixture::new();
+    let (_, changes) = history(400);
     fixture.add("a", &changes);
     fixture.retain(Some(HOUR_MS), None);
     let (notify, notified) = watch::channel(Changes::default());

@@ -158,12 +158,14 @@ async fn known_tombstone_does_not_load_a_replica() {
 
 #[tokio::test]
 async fn deferred_snapshots_are_outstanding_and_are_stored_after_a_disconnect() {
-    let (mut harness, now) = (Harness::new(), Instant::now());
+    let mut harness = Harness::new();
+    let now = Instant::now();
     let keys: Vec<String> = (0..5).map(|number| format!("platforms:{number}")).collect();
     for key in &keys {
         let mut document = Automerge::new();
         (0..600).for_each(|value| change(&mut document, value));
-        let (key, payload) = (key.clone(), document.save().into());
+        let key = key.clone();
+        let payload = document.save().into();
         let message = DocumentMessage::Snapshot { key, payload, is_listed: true };
         harness.observation.take(LINK, message, now).unwrap();
     }

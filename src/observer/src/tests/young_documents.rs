@@ -64,7 +64,9 @@ async fn a_document_with_a_reused_actor_id_is_the_same_after_it_is_loaded_again(
 
 #[tokio::test]
 async fn a_relayed_copy_is_confirmed_only_once_the_original_is_committed() {
-    let (mut harness, document, relay) = (Harness::new(), written(3), LINK + 1);
+    let mut harness = Harness::new();
+    let document = written(3);
+    let relay = LINK + 1;
     harness.observation.connect(relay, device(2));
     harness.push("cells:a", &document);
     harness.send_message(

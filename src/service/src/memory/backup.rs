@@ -42,7 +42,8 @@ impl Lifecycle for Memory {
     }
 
     fn restore(&self, cluster_id: [u8; 16], backup: Backup, moved: Option<&OrgId>) -> Self {
-        let (old, mut new) = (self.state.lock().unwrap(), State::default());
+        let old = self.state.lock().unwrap();
+        let mut new = State::default();
         let principal = "operator".to_owned();
         let facts = Facts {
             cluster_id,
@@ -60,7 +61,8 @@ impl Lifecycle for Memory {
             term: TERM,
             backup: Some(backup),
         };
-        let (mut restoration, mut carried) = (Restoration::new(facts.clone()), None);
+        let mut restoration = Restoration::new(facts.clone());
+        let mut carried = None;
         let mut add = |space: Space, key: &[u8], value: &[u8]| {
             carried = carried.take().or_else(|| transit::announced(space, key, value));
             let value = match carried {

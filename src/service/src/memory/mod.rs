@@ -242,7 +242,8 @@ impl Cluster for Memory {
             self.linearizable_reads.fetch_add(u64::from(!consistency.stale), Ordering::Relaxed);
             let state = self.state.lock().unwrap();
             if state.index < consistency.min_index {
-                let (applied, demanded) = (state.index, consistency.min_index);
+                let applied = state.index;
+                let demanded = consistency.min_index;
                 return Err(ReadIndexError::Behind { applied, demanded });
             }
             Ok(Snapshot::new(Box::new(state.rows.clone()), state.index))

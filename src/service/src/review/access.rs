@@ -90,7 +90,8 @@ pub(super) fn directory(
     let is_wider =
         *trust_ms > before.trust_ms || exempt.iter().any(|one| !before.exempt.contains(one));
     Ok(is_wider.then(|| {
-        let (provider, exempt) = (&command.provider, quoted(&exempt.join(", ")));
+        let provider = &command.provider;
+        let exempt = quoted(&exempt.join(", "));
         format!("trust the SCIM directory of {provider} for {trust_ms} ms, and exempt {exempt}")
     }))
 }
@@ -145,7 +146,8 @@ fn trust_settings(enabled: bool, json: &str) -> Result<Option<BTreeMap<String, V
 /// Describes the imported CRLs that are removed without a replacement, which could readmit revoked cards.
 fn dropped_crls(before: &str, after: &str) -> Result<Vec<String>, Error> {
     let lists = |json| serde_json::from_str::<Definition>(json).map_err(Error::internal);
-    let (mut dropped, kept) = (lists(before)?.imported_crls, lists(after)?.imported_crls);
+    let mut dropped = lists(before)?.imported_crls;
+    let kept = lists(after)?.imported_crls;
     dropped.retain(|old| {
         !kept.iter().any(|new| new.issuer_id == old.issuer_id && new.scope_id == old.scope_id)
     });

@@ -18,7 +18,8 @@ use crate::support::wait_for;
 /// Sends a request such as `GET /session` with a bearer token. A null body is omitted.
 pub(super) async fn call(api: &Api, token: &str, request: &str, body: Value) -> ApiResponse {
     let (method, path) = request.split_once(' ').expect("a method and a path");
-    let (method, bearer) = (method.parse().expect("a method"), format!("Bearer {token}"));
+    let method = method.parse().expect("a method");
+    let bearer = format!("Bearer {token}");
     let body = Some(&body).filter(|body| !body.is_null());
     api.send(method, path, body, &[("authorization", &bearer)]).await.expect("a response")
 }

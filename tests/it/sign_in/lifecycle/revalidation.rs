@@ -101,8 +101,8 @@ fn neither_a_second_sign_in_nor_a_proxys_error_ends_a_session() {
         fixture.add_corp().await;
         fixture.provider.control("people", json!({"refresh": true, "single": true})).await;
         let api = fixture.cluster.api(0);
-        let (browser, terminal) =
-            (fixture.corp_session("ann").await, fixture.corp_session("ann").await);
+        let browser = fixture.corp_session("ann").await;
+        let terminal = fixture.corp_session("ann").await;
         // Creating a token has the session revalidated.
         assert_response(&new_token(&api, &browser, "first").await, 201, "secret");
         assert_response(&new_token(&api, &terminal, "second").await, 201, "secret");

@@ -72,7 +72,8 @@ async fn groups_grant_roles_and_deactivation_offboards(fixture: &Fixture, scim: 
     let okta =
         json!({"userName": "a.a", "externalId": "ann", "password": "never-stored", "groups": []});
     let ann_id = scim.create("Users", okta).await;
-    let (bob_path, ann_path) = (format!("Users/{bob_id}"), format!("Users/{ann_id}"));
+    let bob_path = format!("Users/{bob_id}");
+    let ann_path = format!("Users/{ann_id}");
     assert!(!scim.get(&ann_path).await.to_string().contains("never-stored"));
     assert_response(
         &scim.send("POST", "Users", json!({"userName": "bob@EXAMPLE.com"})).await,

@@ -108,7 +108,8 @@ impl Site {
     }
 
     async fn get_with(&self, token: &str, path: &str, vendor: Option<&str>) -> ApiResponse {
-        let (bearer, provider) = (format!("Bearer {token}"), vendor.map(|id| format!("acme:{id}")));
+        let bearer = format!("Bearer {token}");
+        let provider = vendor.map(|id| format!("acme:{id}"));
         let mut headers = vec![("authorization", bearer.as_str())];
         headers.extend(provider.as_deref().map(|provider| ("x-peat-provider", provider)));
         self.api.send(Method::GET, path, None, &headers).await.expect("a response")
@@ -116,7 +117,8 @@ impl Site {
 
     /// Signs in with a browser. Returns `GET /session`, or the rejection.
     async fn by_browser(&self, vendor: &str) -> (Browser, ApiResponse) {
-        let (mut browser, url) = (Browser::new(), self.cluster.nodes[0].url());
+        let mut browser = Browser::new();
+        let url = self.cluster.nodes[0].url();
         let mut response = browser.visit(&format!("{url}/session/login/acme:{vendor}"), &[]).await;
         if response.status == 303 {
             response = browser.send(&Step::get(&format!("{url}/session"))).await;

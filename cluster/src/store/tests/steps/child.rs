@@ -99,7 +99,8 @@ pub(super) async fn work(data: &Path) {
 
     let store = open(data);
     report(&format!("opened {}", store.view().applied_index()));
-    let (mut log, mut machine) = (store.log(), store.machine());
+    let mut log = store.log();
+    let mut machine = store.machine();
     let mut reader = log.get_log_reader().await;
     let mut term = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
     // Simulates openraft's startup: a log that ends before the state is purged up to the state, and

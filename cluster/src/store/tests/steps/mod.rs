@@ -108,7 +108,8 @@ struct ReferenceLog {
 
 impl ReferenceLog {
     async fn build() -> Self {
-        let (directory, snapshots) = (in_memory(), in_memory());
+        let directory = in_memory();
+        let snapshots = in_memory();
         let store = open(directory.path());
         store.adopt(super::CLUSTER).unwrap();
         let mut hashes = vec![store.state_hash().1];

@@ -34,7 +34,8 @@ async fn log_and_vote(store: &Store, ledger: &Ledger) {
     let mut log = store.log();
     let state = log.get_log_state().await.unwrap();
     let index = |id: Option<crate::raft::LogId>| id.map_or(0, |id| id.index);
-    let (purged, last) = (index(state.last_purged_log_id), index(state.last_log_id));
+    let purged = index(state.last_purged_log_id);
+    let last = index(state.last_log_id);
     let applied = store.view().applied_index();
     assert!(purged <= applied, "purged {purged} beyond applied {applied}: {ledger:?}");
     // An installed snapshot is as good as the entries in it.

@@ -18,7 +18,8 @@ pub(super) fn confirm(work: &mut ApplyContext<'_>, person: &Person, at: u64) -> 
     // A time in the future would override a later suspension.
     let at = at.min(work.entry.now);
     if at >= account.confirmed_at {
-        (account.person, account.confirmed_at) = (person.clone(), at);
+        account.person = person.clone();
+        account.confirmed_at = at;
     }
     store(work, &account)
 }

@@ -113,7 +113,8 @@ pub(super) fn request(
         }
     }
     rows::check_new::<Approval>(work, &id, APPROVALS_MAX)?;
-    let (requested_by, requested_at) = (actor.principal.clone(), work.entry.now);
+    let requested_by = actor.principal.clone();
+    let requested_at = work.entry.now;
     let requester = parties::caller(work, id.org.as_ref())?;
     store(
         work,

@@ -57,7 +57,8 @@ pub(super) fn put(work: &mut ApplyContext<'_>, actor: &Actor, command: PutEntry)
         let id = ScopedId { org: None, id: echo(&content.name) };
         return reject(Message::RecordExists { kind: RecordKind::DirectoryEntry, id });
     }
-    let (mut created_at, mut was_active) = (work.entry.now, true);
+    let mut created_at = work.entry.now;
+    let mut was_active = true;
     if replaces_revision.is_some() {
         let before = existing(work, &provider, kind, &id)?;
         check_revision(replaces_revision, before.stamp.revision)?;
@@ -68,7 +69,8 @@ pub(super) fn put(work: &mut ApplyContext<'_>, actor: &Actor, command: PutEntry)
         {
             directory_trust::record_former_group(work, &provider, &before.content)?;
         }
-        (created_at, was_active) = (before.created_at, before.content.is_active);
+        created_at = before.created_at;
+        was_active = before.content.is_active;
         // Entra ID renames a user when it is deleted there, and the old name must stay blocked.
         if !content.is_active {
             let former = std::iter::once(before.content.name).chain(before.content.aliases);
@@ -130,7 +132,8 @@ pub(super) fn delete(
     }
     // Only the identifiers are kept, which block the person's sign-in.
     entry.content = EntryContent { is_active: false, attributes: String::new(), ..entry.content };
-    (entry.is_deleted, entry.stamp) = (true, rows::stamp(work, actor));
+    entry.is_deleted = true;
+    entry.stamp = rows::stamp(work, actor);
     store(work, provider, kind, &entry)?;
     directory.users = directory.users.saturating_sub(1);
     directory.deleted_users += 1;

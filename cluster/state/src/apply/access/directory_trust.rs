@@ -81,7 +81,8 @@ pub(super) fn record_deactivation(
     user: &str,
 ) -> Decided<()> {
     if work.has_version(RECOVERY_FROM)? {
-        let (key, index) = (keys::deactivation(provider, user), work.entry.index);
+        let key = keys::deactivation(provider, user);
+        let index = work.entry.index;
         work.rows.put_record(Space::DirectoryIndex, key, &index)?;
     }
     Ok(())

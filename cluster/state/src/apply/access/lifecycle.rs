@@ -74,7 +74,8 @@ fn revalidated(
         && new.validated_at >= old.validated_at
     {
         confirm(work, &confirmed, new.validated_at)?;
-        (*person, *old) = (confirmed, new);
+        *person = confirmed;
+        *old = new;
         rows::put(work, id, &session)?;
     }
     Ok(())

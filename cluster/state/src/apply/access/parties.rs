@@ -31,7 +31,8 @@ pub(super) fn caller(work: &ApplyContext<'_>, org: Option<&OrgId>) -> Decided<Op
     let enabled_at = query::two_person_rule_index(&work.rows, org)?.unwrap_or(u64::MAX);
     let mut sponsors = sponsors_of(work, origin)?;
     sponsors.retain(|sponsor| sponsor.index > enabled_at);
-    let (identity, aliases) = (origin.identity.clone(), origin.aliases.clone());
+    let identity = origin.identity.clone();
+    let aliases = origin.aliases.clone();
     Ok(Some(Party { identity, aliases, sponsors, index: work.entry.index }))
 }
 

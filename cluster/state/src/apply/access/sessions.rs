@@ -44,8 +44,8 @@ pub(super) fn open(work: &mut ApplyContext<'_>, actor: &Actor, command: OpenSess
         last_used_at: work.entry.now,
         basis,
     };
-    let (key, purge_at) =
-        (keys::scoped(&session.id), work.entry.now.saturating_add(SESSION_LIFE_MS));
+    let key = keys::scoped(&session.id);
+    let purge_at = work.entry.now.saturating_add(SESSION_LIFE_MS);
     expiry::schedule_purge(work, Space::Session, &key, purge_at)?;
     if let Some(secret) = secret {
         expiry::schedule_purge(work, Space::SessionSecret, &key, purge_at)?;

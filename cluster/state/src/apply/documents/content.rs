@@ -27,7 +27,9 @@ impl OpenDocument<'_> {
     ) -> Decided<()> {
         let start = keys::document_change(&self.row, self.record.base_sequence + 1);
         let last = keys::document_change(&self.row, through);
-        let (mut keys, mut changes, mut bytes) = (Vec::new(), 0_u64, 0_u64);
+        let mut keys = Vec::new();
+        let mut changes = 0_u64;
+        let mut bytes = 0_u64;
         let mut later = Vec::new();
         let end = keys::after((last.clone(), Vec::new()), &last).0;
         query::scan_records(

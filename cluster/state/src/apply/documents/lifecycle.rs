@@ -112,20 +112,22 @@ pub(in crate::apply) fn forget_excess(
     );
     let mut oldest: Vec<(u64, DocumentKey)> = Vec::new();
     query::scan_records(&work.rows, Space::ChangeIndex, &range, false, &mut |key, document| {
-        let (sequence, left) =
-            (keys::change_sequence(key).unwrap_or(0), totals.deleted - oldest.len() as u32);
+        let sequence = keys::change_sequence(key).unwrap_or(0);
+        let left = totals.deleted - oldest.len() as u32;
         let is_due = left
             > limit.saturating_mul(if sequence <= delivered { 1 } else { LAGGING_SINK_FACTOR });
         oldest.extend(is_due.then_some((sequence, document)));
         is_due && (oldest.len() as u64) < FORGOTTEN_ROWS_MAX / 4
     })?;
-    let (mut budget, before) = (FORGOTTEN_ROWS_MAX, totals.deleted);
+    let mut budget = FORGOTTEN_ROWS_MAX;
+    let before = totals.deleted;
     for (sequence, document) in oldest {
         let Some(record) = forget(work, (org, app), &document, &mut budget)? else { break };
         work.rows.delete(Space::ChangeIndex, keys::deletion(org, app, sequence))?;
         totals.deleted -= 1;
         totals.diverged = totals.diverged.saturating_sub(record.divergence.is_some().into());
-        (totals.forgotten_sequence, totals.forgotten_at) = (sequence, record.last_modified);
+        totals.forgotten_sequence = sequence;
+        totals.forgotten_at = record.last_modified;
         if record.divergence.is_some() {
             finish_request(work, (org, app), &document, false)?;
         }
@@ -171,7 +173,8 @@ pub(in crate::apply) fn count_all(work: &mut ApplyContext<'_>) -> Decided<()> {
         },
     )?;
     for formation in formations {
-        let (org, app) = (&formation.org_id, &formation.app_id);
+        let org = &formation.org_id;
+        let app = &formation.app_id;
         let mut counted = Vec::new();
         query::scan_documents(&work.rows, (org, app), "", None, &mut |document, head| {
             let status = Status::of(&head);

@@ -67,7 +67,8 @@ impl<'d> OpenDocument<'d> {
         let row = keys::document(org, app, key);
         let stored: Option<Document> = work.rows.record(Space::Document, &row)?;
         let existed = stored.is_some();
-        let (record, newest) = (stored.unwrap_or_default(), NewestChanges::default());
+        let record = stored.unwrap_or_default();
+        let newest = NewestChanges::default();
         let version = version::current(&work.rows)?;
         Ok(Self { org, app, key, row, record, existed, version, newest, arrival: Vec::new() })
     }
@@ -213,7 +214,8 @@ impl<'d> OpenDocument<'d> {
         if deletion.is_some() {
             let mut notes = query::document_notes(&work.rows, (self.org, self.app), self.key)?;
             // A deletion ends the alternatives, including those whose holders are absent.
-            (notes.deletion, notes.unrefuted) = (deletion, None);
+            notes.deletion = deletion;
+            notes.unrefuted = None;
             work.rows.put_record(Space::EventIndex, self.row.clone(), &notes)?;
         }
         let sequence = self.next_event(work);

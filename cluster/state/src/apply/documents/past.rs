@@ -40,7 +40,8 @@ pub(in crate::apply) fn keep(
         let after = if kind == EventKind::Snapshot { &event.patches } else { &images.after };
         let content = splice.apply(after).filter(|text| text.len() <= PAST_VERSION_BYTES_MAX);
         let Some(content) = content else { return Ok(()) };
-        (version.content, version.is_wrapped) = (content, images.is_before_wrapped);
+        version.content = content;
+        version.is_wrapped = images.is_before_wrapped;
     }
     version.until = work.entry.now;
     let key = keys::past_version(formation, document, version.until, version.document_sequence);
@@ -52,8 +53,8 @@ pub(in crate::apply) fn trim(work: &mut ApplyContext<'_>, command: &TrimPastVers
     let formation = (&command.org_id, &command.app_id);
     let policies = query::collection_policies(&work.rows, formation.0, formation.1)?;
     let is_limited = limits_versions(&work.rows, formation.0)?;
-    let (mut total, before) =
-        (Deleted::default(), command.before.filter(|_| is_limited).unwrap_or(0));
+    let mut total = Deleted::default();
+    let before = command.before.filter(|_| is_limited).unwrap_or(0);
     for document in &command.documents {
         let cutoff = match policies.of(document).and_then(|policy| policy.keep_versions_ms) {
             Some(kept_ms) => work.retention_time()?.saturating_sub(kept_ms).max(before),
@@ -85,11 +86,13 @@ fn delete_before(
         keys::past_version(formation, document, 0, 0),
         keys::past_version(formation, document, cutoff, 0),
     );
-    let (rows, bytes) = (total.rows, total.bytes);
+    let rows = total.rows;
+    let bytes = total.bytes;
     let has_room = |more: &Deleted| {
         rows + more.rows < DELETED_ROWS_MAX && bytes + more.bytes < DELETED_BYTES_MAX
     };
     let deleted = work.rows.delete_range(Space::DocumentCheckpoint, &range, &has_room)?;
-    (total.rows, total.bytes) = (rows + deleted.rows, bytes + deleted.bytes);
+    total.rows = rows + deleted.rows;
+    total.bytes = bytes + deleted.bytes;
     Ok(has_room(&deleted))
 }

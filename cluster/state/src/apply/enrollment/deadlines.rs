@@ -58,7 +58,8 @@ pub(super) fn settle(
 
 /// Schedules certificates again that were settled at a later time than the entry's, after the clock was set back.
 pub(in crate::apply) fn rewind_deadlines(work: &mut ApplyContext<'_>) -> Result<(), ReadError> {
-    let (now, mut ahead) = (work.entry.now, Vec::new());
+    let now = work.entry.now;
+    let mut ahead = Vec::new();
     query::scan_records(
         &work.rows,
         Space::EnrollmentCounters,

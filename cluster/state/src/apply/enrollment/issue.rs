@@ -49,7 +49,8 @@ pub(in crate::apply) fn issue(
         signed => signed,
     };
     let by_operator = matches!(entitlement, Entitlement::Operator | Entitlement::Request);
-    let (openly, adopted) = (entitlement == Entitlement::Open, entitlement == Entitlement::Adopted);
+    let openly = entitlement == Entitlement::Open;
+    let adopted = entitlement == Entitlement::Adopted;
     if own.is_none() {
         check_revoked_node(work, scope, &signed.node_id, adopted, by_operator)?;
     }

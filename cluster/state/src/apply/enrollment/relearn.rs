@@ -32,7 +32,8 @@ pub(in crate::apply) fn relearn(
             check_node_id(&node_id)?;
             check_reason(&reason)?;
             let revoked_by = truncated(principal).to_owned();
-            let (serial, ejected_with) = (0, None);
+            let serial = 0;
+            let ejected_with = None;
             let revocation = Revocation {
                 subject,
                 node_id,
@@ -56,7 +57,8 @@ fn certify(
     principal: &str,
     counters: &mut EnrollmentCounters,
 ) -> Decided {
-    let (FormationScope { org, app }, now) = (scope, work.entry.now);
+    let FormationScope { org, app } = scope;
+    let now = work.entry.now;
     let SignedCertificate { subject, node_id, .. } = &signed;
     check_node_id(node_id)?;
     super::check_authority(work, scope, &signed)?;
@@ -75,7 +77,8 @@ fn certify(
         None if work.has_version(RECOVERY_LOG_FROM)? => mark_unconfirmed(work, scope, subject)?,
         _ => {}
     }
-    let (mut generation, mut grounds) = (1, AdmissionBasis::Adopted);
+    let mut generation = 1;
+    let mut grounds = AdmissionBasis::Adopted;
     if let Some(mut known) = query::certificate(&work.rows, org, app, node_id)? {
         let is_own = known.subject == *subject;
         if known.issued_at >= signed.issued_at {
@@ -92,7 +95,8 @@ fn certify(
         counters.certificates = counters.certificates.saturating_sub(known.is_valid_at(now).into());
         scope.remove(work, &known)?;
         if is_own {
-            (generation, grounds) = (known.generation.saturating_add(1), known.grounds);
+            generation = known.generation.saturating_add(1);
+            grounds = known.grounds;
         }
     }
     if let Some(decided) = query::enrollment_request(&work.rows, org, app, subject)? {
@@ -124,7 +128,8 @@ pub(super) fn revoke(
     mut revocation: Revocation,
     counters: &mut EnrollmentCounters,
 ) -> Decided {
-    let (FormationScope { org, app }, subject) = (scope, revocation.subject);
+    let FormationScope { org, app } = scope;
+    let subject = revocation.subject;
     if query::revocation(&work.rows, org, app, &subject)?.is_some() {
         return reject(Message::AlreadyRevoked { node: revocation.node_id });
     }

@@ -35,7 +35,8 @@ pub(in crate::apply) fn reissue(
     (org, app): Owner<'_>,
     new: Certificate,
 ) -> Decided<()> {
-    let (scope, now) = (FormationScope { org, app }, work.entry.now);
+    let scope = FormationScope { org, app };
+    let now = work.entry.now;
     let new = Certificate { revoked_at: None, ..new };
     let mut counters = deadlines::settle(work, scope)?;
     let old = query::certificate(&work.rows, org, app, &new.node_id)?;

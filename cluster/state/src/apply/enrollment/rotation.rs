@@ -47,7 +47,8 @@ pub(in crate::apply) fn change_trust(
     };
     work.rows.put_record(Space::Peer, keys::rotation(&org_id, &app_id), &rotation)?;
     // The new revision makes the leader reopen the formation.
-    let (revision, changed) = (work.entry.index, work.last_change()?);
+    let revision = work.entry.index;
+    let changed = work.last_change()?;
     formation::write(work, Formation { revision, changed, ..formation })
 }
 
@@ -74,7 +75,8 @@ fn start(
     {
         return reject(Message::RotationOutdated);
     }
-    let (index, now) = (work.entry.index, work.entry.now);
+    let index = work.entry.index;
+    let now = work.entry.now;
     let mut rotation = Rotation {
         generation,
         started_at: now,

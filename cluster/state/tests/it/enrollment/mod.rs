@@ -239,7 +239,8 @@ fn a_renewal_keeps_the_identity_and_counts_generations() {
     let command = renew("acme", "alpha", more, current.serial);
     assert_eq!(cluster.rejected(command), code::INVALID_CERTIFICATE);
     let soon = |until| {
-        let (org, app) = (org("acme"), app("alpha"));
+        let org = org("acme");
+        let app = app("alpha");
         query::certificates_expiring(&cluster.rows, &org, &app, cluster.now, until, 9).unwrap()
     };
     assert_eq!(soon(current.expires_at), vec![current.clone()]);

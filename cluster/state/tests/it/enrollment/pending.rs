@@ -43,12 +43,15 @@ fn request_from(cluster: &mut Cluster, address: &str, number: u32) -> Result<(),
 }
 
 fn deny_key(subject: PublicKey) -> Command {
-    let (org_id, app_id, reason) = (org("acme"), app("alpha"), "nobody knows it".to_owned());
+    let org_id = org("acme");
+    let app_id = app("alpha");
+    let reason = "nobody knows it".to_owned();
     Command::DenyEnrollment(DenyEnrollment { org_id, app_id, subject, reason })
 }
 
 fn kept(cluster: &Cluster) -> Vec<EnrollmentRequest> {
-    let (org, app) = (org("acme"), app("alpha"));
+    let org = org("acme");
+    let app = app("alpha");
     query::enrollment_requests(&cluster.rows, &org, &app, None, usize::MAX).expect("rows are read")
 }
 

@@ -7,7 +7,8 @@ use super::{crate_root, read_golden};
 /// Returns the types in a source file that derive `Encode`, with the variants of each enum.
 fn encoded_types(source: &str) -> Vec<(String, Vec<String>)> {
     let mut types: Vec<(String, Vec<String>)> = Vec::new();
-    let (mut encoded, mut within_enum) = (false, false);
+    let mut encoded = false;
+    let mut within_enum = false;
     for line in source.lines() {
         let word =
             |text: &str| -> String { text.chars().take_while(|c| c.is_alphanumeric()).collect() };
@@ -23,7 +24,8 @@ fn encoded_types(source: &str) -> Vec<(String, Vec<String>)> {
                 types.push((word(rest), Vec::new()));
             }
         } else if line == "}" {
-            (encoded, within_enum) = (false, false);
+            encoded = false;
+            within_enum = false;
         } else if within_enum
             && let Some(rest) = line.strip_prefix("    ")
             && rest.starts_with(|c: char| c.is_ascii_uppercase())

@@ -57,8 +57,8 @@ pub(super) fn add(samples: &mut Samples) {
         "numbered",
         &OrganizationCounters { numbered_through: Some(300), ..OrganizationCounters::default() },
     );
-    let (kinds, key_prefixes) =
-        (Some(vec![EventKind::Tombstone]), Some(vec!["notes:a".to_owned()]));
+    let kinds = Some(vec![EventKind::Tombstone]);
+    let key_prefixes = Some(vec!["notes:a".to_owned()]);
     samples.add("kinds", &SinkFilter { kinds, key_prefixes, ..SinkFilter::default() });
     let trouble = Some(trouble);
     samples.add(
@@ -79,6 +79,7 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add_variants(&[SeekTarget::Start(SinkStart::Now), SeekTarget::Sequence(300)]);
     samples.add_variants(&[SinkStart::Snapshot]);
     samples.add_variants(&[AuditAction::SeekSink, AuditAction::HaltSink]);
-    let (kind, settings) = ("Kafka".to_owned(), r#"{"topic":"t"}"#.to_owned());
+    let kind = "Kafka".to_owned();
+    let settings = r#"{"topic":"t"}"#.to_owned();
     samples.add_variants(&[SinkKind::Described { kind, settings, version: 6 }]);
 }

@@ -9,7 +9,8 @@ use crate::support::make::hash;
 
 /// Adds the samples; `run` is a run without provenance.
 pub(super) fn add(samples: &mut Samples, run: &EventRun) {
-    let (one, other) = (PublicKey([1; 32]), PublicKey([2; 32]));
+    let one = PublicKey([1; 32]);
+    let other = PublicKey([2; 32]);
     let alternative =
         Alternative { heads: vec![hash("h")], holders: vec![other], content: Some("{}".into()) };
     samples.add("full", &alternative);

@@ -185,7 +185,8 @@ pub(super) fn add(samples: &mut Samples) {
 }
 
 fn add_rules(samples: &mut Samples) {
-    let (terms, voucher) = (enroll::rule_terms(), enroll::voucher("proof"));
+    let terms = enroll::rule_terms();
+    let voucher = enroll::voucher("proof");
     let stamp = Stamp { revision: 300, changed_by: "admin".into(), changed_at: 1_700_000_000_000 };
     let id = ScopedId { org: Some(org("acme")), id: "R1".into() };
     let rule = AdmissionRule { id, terms: terms.clone(), stamp };

@@ -75,7 +75,9 @@ pub(super) fn add_parts(samples: &mut Samples, command: Command) {
         Command::ReportJob(c) => {
             samples.add("full", &c);
             samples.add("full", &c.progress);
-            let (task, progress, began_by) = (JobTask::Backup, c.progress, "admin".into());
+            let task = JobTask::Backup;
+            let progress = c.progress;
+            let began_by = "admin".into();
             samples.add(
                 "full",
                 &Job {

@@ -26,9 +26,11 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add_variants(&[Payload::Patches, Payload::State]);
     let fields = Redaction { drop: vec!["owner.name".into()], hash: vec!["email".into()] };
     samples.add("full", &fields);
-    let (payload, redaction) = (Some(Payload::State), || Some(fields.clone()));
+    let payload = Some(Payload::State);
+    let redaction = || Some(fields.clone());
     samples.add("payload", &Sink { payload, redaction: redaction(), ..sink() });
-    let (created, updated) = (make::new_sink("acme", "S2"), make::sink_change("acme", "S1"));
+    let created = make::new_sink("acme", "S2");
+    let updated = make::sink_change("acme", "S1");
     samples.add("payload", &CreateSink { payload, redaction: redaction(), ..created });
     samples.add("payload", &UpdateSink { payload, redaction: redaction(), ..updated });
 }

@@ -23,7 +23,8 @@ pub(super) fn add(samples: &mut Samples) {
     ]);
     let usage = TokenUsage { uses: 2, revoked: true };
     samples.add("full", &usage);
-    let (digest, usage) = (Some(hash("digest")), Some(usage));
+    let digest = Some(hash("digest"));
+    let usage = Some(usage);
     samples.add("full", &ImportMark { imported_at: 3, digest, usage });
     let inner = DeleteOrganization { org_id: org("acme"), expected_revision: None };
     let resource = ImportResource {

@@ -14,17 +14,26 @@ use crate::support::make::{app, org};
 pub(super) fn add(samples: &mut Samples, fence: Fence) {
     let device = PublicKey([1; 32]);
     let mut report = LinkReport::default();
-    (report.received_bytes, report.sent_bytes, report.sent_packets) = (1, 2, 3);
-    (report.lost_packets, report.connections, report.round_trip_ms) = (4, 5, Some(6));
-    (report.capacity_bytes_per_second, report.checked_at) = (Some(7), Some(8));
-    (report.is_checking, report.budget_hour, report.budget_spent_bytes) = (true, 9, 10);
+    report.received_bytes = 1;
+    report.sent_bytes = 2;
+    report.sent_packets = 3;
+    report.lost_packets = 4;
+    report.connections = 5;
+    report.round_trip_ms = Some(6);
+    report.capacity_bytes_per_second = Some(7);
+    report.checked_at = Some(8);
+    report.is_checking = true;
+    report.budget_hour = 9;
+    report.budget_spent_bytes = 10;
     samples.add("full", &report);
     let mut own = DeviceLinkSettings::default();
-    (own.hourly_budget_bytes, own.check_requested_at, own.dismissed_at) =
-        (Some(1), Some(2), Some(3));
+    own.hourly_budget_bytes = Some(1);
+    own.check_requested_at = Some(2);
+    own.dismissed_at = Some(3);
     samples.add("full", &own);
     let mut settings = LinkSettings::default();
-    (settings.formation, settings.devices) = (own, [(device, own)].into());
+    settings.formation = own;
+    settings.devices = [(device, own)].into();
     samples.add("full", &settings);
     samples.add_variants(&[LinkChange::SetBudget(Some(1)), LinkChange::Check, LinkChange::Dismiss]);
     let change = ChangeLinks::new((org("acme"), app("alpha")), Some(device), LinkChange::Check);
@@ -38,8 +47,8 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     let settings = ChangeFormationSettings { org_id: org("acme"), app_id: app("alpha"), changes };
     samples.add("full", &settings);
     samples.add_variants(&[Extension::ChangeFormationSettings(settings)]);
-    let (jump, deletion) =
-        (ClockJump { from: 1, to: 2 }, ContinueDeletion { fence, org_id: org("acme") });
+    let jump = ClockJump { from: 1, to: 2 };
+    let deletion = ContinueDeletion { fence, org_id: org("acme") };
     samples.add("full", &jump);
     samples.add("full", &deletion);
     samples.add_variants(&[

@@ -11,16 +11,23 @@ use crate::support::make::{app, org, sealed};
 pub(super) fn add(samples: &mut Samples) {
     let formation = || (org("acme"), app("alpha"));
     let mut rotation = Rotation::default();
-    (rotation.generation, rotation.started_at, rotation.started_by) = (1, 2, "admin".into());
-    (rotation.finished_at, rotation.secret_generation, rotation.previous_authority) =
-        (Some(3), 4, Some(key(5)));
-    (rotation.authority_index, rotation.trusted_from, rotation.index) = (6, 7, 8);
+    rotation.generation = 1;
+    rotation.started_at = 2;
+    rotation.started_by = "admin".into();
+    rotation.finished_at = Some(3);
+    rotation.secret_generation = 4;
+    rotation.previous_authority = Some(key(5));
+    rotation.authority_index = 6;
+    rotation.trusted_from = 7;
+    rotation.index = 8;
     samples.add("full", &rotation);
     let reissue = Reissue::new(1, signed("n1", 1));
     samples.add("full", &reissue);
     let mut start = RotationStart::new(sealed(2));
-    (start.previous_genesis, start.previous_authority) = (Some(sealed(1)), Some(key(5)));
-    (start.is_emergency, start.reissued) = (true, vec![reissue]);
+    start.previous_genesis = Some(sealed(1));
+    start.previous_authority = Some(key(5));
+    start.is_emergency = true;
+    start.reissued = vec![reissue];
     samples.add("full", &start);
     let mut chosen = start.clone();
     chosen.is_secret_chosen = Some(true);
@@ -41,8 +48,10 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add_variants(&[Relearned::Certificate(signed("n1", 1)), revocation.clone()]);
 
     let mut trust = DirectoryTrust::default();
-    (trust.contacted_at, trust.trust_ms, trust.exempt, trust.disabled_at) =
-        (1, 2, vec!["one".into()], 3);
+    trust.contacted_at = 1;
+    trust.trust_ms = 2;
+    trust.exempt = vec!["one".into()];
+    trust.disabled_at = 3;
     samples.add("full", &trust);
     samples.add_variants(&[
         DirectoryChange::Contact,

@@ -9,8 +9,8 @@ use crate::support::enroll::{key, node};
 use crate::support::make::{app, doc, hash, org, sealed};
 
 pub(super) fn add(samples: &mut Samples, fence: Fence) {
-    let (formation, last_version) =
-        (|| (org("acme"), app("alpha")), || Some(("v".to_owned(), "7".to_owned())));
+    let formation = || (org("acme"), app("alpha"));
+    let last_version = || Some(("v".to_owned(), "7".to_owned()));
     let versions = vec![vec![hash("a")], vec![hash("b"), hash("c")]];
     let erased = ErasedDocument {
         erased_at: 1,
@@ -45,7 +45,8 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
         RecoveryFact::RevokedNode(node("n1")),
         RecoveryFact::Erasure(doc("notes:1"), erased),
     ]);
-    let ((org_id, app_id), fact) = (formation(), RecoveryFact::Revocation(revocation));
+    let (org_id, app_id) = formation();
+    let fact = RecoveryFact::Revocation(revocation);
     let record = RecoveryRecord { org_id, app_id, mesh_id: "00000001".into(), fact };
     samples.add("full", &record);
     samples.add(
@@ -85,8 +86,8 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
         );
     }
 
-    let ((org_id, app_id), uptime) =
-        (formation(), Uptime { until: 9, outages: vec![(1, 2), (4, 8)] });
+    let (org_id, app_id) = formation();
+    let uptime = Uptime { until: 9, outages: vec![(1, 2), (4, 8)] };
     samples.add("full", &uptime);
     let command = RecordUptime { fence, org_id, app_id, uptime };
     samples.add("full", &command);

@@ -10,7 +10,8 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     use RelocationPhase::*;
     samples.add_variants(&[Stopping, Stopped, HandedOver([2; 16]), InTransit, Arrived]);
     let mut relocation = Relocation::new(org("acme"), ([1; 16], 2), 3);
-    (relocation.phase, relocation.is_pruned) = (HandedOver([2; 16]), true);
+    relocation.phase = HandedOver([2; 16]);
+    relocation.is_pruned = true;
     samples.add("full", &relocation);
     relocation.revoked_at = Some(4);
     samples.add("revoked", &relocation);

@@ -15,10 +15,12 @@ pub(super) fn add(samples: &mut Samples) {
     let delivered = Some(300);
     samples.add("delivered", &CursorAdvance { delivered, ..make::advance("acme", "S1", 3, &[]) });
     samples.add("delivered", &Cursor { delivered, ..Cursor::default() });
-    let (event_id, document) = (Some(make::hash("event")), Some((app("alpha"), doc("notes:1"))));
+    let event_id = Some(make::hash("event"));
+    let document = Some((app("alpha"), doc("notes:1")));
     samples.add("event", &Attempt { event_id, document, ..make::attempt(300) });
     samples.add_variants(&[RepairFrom::After(300), RepairFrom::Origin, RepairFrom::Snapshot]);
-    let (reason, warnings) = (|| "the table is empty".to_owned(), vec!["compacted".to_owned()]);
+    let reason = || "the table is empty".to_owned();
+    let warnings = vec!["compacted".to_owned()];
     samples.add_variants(&[
         SinkUpdate::Lost {
             round: Some(9),
@@ -30,7 +32,8 @@ pub(super) fn add(samples: &mut Samples) {
     ]);
     let repair = Repair { at: 1, reason: reason(), after: 7, through: 300, by_snapshot: true };
     samples.add("full", &repair);
-    let (repairs, warnings) = (Some(vec![repair]), Some(warnings));
+    let repairs = Some(vec![repair]);
+    let warnings = Some(warnings);
     samples.add("repaired", &SinkHistory { repairs, warnings, ..SinkHistory::default() });
     samples.add_variants(&[AuditAction::RepairSink]);
 

@@ -19,27 +19,34 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
         Unrecorded,
     ]);
     let mut scope = BackfillScope::default();
-    (scope.app_id, scope.collection, scope.document) =
-        (Some(app("alpha")), Some("c".into()), Some(doc("c:1")));
+    scope.app_id = Some(app("alpha"));
+    scope.collection = Some("c".into());
+    scope.document = Some(doc("c:1"));
     samples.add("full", &scope);
     let position = Some((app("alpha"), doc("c:0")));
     let mut backfill = Backfill::default();
-    (backfill.index, backfill.scope, backfill.resends) = (1, scope.clone(), true);
-    (backfill.position, backfill.sent) = (position.clone(), 2);
+    backfill.index = 1;
+    backfill.scope = scope.clone();
+    backfill.resends = true;
+    backfill.position = position.clone();
+    backfill.sent = 2;
     samples.add("full", &backfill);
     let pending = PendingRepair::new(1, RepairFrom::After(2), "restored".into(), Some("3".into()));
     samples.add("full", &pending);
     let mut opening = Opening::default();
-    (opening.destination, opening.is_move_harmless, opening.format, opening.through) =
-        (1, true, Some(2), 3);
+    opening.destination = 1;
+    opening.is_move_harmless = true;
+    opening.format = Some(2);
+    opening.through = 3;
     samples.add("full", &opening);
     let mut coverage = Coverage::default();
     coverage.filter = filter();
     coverage.open(&SinkFilter::default(), opening, 4, 5);
     coverage.skips[0].filled = vec![scope.clone()];
     samples.add("full", &coverage.skips[0]);
-    (coverage.backfills, coverage.repair, coverage.reformatted_through) =
-        (vec![backfill], Some(pending.clone()), 6);
+    coverage.backfills = vec![backfill];
+    coverage.repair = Some(pending.clone());
+    coverage.reformatted_through = 6;
     samples.add("full", &coverage);
 
     samples.add_variants(&[

@@ -90,7 +90,8 @@ fn nothing_is_newer_than_the_cluster(
 ) {
     let settings =
         |rows| query::settings(rows).expect("rows in memory are read").expect("settings exist");
-    let (old, new) = (settings(before), settings(rows));
+    let old = settings(before);
+    let new = settings(rows);
     assert!(new.version >= old.version, "the version decreased");
     let too_new = envelope.version > old.version && !envelope.command.sets_version();
     // A retry gets the result stored under its key, regardless of the version.
@@ -253,7 +254,8 @@ fn counters_equal_a_recount(rows: &Rows, id: &OrgId) {
 }
 
 fn journal_is_gapless(before: &Rows, rows: &Rows, id: &OrgId) {
-    let (old, new) = (counters(before, id), counters(rows, id));
+    let old = counters(before, id);
+    let new = counters(rows, id);
     assert!(old.journal_last <= new.journal_last && old.journal_trimmed <= new.journal_trimmed);
     let sequences: Vec<u64> = journal(rows, id).iter().map(|event| event.sequence).collect();
     assert_eq!(sequences, (new.journal_trimmed + 1..=new.journal_last).collect::<Vec<_>>());
@@ -284,7 +286,8 @@ fn quotas_hold_where_something_grew(before: &Rows, rows: &Rows, id: &OrgId) {
     let Some(Organization { quotas, .. }) = organization(rows, id) else {
         return;
     };
-    let (old, new) = (counters(before, id), counters(rows, id));
+    let old = counters(before, id);
+    let new = counters(rows, id);
     assert!(new.formations <= old.formations || new.formations <= quotas.max_formations);
     assert!(new.sinks <= old.sinks || new.sinks <= quotas.max_cdc_sinks);
     if new.journal_bytes > old.journal_bytes.max(quotas.max_journal_bytes) {

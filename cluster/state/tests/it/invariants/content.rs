@@ -54,7 +54,8 @@ pub(super) fn command(
 
 /// The queue of deletions has exactly the deleted documents, and the totals count them.
 pub(super) fn totals_equal_a_recount(rows: &Rows, id: &OrgId, app_id: &AppId) {
-    let (mut deleted, mut diverged) = (BTreeSet::new(), 0);
+    let mut deleted = BTreeSet::new();
+    let mut diverged = 0;
     if query::settings(rows).expect(READ).expect("settings exist").version >= POLICIES_FROM {
         query::scan_documents(rows, (id, app_id), "", None, &mut |document, head| {
             let key =

@@ -90,7 +90,8 @@ impl Action {
                 enroll::issue(org, app, certificate, entitlement)
             }
             Action::Renew => {
-                let (org_id, app_id) = (make::org(org), make::app(app));
+                let org_id = make::org(org);
+                let app_id = make::app(app);
                 let all = query::certificates(&cluster.rows, &org_id, &app_id, None, 9);
                 let all = all.expect("rows in memory are read");
                 let Some(current) = all.get(number as usize % all.len().max(1)) else {

@@ -142,7 +142,9 @@ impl Step {
 
     fn command(&self, cluster: &mut Cluster) -> Command {
         let Step { number, .. } = *self;
-        let (org_id, app_id, sink) = (ORGS[self.org], APPS[self.app], SINKS[self.sink]);
+        let org_id = ORGS[self.org];
+        let app_id = APPS[self.app];
+        let sink = SINKS[self.sink];
         let mut fence = cluster.fence();
         if self.stale {
             fence.epoch = None;
@@ -286,7 +288,8 @@ impl Step {
                 })
             }
             Action::Report => {
-                let (org_id, sink_id) = (org(org_id), sink_id(sink));
+                let org_id = org(org_id);
+                let sink_id = sink_id(sink);
                 let stored =
                     query::sink(&cluster.rows, &org_id, &sink_id).expect("rows in memory are read");
                 let news = match number % 3 {
@@ -304,7 +307,8 @@ impl Step {
             }
             Action::Letters => {
                 let next = self.position(cluster) + 1;
-                let (org_id, sink_id) = (org(org_id), sink_id(sink));
+                let org_id = org(org_id);
+                let sink_id = sink_id(sink);
                 let choice = DeadLetterSelector { from: Some(0), ..DeadLetterSelector::default() };
                 let reason = "over".to_owned();
                 let report = match number % 6 {

@@ -307,7 +307,8 @@ pub(crate) fn commit(fence: Fence, advances: Vec<CursorAdvance>) -> Command {
 
 /// Reports the outcome of rejected events for `acme/S1`.
 pub(crate) fn settle(fence: Fence, report: DeadLetterReport) -> Command {
-    let (org_id, sink_id) = (org("acme"), sink_id("S1"));
+    let org_id = org("acme");
+    let sink_id = sink_id("S1");
     Command::SettleLetters(SettleDeadLetters { fence, org_id, sink_id, report })
 }
 
@@ -325,7 +326,8 @@ pub(crate) fn redrive(choice: DeadLetterSelector) -> Command {
 }
 
 pub(crate) fn discard(choice: DeadLetterSelector, reason: &str) -> Command {
-    let (org_id, sink_id) = (org("acme"), sink_id("S1"));
+    let org_id = org("acme");
+    let sink_id = sink_id("S1");
     Command::DiscardLetters(DiscardDeadLetters { org_id, sink_id, choice, reason: reason.into() })
 }
 
@@ -350,7 +352,8 @@ pub(crate) fn remember(fence: Fence, org_id: &str, app_id: &str, peers: Vec<Peer
 }
 
 pub(crate) fn member_record(node: u64) -> MemberRecord {
-    let (name, peer_address) = (format!("node-{node}"), "host:7400".into());
+    let name = format!("node-{node}");
+    let peer_address = "host:7400".into();
     MemberRecord { node: NodeId(node), name, peer_address }
 }
 

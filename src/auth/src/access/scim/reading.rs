@@ -14,7 +14,9 @@ impl ScimRequest {
     /// # Errors
     /// `not_found`.
     pub async fn get(&self, target: &ScimTarget, id: &str) -> Result<Value, Error> {
-        let (this, target, id) = (self.clone(), target.clone(), id.to_owned());
+        let this = self.clone();
+        let target = target.clone();
+        let id = id.to_owned();
         let read = move |state: &dyn Reader| {
             this.selected(state, &target, &this.existing(state, &target, &id)?)
         };
@@ -30,7 +32,8 @@ impl ScimRequest {
         first: &ScimTarget,
         second: Option<&ScimTarget>,
     ) -> Result<Value, Error> {
-        let (this, mut page) = (self.clone(), first.query.page());
+        let this = self.clone();
+        let mut page = first.query.page();
         let targets: Vec<_> = std::iter::once(first).chain(second).cloned().collect();
         let read = move |state: &dyn Reader| {
             targets.iter().try_for_each(|target| this.fill(state, target, &mut page))?;
@@ -40,7 +43,8 @@ impl ScimRequest {
     }
 
     fn fill(&self, state: &dyn Reader, target: &ScimTarget, page: &mut Page) -> Result<(), Error> {
-        let (ScimTarget { resource, query }, kind) = (target, target.kind());
+        let ScimTarget { resource, query } = target;
+        let kind = target.kind();
         let mut visit = |entry: DirectoryEntry| {
             let rendered =
                 || self.render(state, *resource, &entry, query.filters_by(relation(*resource)));

@@ -110,13 +110,15 @@ fn view(state: &dyn Reader, provider: &ScopedId) -> Result<ScimTrust, Error> {
         {
             let mut person = UnmatchedPerson::default();
             person.denied = denies && !trust.exempt.contains(&account.person.subject);
-            (person.subject, person.name) = (account.person.subject, account.person.name);
+            person.subject = account.person.subject;
+            person.name = account.person.name;
             person.last_seen = account.confirmed_at;
             view.unmatched.push(person);
         }
     }
     view.unmatched.sort_by_key(|person| std::cmp::Reverse(person.last_seen));
     view.unmatched.truncate(UNMATCHED_MAX);
-    (view.trust_ms, view.exempt) = (trust.trust_ms, trust.exempt);
+    view.trust_ms = trust.trust_ms;
+    view.exempt = trust.exempt;
     Ok(view)
 }

@@ -51,8 +51,10 @@ impl ScimRequest {
         change: ScimChange,
     ) -> Result<(), Error> {
         for _ in 0..ATTEMPTS_MAX {
-            let (this, target, id, change) =
-                (self.clone(), target.clone(), id.to_owned(), change.clone());
+            let this = self.clone();
+            let target = target.clone();
+            let id = id.to_owned();
+            let change = change.clone();
             let plan = move |state: &dyn Reader| this.plan(state, &target, &id, &change);
             let Some(put) = self.store.read_linearizable(0).await?.read_long(plan).await?.value
             else {
@@ -74,7 +76,8 @@ impl ScimRequest {
     /// `not_found`.
     pub async fn delete(&self, target: &ScimTarget, id: &str) -> Result<(), Error> {
         let id = self.existing(self.store.read_linearizable(0).await?.reader(), target, id)?.id;
-        let (provider, kind) = (self.provider.clone(), target.kind());
+        let provider = self.provider.clone();
+        let kind = target.kind();
         self.propose(ChangeLifecycle::DeleteEntry { provider, kind, id }).await
     }
 
@@ -86,7 +89,8 @@ impl ScimRequest {
         id: &str,
         change: &ScimChange,
     ) -> Result<Option<PutEntry>, Error> {
-        let (resource, entry) = (target.resource, self.existing(state, target, id)?);
+        let resource = target.resource;
+        let entry = self.existing(state, target, id)?;
         let before = self.attributes(state, resource, &entry, resource == ResourceType::Group)?;
         let members = texts(before.get("members"));
         let after = match change {

@@ -202,7 +202,8 @@ async fn upload(
 
 /// Adds `new` to the imported CRLs, replacing older ones.
 fn merged(old: &[ImportedCrl], new: &[ImportedCrl]) -> Result<Vec<ImportedCrl>, Error> {
-    let (mut all, mut new) = (old.to_vec(), new.to_vec());
+    let mut all = old.to_vec();
+    let mut new = new.to_vec();
     new.sort_by_key(|list| list.this_update_ms);
     for list in new {
         match all.iter_mut().find(|known| known.has_scope_of(&list)) {

@@ -67,8 +67,8 @@ impl CrlStores {
         let cell = lock(&self.open).entry(key.clone()).or_default().clone();
         let open = || async {
             let Some(disk) = self.disk.get() else { return Ok(Arc::new(CrlStore::in_memory())) };
-            let (path, budget) =
-                (disk.directory.join(&key), disk.budget(provider.name.org.as_ref()));
+            let path = disk.directory.join(&key);
+            let budget = disk.budget(provider.name.org.as_ref());
             let opened = tokio::task::spawn_blocking(|| CrlStore::open(path, budget)).await;
             opened.map_err(Error::internal)?.map(Arc::new).map_err(|error| {
                 let detail = format!("failed to open crls/{key} in the data directory: {error}");
@@ -109,7 +109,8 @@ impl CrlStores {
 impl Providers {
     /// Keeps CRLs in `directory`, in at most `bytes_max` bytes. Call this before any request is served.
     pub fn keep_crls_in(&self, directory: PathBuf, bytes_max: u64) {
-        let (total, by_owner) = (CrlBudget::new(bytes_max, None), Mutex::default());
+        let total = CrlBudget::new(bytes_max, None);
+        let by_owner = Mutex::default();
         self.crls.disk.get_or_init(|| Disk { directory, bytes_max, total, by_owner });
     }
 
@@ -150,7 +151,8 @@ impl Providers {
 
     /// Deletes what no provider refers to. The local state may be behind, so a linearizable read confirms it.
     async fn delete_unused_crls(&self, local: &[Arc<CachedProvider>]) -> Result<(), Error> {
-        let (keys, local) = (self.crls.keys().await, imports_by_store(local));
+        let keys = self.crls.keys().await;
+        let local = imports_by_store(local);
         let is_unused = |key: &String| match (local.get(key), self.crls.opened(key)) {
             (Some(wanted), Some(store)) => !store.unreferenced(wanted).is_empty(),
             (wanted, _) => wanted.is_none(),
@@ -177,7 +179,8 @@ impl Providers {
     ) -> Result<Vec<Arc<CachedProvider>>, Error> {
         let cache = self.cache.clone();
         let read = snapshot.read_long(move |reader| {
-            let (mut found, mut after) = (Vec::new(), None);
+            let mut found = Vec::new();
+            let mut after = None;
             loop {
                 let page = query::all_providers(reader, after.as_ref(), PROVIDERS_PER_READ)?;
                 let Some(last) = page.last() else { return Ok(found) };

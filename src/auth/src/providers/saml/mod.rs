@@ -89,8 +89,9 @@ impl Verifier {
 
     /// Returns the URL at which a browser starts to sign in.
     pub(super) async fn begin(&self, attempt: &Attempt) -> Result<String, Error> {
-        let (checker, id, state) =
-            (self.usable_checker().await?, attempt.nonce.clone(), attempt.state.clone());
+        let checker = self.usable_checker().await?;
+        let id = attempt.nonce.clone();
+        let state = attempt.state.clone();
         match checker.binding(unix_ms())? {
             // A terminal can only open a URL, so the form is a page of its own.
             Binding::Post => Ok(format!("{}?id={id}&state={state}", self.form_url)),
@@ -101,7 +102,8 @@ impl Verifier {
     }
 
     pub(super) async fn request_form(&self, id: &str) -> Result<RequestForm, Error> {
-        let (checker, id) = (self.usable_checker().await?, id.to_owned());
+        let checker = self.usable_checker().await?;
+        let id = id.to_owned();
         self.cpu_pool.run(move |_| Ok(checker.request_form(&id, unix_ms())?)).await
     }
 
@@ -165,7 +167,8 @@ impl Verifier {
         encoded: &str,
         request_id: Option<&str>,
     ) -> Result<Result<Identity, Rejection>, Error> {
-        let (encoded, request_id) = (encoded.to_owned(), request_id.map(str::to_owned));
+        let encoded = encoded.to_owned();
+        let request_id = request_id.map(str::to_owned);
         let read = move |_: &mut ThreadCache| {
             // Time in the queue isn't counted, because a sender could use it to move the end of a step.
             let started = Instant::now();

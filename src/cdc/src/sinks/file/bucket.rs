@@ -39,14 +39,15 @@ impl Bucket {
         folder: &str,
         context: &OpenContext<'_>,
     ) -> Result<Self, Invalid> {
-        let ((name, prefix), endpoint) = (config::bucket(s3)?, config::endpoint(s3));
+        let (name, prefix) = config::bucket(s3)?;
+        let endpoint = config::endpoint(s3);
         let region = s3.region.as_deref().unwrap_or(DEFAULT_REGION);
-        let (url, tls) =
-            (server_url::parse(&endpoint, &["http", "https"])?, Tls::read(context.credentials)?);
+        let url = server_url::parse(&endpoint, &["http", "https"])?;
+        let tls = Tls::read(context.credentials)?;
         let tls = if url.scheme() == "https" { tls.or_aws_authorities()? } else { tls };
         let client = HttpClient::new((url, options.route), tls.rustls(), UPLOAD_TIMEOUT, context)?;
-        let (identity, encryption) =
-            (aws::Identity::new(region, options, context.credentials)?, json!(s3.sse));
+        let identity = aws::Identity::new(region, options, context.credentials)?;
+        let encryption = json!(s3.sse);
         let settings = s3::Settings {
             name,
             region,

@@ -82,8 +82,8 @@ pub(super) fn open(
         Some(_) => return Err(super::missing_feature("s3")),
         None => {}
     }
-    let (directory, file) =
-        (context.node.file_sink_root.join(folder), options.file.clone().unwrap_or_default());
+    let directory = context.node.file_sink_root.join(folder);
+    let file = options.file.clone().unwrap_or_default();
     let author = authors::of_writer(&context.writer);
     if file.partitioned {
         let store = directory::Directory { path: directory, author };

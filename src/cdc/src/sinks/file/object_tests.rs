@@ -124,7 +124,9 @@ async fn partitions_honor_the_contract() {
 #[tokio::test(start_paused = true)]
 async fn a_failed_object_is_retried_alone_and_under_its_name() {
     let mut random = seeded_rng("object retries");
-    let (mut chance, mut acknowledged, mut lost) = (random.fork(), BTreeSet::new(), 0);
+    let mut chance = random.fork();
+    let mut acknowledged = BTreeSet::new();
+    let mut lost = 0;
     let store = Shared::new(move |path, _| {
         assert!(!acknowledged.contains(path), "{path} is uploaded again");
         match chance.u8(..10) {
@@ -136,7 +138,8 @@ async fn a_failed_object_is_retried_alone_and_under_its_name() {
             _ => (acknowledged.insert(path.to_owned()), Ok(())),
         }
     });
-    let ((journal, run), mut total) = (store.start(5000), 0);
+    let (journal, run) = store.start(5000);
+    let mut total = 0;
     for _ in 0..40 {
         let count = random.usize(1..40);
         append(&journal, &["a", "b", "c"], count, true);

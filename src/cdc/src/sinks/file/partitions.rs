@@ -113,7 +113,8 @@ impl<S: Store> Destination for Partitions<S> {
     }
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
-        let (events, by_collection) = (batch.to_vec(), self.by_collection);
+        let events = batch.to_vec();
+        let by_collection = self.by_collection;
         Box::pin(async move {
             let objects =
                 tokio::task::spawn_blocking(move || objects(&events, by_collection)).await;
@@ -135,18 +136,17 @@ fn objects(batch: &[Delivery], by_collection: bool) -> io::Result<Vec<(String, V
         folders.entry((collection, event.observed_at / 86_400_000)).or_default().push(event);
     }
     let object = |((collection, _), events): ((Option<&str>, u64), Vec<&Delivery>)| {
-        let (mut digest, mut encoder) =
-            (Sha256::new(), GzEncoder::new(Vec::new(), Compression::default()));
+        let mut digest = Sha256::new();
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
         for part in events.iter().flat_map(|event| [&event.body[..], b"\n"]) {
             digest.update(part);
             encoder.write_all(part)?;
         }
-        let (first, digest) = (events[0], hex::encode(&digest.finalize()[..8]));
+        let first = events[0];
+        let digest = hex::encode(&digest.finalize()[..8]);
         let time = OffsetDateTime::from_unix_timestamp((first.observed_at / 1000).cast_signed());
-        let (folder, date) = (
-            collection.map(folder).unwrap_or_default(),
-            time.unwrap_or(OffsetDateTime::UNIX_EPOCH).date(),
-        );
+        let folder = collection.map(folder).unwrap_or_default();
+        let date = time.unwrap_or(OffsetDateTime::UNIX_EPOCH).date();
         Ok((
             format!("{folder}date={date}/{:020}-{digest}{SUFFIX}", first.sequence),
             encoder.finish()?,

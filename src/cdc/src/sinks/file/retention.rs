@@ -199,7 +199,8 @@ mod tests {
 
     #[test]
     fn a_slow_pass_delays_the_next_by_no_more_than_the_shortest_retention() {
-        let (took, seconds) = (Duration::from_millis(200), Duration::from_secs);
+        let took = Duration::from_millis(200);
+        let seconds = Duration::from_secs;
         assert_eq!(delay(took, None), INTERVAL);
         assert_eq!(delay(took, Some(seconds(30))), seconds(30));
         assert_eq!(delay(took, Some(seconds(86_400))), seconds(200));

@@ -47,7 +47,8 @@ pub(super) fn set_token(
     let texts = extensions.iter().flat_map(|(name, value)| [name.as_str(), value]);
     let Ok(texts) = texts.map(CString::new).collect::<Result<Vec<_>, _>>() else { return false };
     let mut pointers: Vec<*const c_char> = texts.iter().map(|text| text.as_ptr()).collect();
-    let (token, mut error) = (Zeroizing::new([token.as_bytes(), b"\0"].concat()), [0; 256]);
+    let token = Zeroizing::new([token.as_bytes(), b"\0"].concat());
+    let mut error = [0; 256];
     // SAFETY: The client is borrowed, so its handle is valid, and the function is thread-safe. It copies the strings,
     // which end with NUL, and writes at most `error.len()` bytes.
     let result = unsafe {

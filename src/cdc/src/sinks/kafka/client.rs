@@ -62,8 +62,8 @@ pub(in crate::sinks) fn open(
     options: &SinkOptions,
     context: &OpenContext<'_>,
 ) -> Result<Arc<dyn Destination>, Invalid> {
-    let (connection, template) =
-        (settings::connection(sink, options, context)?, Template(sink.topic.clone()));
+    let connection = settings::connection(sink, options, context)?;
+    let template = Template(sink.topic.clone());
     let kafka = options.kafka.clone().unwrap_or_default();
     let format = Format::of(sink, kafka.omit_schema, context.payload);
     // A late duplicate is harmful only if the records form a table. It may be from an earlier round of the sink.
@@ -188,7 +188,8 @@ impl Brokers {
     async fn check_topics(&self) -> Result<Vec<String>, Failure> {
         self.prepare().await?;
         let topics = self.monitor.marked_topics().await?;
-        let (mut warnings, mut existing) = (Vec::new(), Vec::new());
+        let mut warnings = Vec::new();
+        let mut existing = Vec::new();
         if topics.is_empty() {
             // Nothing was written yet, so the topic need not exist.
             existing.extend(self.template.shared());

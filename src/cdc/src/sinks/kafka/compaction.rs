@@ -25,7 +25,8 @@ pub(super) struct Compaction {
 impl Compaction {
     /// Builds the cache without connecting.
     pub(super) fn new(connection: &Connection) -> Self {
-        let (settings, described_at) = (connection.clone(), Instant::now());
+        let settings = connection.clone();
+        let described_at = Instant::now();
         Self { settings, is_compacted: BTreeMap::new(), described_at }
     }
 

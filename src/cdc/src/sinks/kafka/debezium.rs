@@ -148,7 +148,8 @@ struct Source<'a> {
 pub(super) fn encode(body: &[u8], has_schema: bool) -> serde_json::Result<(String, Bytes, bool)> {
     let event: Event<'_> = serde_json::from_slice(body)?;
     let ids = Ids { org_id: event.org_id, app_id: event.app_id, document_id: event.document_id };
-    let (collection, is_deletion) = (event.collection.as_deref(), event.op == Operation::Delete);
+    let collection = event.collection.as_deref();
+    let is_deletion = event.op == Operation::Delete;
     let [before, after] = [event.before, event.after].map(|image| Row {
         ids: &ids,
         collection,

@@ -60,7 +60,8 @@ impl Inspector {
         requests: impl FnOnce(&Client) -> KafkaResult<T> + Send + 'static,
     ) -> Result<T, Failure> {
         let client = self.client()?;
-        let (stuck, shared) = (client.listener.until_stuck(), Arc::clone(&client));
+        let stuck = client.listener.until_stuck();
+        let shared = Arc::clone(&client);
         let result = tokio::select! {
             biased;
             result = on_thread(move || requests(&shared)) => result?.map_err(|error| {

@@ -102,7 +102,9 @@ impl GapReader {
         if gaps.is_empty() || state.given_up().is_some() {
             return Vec::new();
         }
-        let (connection, sink, wanted) = (self.connection.clone(), self.sink.clone(), gaps.clone());
+        let connection = self.connection.clone();
+        let sink = self.sink.clone();
+        let wanted = gaps.clone();
         let found = on_thread(move || {
             let client = Handle::<Client>::start(&connection).ok()?;
             Some(read(&client, &sink, wanted))
@@ -115,12 +117,16 @@ impl GapReader {
                     FOREIGN_RECORDS_MAX.. => SHARED_READS_MAX,
                     count => u32::from(count > 0),
                 };
-                (state.failures, late) = (0, found.late);
+                state.failures = 0;
+                late = found.late;
             }
             Some(Err(error)) if errors::code(&error) == Code::TopicAuthorizationFailed => {
                 state.is_denied = true;
             }
-            Some(Err(_)) | None => (state.failures, state.unread) = (state.failures + 1, gaps),
+            Some(Err(_)) | None => {
+                state.failures = state.failures + 1;
+                state.unread = gaps;
+            }
         }
         if let Some(cause) = state.given_up() {
             tracing::warn!(sink = self.sink, cause, "stopped looking for late duplicates in Kafka");
@@ -143,11 +149,13 @@ fn read(client: &Client, sink: &str, gaps: Vec<Gap>) -> KafkaResult<Found> {
     inspector::collect_errors(client);
     let mut found = Found::default();
     for gap in gaps {
-        let ((topic, number), mut assignment) = (&gap.partition, TopicPartitionList::new());
+        let (topic, number) = &gap.partition;
+        let mut assignment = TopicPartitionList::new();
         assignment.add_partition_offset(&topic.name, *number, Offset::Offset(gap.offsets.start))?;
         client.assign(&assignment)?;
         let deadline = Instant::now() + READ_TIMEOUT;
-        let (mut lowest, mut foreign) = (u64::MAX, 0);
+        let mut lowest = u64::MAX;
+        let mut foreign = 0;
         while foreign < FOREIGN_RECORDS_MAX
             && let Some(message) = next(client, deadline)?
             && message.offset() < gap.offsets.end

@@ -59,7 +59,8 @@ impl Ledger {
     pub(super) fn open(template: Template, lineage: &str, checkpoint: Option<&str>) -> Self {
         let stored = checkpoint.and_then(|text| serde_json::from_str::<Checkpoint>(text).ok());
         let stored = stored.filter(|stored| stored.topic == template.0);
-        let (lineage, marks) = (digest(lineage), BTreeMap::new());
+        let lineage = digest(lineage);
+        let marks = BTreeMap::new();
         let mut ledger = Self { template, lineage, cluster: None, marks, through: 0, lost: None };
         let Some(stored) = stored.filter(|stored| !stored.marks.is_empty()) else { return ledger };
         if stored.lineage != ledger.lineage {
@@ -67,7 +68,8 @@ impl Ledger {
                 "the gateway was restored, so Kafka may hold events that the gateway no longer has";
             ledger.record_loss(reason, RepairFrom::Snapshot);
         }
-        (ledger.cluster, ledger.through) = (stored.cluster, stored.through.unwrap_or(0));
+        ledger.cluster = stored.cluster;
+        ledger.through = stored.through.unwrap_or(0);
         for (variant, marks) in stored.marks {
             for (partition, end, gap, time_ms) in marks {
                 let mark = Mark { end, older_before: end.saturating_sub(gap), time_ms };

@@ -153,7 +153,8 @@ impl Monitor {
     /// previous call.
     fn idle_tails(&self, topics: &BTreeMap<Topic, Partitions>) -> Vec<Gap> {
         let Some(ledger) = self.ledger() else { return Vec::new() };
-        let (mut tails, mut idle) = (lock(&self.tails), Vec::new());
+        let mut tails = lock(&self.tails);
+        let mut idle = Vec::new();
         let previous = std::mem::take(&mut *tails);
         for (partition, mark) in &ledger.marks {
             let read =
@@ -183,7 +184,8 @@ impl Monitor {
     /// Returns the offsets between the marks and the last of these records that aren't theirs.
     fn gaps_before(&self, records: &[Record<'_>], stored: &[Acknowledgment]) -> Vec<Gap> {
         let Some(ledger) = self.ledger() else { return Vec::new() };
-        let (mut latest, mut gaps) = (BTreeMap::new(), Vec::new());
+        let mut latest = BTreeMap::new();
+        let mut gaps = Vec::new();
         for (record, stored) in records.iter().zip(stored).filter(|(_, stored)| stored.offset >= 0)
         {
             let partition = || (record.topic.clone(), stored.partition);
@@ -201,7 +203,8 @@ impl Monitor {
                     through: *through,
                 });
             }
-            (*end, *through) = (stored.offset + 1, record.position().unwrap_or(*through));
+            *end = stored.offset + 1;
+            *through = record.position().unwrap_or(*through);
         }
         gaps
     }
@@ -252,7 +255,8 @@ impl Monitor {
     /// Advances the marks as far as the acknowledgments prove. For partitions that may hold other producers' records,
     /// returns the old marks and the proposed ones.
     fn advance(&self, records: &[Record<'_>], stored: &[Acknowledgment]) -> (Marks, Marks) {
-        let (mut old, mut new) = (Vec::new(), Vec::new());
+        let mut old = Vec::new();
+        let mut new = Vec::new();
         let Some(mut ledger) = self.ledger().filter(|ledger| ledger.check().is_ok()) else {
             return (old, new);
         };

@@ -122,7 +122,8 @@ impl Producer {
         client: &Handle<FutureProducer<Listener>>,
         records: &[Record<'_>],
     ) -> Result<Vec<Acknowledgment>, ProduceError> {
-        let (mut reports, mut not_queued) = (Vec::with_capacity(records.len()), None);
+        let mut reports = Vec::with_capacity(records.len());
+        let mut not_queued = None;
         for (index, record) in records.iter().enumerate() {
             match enqueue(client, record, self.sink.as_deref()) {
                 Ok(report) => reports.push(report),
@@ -132,7 +133,8 @@ impl Producer {
                 }
             }
         }
-        let (mut stored, mut rejected) = (Vec::with_capacity(records.len()), Vec::new());
+        let mut stored = Vec::with_capacity(records.len());
+        let mut rejected = Vec::new();
         for (index, report) in reports.into_iter().enumerate() {
             // The timeout applies to each record, because a backlog of small record batches takes many round trips.
             match tokio::time::timeout(RESPONSE_TIMEOUT, report).await {

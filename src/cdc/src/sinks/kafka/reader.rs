@@ -55,11 +55,9 @@ pub(super) async fn read_back(
     found: mpsc::Sender<Stored>,
 ) -> Result<StaleRecords, Failure> {
     let client = Handle::start(&connection.with(SETTINGS))?;
-    let (reader, formations, template) = (
-        Reader { client, org: org.clone(), found: found.clone() },
-        formations.to_vec(),
-        template.clone(),
-    );
+    let reader = Reader { client, org: org.clone(), found: found.clone() };
+    let formations = formations.to_vec();
+    let template = template.clone();
     let reading = on_thread(move || {
         let topics = reader.topics(&template, &formations)?.into_iter();
         topics.map(|topic| Ok((reader.read(&topic)?, topic))).collect::<Result<Vec<_>, Failure>>()
@@ -136,8 +134,9 @@ impl Reader {
     /// Reads a topic up to its current end, and returns the documents that have stale records. Blocks.
     fn read(&self, topic: &Topic) -> Result<Documents, Failure> {
         let mut ends = self.assign(topic).map_err(|error| self.failure(topic, &error))?;
-        let (mut documents, mut progressed_at, mut last_error) =
-            (Documents::new(), Instant::now(), None);
+        let mut documents = Documents::new();
+        let mut progressed_at = Instant::now();
+        let mut last_error = None;
         while !ends.is_empty() && !self.found.is_closed() {
             match self.client.poll(POLL_TIMEOUT) {
                 Some(Ok(message)) if message.topic() == topic.name => {
@@ -184,7 +183,8 @@ impl Reader {
         };
         let queries = partitions.keys().map(|partition| (topic, *partition, Offset::End));
         let offsets = inspector::offsets(&self.client, queries)?.unwrap_or_default();
-        let (mut ends, mut assignment) = (BTreeMap::new(), TopicPartitionList::new());
+        let mut ends = BTreeMap::new();
+        let mut assignment = TopicPartitionList::new();
         for (index, partition) in partitions.into_keys().enumerate() {
             let end = offsets.get(index).copied().flatten().unwrap_or(i64::MAX);
             if end > 0 {
@@ -203,7 +203,8 @@ impl Reader {
         if topic.formation().is_some_and(|only| only != stored.app.as_str()) {
             return;
         }
-        let (partition, key) = (message.partition(), message.key().unwrap_or_default());
+        let partition = message.partition();
+        let key = message.key().unwrap_or_default();
         // A repair's tombstone in an old partition may have the same timestamp as the record that replaces it.
         let age = (message.timestamp().to_millis(), message.payload().is_some());
         let known = documents.entry((stored.app.clone(), stored.document.clone())).or_default();
@@ -211,14 +212,16 @@ impl Reader {
         // the timestamps order its records then.
         let is_newest = known.partition == partition || known.age <= age;
         if is_newest && known.key != key {
-            (known.key, known.live) = (key.to_vec(), Vec::new());
+            known.key = key.to_vec();
+            known.live = Vec::new();
         }
         if known.key == key {
             known.live.retain(|other| *other != partition);
             known.live.extend(age.1.then_some(partition));
         }
         if is_newest {
-            (known.partition, known.age) = (partition, age);
+            known.partition = partition;
+            known.age = age;
             // The caller stops reading once the receiver is gone.
             self.found.blocking_send(stored).ok();
         }

@@ -130,7 +130,9 @@ pub(super) fn decode(org: &OrgId, key: Option<&[u8]>, value: Option<&[u8]>) -> O
         (Some(ids), Some(value)) => (ids, debezium::decode_value(value)?),
         (None, None) => {
             let mut parts = std::str::from_utf8(key?).ok()?.splitn(3, '/').map(str::to_owned);
-            let (org_id, app_id, document_id) = (parts.next()?, parts.next()?, parts.next()?);
+            let org_id = parts.next()?;
+            let app_id = parts.next()?;
+            let document_id = parts.next()?;
             (Ids { org_id, app_id, document_id }, StoredContent::Deleted)
         }
         (None, Some(value)) => {

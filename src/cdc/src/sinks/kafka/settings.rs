@@ -53,8 +53,8 @@ pub(super) fn connection(
     options: &SinkOptions,
     context: &OpenContext<'_>,
 ) -> Result<Connection, Invalid> {
-    let (kafka, tokens) =
-        (options.kafka.clone().unwrap_or_default(), Tokens::new(options, context)?);
+    let kafka = options.kafka.clone().unwrap_or_default();
+    let tokens = Tokens::new(options, context)?;
     let mut connection =
         Connection { config: ClientConfig::new(), tokens: tokens.map(Arc::new) }.with(SETTINGS);
     let settings = &mut connection.config;

@@ -117,7 +117,8 @@ impl Tokens {
         };
         match (issued, &mut *self.slot()) {
             (Ok((value, lifetime)), slot) => {
-                let (renew_at, expires_at) = (now + lifetime / 2, now + lifetime);
+                let renew_at = now + lifetime / 2;
+                let expires_at = now + lifetime;
                 let token = slot.insert(Token {
                     value,
                     issued_at: now,
@@ -140,8 +141,8 @@ impl Tokens {
     /// Records that a broker has rejected a token. Its issuer may have revoked it, or replaced its signing key.
     pub(super) fn reject(&self) {
         if let Some(token) = &mut *self.slot() {
-            (token.is_rejected, token.renew_at) =
-                (true, token.renew_at.min(token.issued_at + REPLACEMENT_AGE_MIN));
+            token.is_rejected = true;
+            token.renew_at = token.renew_at.min(token.issued_at + REPLACEMENT_AGE_MIN);
         }
     }
 
@@ -190,8 +191,8 @@ async fn request(
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(form.to_owned());
     let failed = |error: reqwest::Error| chain(&error.without_url());
-    let (mut response, mut body) =
-        (request.send().await.map_err(failed)?, Zeroizing::new(Vec::new()));
+    let mut response = request.send().await.map_err(failed)?;
+    let mut body = Zeroizing::new(Vec::new());
     while let Some(chunk) = response.chunk().await.map_err(failed)? {
         body.extend_from_slice(&chunk);
         if body.len() > RESPONSE_BYTES_MAX {
@@ -245,8 +246,8 @@ fn sign_for_msk(
         let mut url = Url::parse(&format!("https://kafka.{region}.amazonaws.com/"))?;
         url.query_pairs_mut().append_pair("Action", "kafka-cluster:Connect");
         let mut settings = SigningSettings::default();
-        (settings.signature_location, settings.expires_in) =
-            (SignatureLocation::QueryParams, Some(MSK_LIFETIME));
+        settings.signature_location = SignatureLocation::QueryParams;
+        settings.expires_in = Some(MSK_LIFETIME);
         let identity = credentials.into();
         let parameters =
             SigningParams::builder().identity(&identity).region(region).name("kafka-cluster");

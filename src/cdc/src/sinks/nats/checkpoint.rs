@@ -62,7 +62,8 @@ impl Tracker {
     /// Resumes from the committed checkpoint, unless it describes other subjects.
     pub(super) fn new(context: &OpenContext<'_>, subjects: &str) -> Self {
         let is_active = context.lineage.is_some();
-        let (subjects, round) = (fingerprint(subjects), fingerprint(&context.writer));
+        let subjects = fingerprint(subjects);
+        let round = fingerprint(&context.writer);
         let committed = context.checkpoint.as_ref().filter(|_| is_active);
         let committed = committed.and_then(|text| serde_json::from_str::<Checkpoint>(text).ok());
         let checkpoint = match committed.filter(|committed| committed.subjects == subjects) {
@@ -142,7 +143,8 @@ impl Tracker {
         }
         if let Some(mark) = streams.get_mut(&ack.stream).filter(|mark| mark.sequence < ack.sequence)
         {
-            (mark.sequence, mark.id) = (ack.sequence, id);
+            mark.sequence = ack.sequence;
+            mark.id = id;
         }
         Ok(())
     }

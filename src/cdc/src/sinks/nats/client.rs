@@ -62,7 +62,8 @@ pub(in crate::sinks) fn open(
     // The sink may have been saved before the ingress was enabled.
     super::config::check_reserved(&sink.subject_prefix, context.node)?;
     connection::options(context.credentials)?;
-    let (credentials, cloudevents) = (context.credentials.clone(), sink.cloudevents);
+    let credentials = context.credentials.clone();
+    let cloudevents = sink.cloudevents;
     Ok(Arc::new(NatsDestination {
         tracker: Tracker::new(context, &subject::wildcard(&target)),
         domains: Domains::new(target.options.domain.clone()),

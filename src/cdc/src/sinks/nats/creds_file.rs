@@ -7,7 +7,8 @@ use zeroize::Zeroizing;
 /// JSON and `$(cat …)` can mangle line breaks. Returns `None` if the JWT or the seed is missing.
 pub(super) fn normalize(text: &str) -> Option<Zeroizing<String>> {
     let text = Zeroizing::new(text.replace("\\n", "\n"));
-    let (jwt, seed) = (part(&text, "NATS USER JWT")?, part(&text, "USER NKEY SEED")?);
+    let jwt = part(&text, "NATS USER JWT")?;
+    let seed = part(&text, "USER NKEY SEED")?;
     Some(Zeroizing::new(format!(
         "-----BEGIN NATS USER JWT-----\n{}\n------END NATS USER JWT------\n\n\
          -----BEGIN USER NKEY SEED-----\n{}\n------END USER NKEY SEED------\n",

@@ -64,7 +64,8 @@ impl Domains {
         (headers, body): (HeaderMap, Bytes),
     ) -> Result<PublishAck, PublishError> {
         use PublishErrorKind::{BrokenPipe, MaxPayloadExceeded, Other, StreamNotFound, TimedOut};
-        let (client, deadline) = (&connection.client, Instant::now() + ACK_TIMEOUT);
+        let client = &connection.client;
+        let deadline = Instant::now() + ACK_TIMEOUT;
         let inbox = client.new_inbox();
         let responses = client.subscribe(inbox.clone()).await;
         let mut responses =

@@ -158,7 +158,8 @@ impl Checkpoint {
 impl Witnesses {
     /// Returns witnesses for a position, or `None` unless both tables have the event at that position.
     pub(super) async fn at(sql: &Sql, org: &str, sequence: i64) -> Result<Option<Self>, Failure> {
-        let (position, table) = (sequence.to_string(), format!("{}.events", sql.quoted));
+        let position = sequence.to_string();
+        let table = format!("{}.events", sql.quoted);
         let rows = sql.query("check the tables", AT_POSITION, &[org, &position, &table]).await?;
         let Some(row) = rows.first().filter(|_| sequence > 0) else { return Ok(None) };
         let document = DocumentWitness { app: column(row, 0)?, key: column(row, 1)?, sequence };
@@ -191,7 +192,8 @@ impl Witnesses {
         let newest = self.newest.clone().unwrap_or_default();
         let anchor = self.anchor.clone().unwrap_or_default();
         let event = self.event.clone().unwrap_or_default();
-        let (sequence, table) = (event.sequence.to_string(), format!("{}.events", sql.quoted));
+        let sequence = event.sequence.to_string();
+        let table = format!("{}.events", sql.quoted);
         let documents = format!("{}.documents", sql.quoted);
         let parameters = [
             org,
@@ -226,7 +228,8 @@ impl Witnesses {
         let is_same_table = self.event.as_ref().is_some_and(|event| event.table == probe.table);
         let events_through = self.check_events(sql, org, &probe).await?;
         let may_be_cleanup = is_same_table && events_through.is_some();
-        let ((file, rows), (known_file, known_rows)) = (probe.documents, self.documents);
+        let (file, rows) = probe.documents;
+        let (known_file, known_rows) = self.documents;
         let is_emptied = rows == 0 || rows * 2 < known_rows;
         let is_replaced = file != known_file && known_rows > 0;
         for (slot, found) in [(&mut self.newest, probe.newest), (&mut self.anchor, probe.anchor)] {
@@ -259,7 +262,8 @@ impl Witnesses {
             return Ok(Some(self.pruned));
         }
         if !probe.has_event && !event.is_pruned {
-            let (sequence, time) = (event.sequence.to_string(), event.observed_ms.to_string());
+            let sequence = event.sequence.to_string();
+            let time = event.observed_ms.to_string();
             let row = sql
                 .query_one("check the tables", TAIL, &[org, &event.app, &sequence, &time])
                 .await?;
@@ -268,7 +272,9 @@ impl Witnesses {
                 return Ok(Some(column(&row, 0)?));
             }
         }
-        (event.table, event.is_pruned, self.pruned) = (probe.table, !probe.has_event, probe.pruned);
+        event.table = probe.table;
+        event.is_pruned = !probe.has_event;
+        self.pruned = probe.pruned;
         Ok(None)
     }
 }

@@ -154,7 +154,8 @@ impl Database {
     ) -> Result<Vec<String>, Failure> {
         let Connection { sql, tables, is_filled } = connection;
         if tables.is_outdated(sql).await? {
-            (*tables, *is_filled) = (Box::pin(self.prepare(sql)).await?, false);
+            *tables = Box::pin(self.prepare(sql)).await?;
+            *is_filled = false;
         }
         let unchecked = if *is_filled { &[] } else { &tables.with_collection[..] };
         let unfilled =

@@ -103,7 +103,8 @@ impl ConnectionString {
         let query: Vec<_> =
             query.map(|(name, value)| format!("{}={}", encoded(name), encoded(value))).collect();
         let separator = if query.is_empty() { "" } else { "?" };
-        let (scheme, servers) = (self.scheme, servers.unwrap_or_default());
+        let scheme = self.scheme;
+        let servers = servers.unwrap_or_default();
         format!("{scheme}://{user}{servers}/{database}{separator}{}", query.join("&"))
     }
 
@@ -197,7 +198,8 @@ fn split_port(server: &str) -> Result<(&str, &str), Invalid> {
 /// Returns the value at the start of the text and what follows it, or `None` if a quote isn't closed.
 fn split_value(text: &str) -> Option<(String, &str)> {
     let quoted = text.strip_prefix('\'');
-    let (mut value, mut characters) = (String::new(), quoted.unwrap_or(text).chars());
+    let mut value = String::new();
+    let mut characters = quoted.unwrap_or(text).chars();
     loop {
         match characters.next() {
             Some('\\') => value.extend(characters.next()),

@@ -98,7 +98,8 @@ impl Connector {
             ));
         }
         let hosts = self.in_order(self.parameters.hosts.iter().collect());
-        let (deadline, mut errors) = (Instant::now() + ALL_HOSTS_TIMEOUT, Vec::new());
+        let deadline = Instant::now() + ALL_HOSTS_TIMEOUT;
+        let mut errors = Vec::new();
         for (index, host) in hosts.iter().enumerate() {
             match self.connect_host(host, share(deadline, hosts.len() - index)).await {
                 Ok(link) => return Ok(link),

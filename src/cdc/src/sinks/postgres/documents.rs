@@ -131,7 +131,10 @@ impl Writer<'_> {
                 *known = event;
             }
         }
-        let (mut names, mut complete, mut repairs, mut patched) = (vec![], vec![], vec![], vec![]);
+        let mut names = vec![];
+        let mut complete = vec![];
+        let mut repairs = vec![];
+        let mut patched = vec![];
         for event in newest.into_values() {
             let mut row = Row::without_content(event);
             names.push(row.clone());
@@ -161,7 +164,8 @@ impl Writer<'_> {
         }
         let documents = Arc::clone(self.documents);
         let (current, superseded) = blocking(move || {
-            let (mut current, mut superseded) = (Vec::new(), Vec::new());
+            let mut current = Vec::new();
+            let mut superseded = Vec::new();
             for (event, row) in repairs {
                 match documents(&event.app, &event.document)? {
                     Some(now) if now.sequence > event.sequence => superseded.push(row),
@@ -188,7 +192,8 @@ impl Writer<'_> {
             .retain(|(_, row)| outdated.contains(&(row.app_id.clone(), row.document_id.clone())));
         let mut changes = 0;
         while !pending.is_empty() {
-            let (documents, charset) = (Arc::clone(self.documents), Arc::clone(self.charset));
+            let documents = Arc::clone(self.documents);
+            let charset = Arc::clone(self.charset);
             let rows;
             (rows, pending) =
                 blocking(move || Ok((load(&documents, &charset, &mut pending)?, pending))).await?;
@@ -203,7 +208,8 @@ impl Writer<'_> {
     /// Writes content that is newer than its event, and leaves out the rows that are rejected. The later event that
     /// produced such content is rejected in its turn.
     async fn write_ahead(&self, rows: &[Row]) -> Result<u64, Failure> {
-        let (mut changes, mut parts) = (0, vec![rows]);
+        let mut changes = 0;
+        let mut parts = vec![rows];
         while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
             self.sql.script(ATTEMPT, SAVEPOINT).await?;
             match self.upsert(part, false).await {
@@ -293,7 +299,8 @@ fn load(
     charset: &Charset,
     pending: &mut Vec<(Delivery, Row)>,
 ) -> Result<Vec<Row>, ReadError> {
-    let (mut rows, mut bytes) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut bytes = 0;
     while bytes < CONTENT_BYTES_MAX
         && let Some((event, row)) = pending.pop()
     {

@@ -223,7 +223,8 @@ impl Monitor {
         for event in written {
             state.unwritten.remove(&event.sequence());
         }
-        (state.checkpoint, state.past) = (checkpoint, Past::SameLineage);
+        state.checkpoint = checkpoint;
+        state.past = Past::SameLineage;
     }
 
     /// Fails unless the tables are intact, and returns warnings.
@@ -245,7 +246,8 @@ impl Monitor {
     }
 
     async fn compare(&self, sql: &Sql) -> Result<Verdict, Failure> {
-        let (org, schema) = (self.org.as_str(), &sql.schema);
+        let org = self.org.as_str();
+        let schema = &sql.schema;
         let (mut known, past) = {
             let state = self.state();
             (state.checkpoint.clone(), state.past)
@@ -353,7 +355,8 @@ impl Monitor {
         last: &Event<'_>,
         written: Written,
     ) -> Result<(), Failure> {
-        let (app, sequence) = (last.delivery.app.to_string(), last.sequence());
+        let app = last.delivery.app.to_string();
+        let sequence = last.sequence();
         let document = DocumentWitness { app: app.clone(), key: last.key.clone(), sequence };
         let event = EventWitness {
             app,
@@ -383,7 +386,8 @@ impl Monitor {
     }
 
     async fn foreign_rows(&self, sql: &Sql) -> Result<Remaining, Failure> {
-        let (counted, started) = (self.state().foreign_rows, Instant::now());
+        let counted = self.state().foreign_rows;
+        let started = Instant::now();
         if let Some((count, _)) = counted.filter(|(_, next)| started < *next) {
             return Ok(count);
         }

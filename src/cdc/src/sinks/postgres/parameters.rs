@@ -241,8 +241,9 @@ fn check_parameter(string: &ConnectionString, name: &str) -> Result<(), Invalid>
 /// Pairs up the lists in `host`, `hostaddr` and `port`.
 fn hosts(string: &ConnectionString) -> Result<Vec<Host>, Invalid> {
     let list = |name| string.get(name).map_or_else(Vec::new, |list| list.split(',').collect());
-    let (names, addresses, ports): (Vec<&str>, _, _) =
-        (list("host"), list("hostaddr"), list("port"));
+    let names: Vec<&str> = list("host");
+    let addresses = list("hostaddr");
+    let ports = list("port");
     let count = names.len().max(addresses.len()).max(1);
     if ![0, count].contains(&names.len()) || ![0, count].contains(&addresses.len()) {
         return Err(server_url::invalid("must have one hostaddr for each host"));
@@ -251,7 +252,8 @@ fn hosts(string: &ConnectionString) -> Result<Vec<Host>, Invalid> {
         return Err(server_url::invalid("must have one port, or one for each host"));
     }
     let host = |index: usize| {
-        let (name, address) = (names.get(index), addresses.get(index));
+        let name = names.get(index);
+        let address = addresses.get(index);
         let port = ports.get(index).or_else(|| ports.first());
         let [name, address, port] = [name, address, port].map(|part| part.map_or("", |p| p.trim()));
         host(name, address, port)

@@ -31,7 +31,8 @@ pub(super) async fn send_all(
     charset: &Charset,
     found: mpsc::Sender<Stored>,
 ) -> Result<(), Failure> {
-    let (mut app, mut key) = (String::new(), String::new());
+    let mut app = String::new();
+    let mut key = String::new();
     loop {
         let page = sql.query("read documents", PAGE, &[org.as_str(), &app, &key]).await?;
         if page.is_empty() {

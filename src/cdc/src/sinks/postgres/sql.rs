@@ -65,8 +65,8 @@ impl Sql {
         statement: &str,
         parameters: &[&str],
     ) -> Result<u64, Failure> {
-        let (statement, parameters) =
-            (statement.replace("{schema}", &self.quoted), typed(parameters));
+        let statement = statement.replace("{schema}", &self.quoted);
+        let parameters = typed(parameters);
         let response = self.link.client.execute_typed(&statement, &parameters);
         with_timeout(response.map_err(|error| self.failure(attempt, &error))).await
     }
@@ -78,8 +78,8 @@ impl Sql {
         statement: &str,
         parameters: &[&str],
     ) -> Result<Vec<Row>, Failure> {
-        let (statement, parameters) =
-            (statement.replace("{schema}", &self.quoted), typed(parameters));
+        let statement = statement.replace("{schema}", &self.quoted);
+        let parameters = typed(parameters);
         let response = self.link.client.query_typed(&statement, &parameters);
         with_timeout(response.map_err(|error| self.failure(attempt, &error))).await
     }

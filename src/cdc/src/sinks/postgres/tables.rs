@@ -146,7 +146,8 @@ impl Catalog {
             self.create(sql).await?;
             self = Self::read(sql).await?;
         }
-        let (mut added, mut warnings) = (Vec::<(&str, &str)>::new(), Vec::new());
+        let mut added = Vec::<(&str, &str)>::new();
+        let mut warnings = Vec::new();
         match self.add_columns(sql, "events", PROVENANCE).await? {
             Ok(()) => added.extend(PROVENANCE),
             Err(reason) => warnings.push(format!(
@@ -204,7 +205,8 @@ impl Catalog {
             return Ok(Charset::Other);
         }
         // The server rejects a byte that its encoding leaves unassigned, so a range with one is split.
-        let (mut characters, mut ranges) = (BTreeSet::new(), vec![Vec::from_iter(0x80..=u8::MAX)]);
+        let mut characters = BTreeSet::new();
+        let mut ranges = vec![Vec::from_iter(0x80..=u8::MAX)];
         while let Some(bytes) = ranges.pop() {
             match sql.query_one("read the encoding", CHARACTERS, &[&hex::encode(&bytes)]).await {
                 Ok(row) => characters.extend(column::<&str>(&row, 0)?.chars()),

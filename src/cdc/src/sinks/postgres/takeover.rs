@@ -170,8 +170,9 @@ impl Claim<'_> {
     /// was emptied.
     async fn finds_foreign_rows(&self, sql: &Sql) -> Result<bool, Failure> {
         let row = sql.query_one("check the tables", HISTORY, &[self.org, self.writer]).await?;
-        let (has_rows, knows_this_sink, knows_any_sink): (bool, bool, bool) =
-            (column(&row, 0)?, column(&row, 1)?, column(&row, 2)?);
+        let has_rows: bool = column(&row, 0)?;
+        let knows_this_sink: bool = column(&row, 1)?;
+        let knows_any_sink: bool = column(&row, 2)?;
         Ok(has_rows
             && match self.past {
                 Past::Unknown => !knows_this_sink,

@@ -32,8 +32,11 @@ impl Charset {
     /// Returns JSON text that `jsonb` accepts. Unstorable characters are replaced, and numbers outside the range of
     /// `numeric` become strings.
     pub(super) fn json<'t>(&self, text: &'t str) -> Cow<'t, str> {
-        let (mut rewritten, mut copied) = (String::new(), 0);
-        let (bytes, mut at, mut in_string) = (text.as_bytes(), 0, false);
+        let mut rewritten = String::new();
+        let mut copied = 0;
+        let bytes = text.as_bytes();
+        let mut at = 0;
+        let mut in_string = false;
         let is_single_byte = matches!(self, Self::SingleByte(_));
         while at < bytes.len() {
             let rest = || text.get(at..).unwrap_or_default();
@@ -69,7 +72,8 @@ impl Charset {
     /// Returns a document's key as it is stored. An unstorable character becomes the replacement character followed by
     /// its code point in braces, so that different documents never share a row.
     pub(super) fn key(&self, key: &str) -> String {
-        let (mark, mut stored) = (self.replacement(), String::with_capacity(key.len()));
+        let mark = self.replacement();
+        let mut stored = String::with_capacity(key.len());
         let mut characters = key.chars().peekable();
         while let Some(character) = characters.next() {
             if self.has(character) && !(character == mark && characters.peek() == Some(&'{')) {

@@ -69,7 +69,8 @@ impl Verifier {
         }
         if certificate.version() != X509Version::V1 {
             let parsed = ParsedCertificate::try_from(presented)?;
-            let (roots, all) = (self.roots(), self.algorithms.all);
+            let roots = self.roots();
+            let all = self.algorithms.all;
             return verify_server_cert_signed_by_trust_anchor(
                 &parsed,
                 roots,
@@ -80,7 +81,8 @@ impl Verifier {
         }
         // webpki builds no paths for version 1, so the issuer itself must be in the bundle.
         let has_signed = |issuer: X509Certificate<'_>| {
-            let (message, signature) = (&certificate.tbs_certificate, &certificate.signature_value);
+            let message = &certificate.tbs_certificate;
+            let signature = &certificate.signature_value;
             issuer.subject().as_raw() == certificate.issuer().as_raw()
                 && matches!(issuer.name_constraints(), Ok(None))
                 && is_signed_by(&issuer, self.algorithms.all, message.as_ref(), &signature.data)
@@ -171,7 +173,8 @@ fn is_signed_by(
 }
 
 fn verify_period(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(), Error> {
-    let (period, now) = (certificate.validity(), now.as_secs().cast_signed());
+    let period = certificate.validity();
+    let now = now.as_secs().cast_signed();
     if now < period.not_before.timestamp() {
         Err(CertificateError::NotValidYet.into())
     } else if now > period.not_after.timestamp() {

@@ -188,7 +188,8 @@ impl<'a> Parts<'a> {
 
 /// Splits a list at the commas that precede a scheme. Other commas belong to a password or a list of hosts.
 fn split_list(text: &str) -> Vec<&str> {
-    let (mut urls, mut rest) = (Vec::new(), text);
+    let mut urls = Vec::new();
+    let mut rest = text;
     let begins_url = |text: &str| {
         text.split_once("://").is_some_and(|(scheme, _)| classify(scheme.trim()).is_some())
     };

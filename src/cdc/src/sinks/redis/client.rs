@@ -128,7 +128,8 @@ impl Server for Stream {
         formations: &[AppId],
         found: mpsc::Sender<Stored>,
     ) -> Result<(), Failure> {
-        let (mut pages, mut end) = (Vec::new(), Some("+".to_owned()));
+        let mut pages = Vec::new();
+        let mut end = Some("+".to_owned());
         while let Some(newest) = end.take() {
             let mut page = self.page(connection, &newest, "-").await?;
             if page.len() > PAGE_ENTRIES {

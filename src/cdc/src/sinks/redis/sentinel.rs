@@ -35,7 +35,8 @@ pub(super) struct Watcher {
 impl Watcher {
     /// Finds the named primary.
     pub(super) async fn start(connector: &Connector, name: &str) -> Result<Self, Failure> {
-        let (connector, name) = (connector.clone(), name.to_owned());
+        let connector = connector.clone();
+        let name = name.to_owned();
         let mut sentinels: Vec<Sentinel> =
             connector.address.endpoints.iter().cloned().map(Sentinel::new).collect();
         let first = poll(&mut sentinels, &connector, &name).await.map_err(Failure::down)?;
@@ -93,7 +94,8 @@ async fn poll(
 ) -> Result<View, String> {
     let queries: Vec<_> =
         sentinels.iter_mut().map(|sentinel| sentinel.view(connector, name)).collect();
-    let (mut views, mut problems) = (Vec::new(), Vec::new());
+    let mut views = Vec::new();
+    let mut problems = Vec::new();
     for result in join_all(queries).await {
         match result {
             Ok(view) => views.push(view),

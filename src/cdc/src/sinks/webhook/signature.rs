@@ -35,7 +35,8 @@ pub(super) fn keys(credentials: &SinkCredentials) -> Result<Vec<Zeroizing<Vec<u8
         KEY_BYTES.contains(&key.len()).then_some(key)
     };
     credentials.signing_secrets.iter().map(key).collect::<Option<_>>().ok_or_else(|| {
-        let (min, max) = (KEY_BYTES.start(), KEY_BYTES.end());
+        let min = KEY_BYTES.start();
+        let max = KEY_BYTES.end();
         Invalid::of(
             "signing_secret",
             &format!("must be '{PREFIX}' followed by {min} to {max} bytes in base64"),

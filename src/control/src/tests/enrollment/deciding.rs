@@ -29,7 +29,8 @@ async fn strict_formation_requires_an_operator_decision_and_the_device_polls_for
     let page = service.enrollment_requests.list(&call(), "acme", "alpha", None, 10).await.unwrap();
     assert_eq!(page.value.items.len(), 2);
 
-    let (one, two) = (public(1).to_string(), public(2).to_string());
+    let one = public(1).to_string();
+    let two = public(2).to_string();
     let relay = Approval { permissions: permission::RELAY, ..approval("a") };
     let approved =
         service.enrollment_requests.approve(&call(), "acme", "alpha", &one, relay.clone()).await;
@@ -54,7 +55,8 @@ async fn approval_certifies_the_reviewed_node_id_and_ignores_the_requested_tier(
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
     let requests_top_tier = Applicant { tier: Some(Tier::Enterprise), ..applicant(1, "hq", None) };
     waits(service.enrollment.enroll(requests_top_tier).await.unwrap().value);
-    let (call, key) = (call(), public(1).to_string());
+    let call = call();
+    let key = public(1).to_string();
     let approve =
         |node| service.enrollment_requests.approve(&call, "acme", "alpha", &key, approval(node));
     assert_eq!(code_of(approve("drone-2").await), "precondition_failed");

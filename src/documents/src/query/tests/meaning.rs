@@ -4,7 +4,8 @@ use super::*;
 
 /// Returns the warnings of all pages.
 fn warnings(formation: &mut Formation, text: &str, page: (usize, usize)) -> Vec<String> {
-    let (mut all, mut cursor) = (Vec::new(), None::<String>);
+    let mut all = Vec::new();
+    let mut cursor = None::<String>;
     loop {
         let result = formation.page(text, page, cursor.as_deref());
         all.extend(result.warnings);
@@ -134,7 +135,8 @@ fn a_unit_is_at_its_own_position_or_nowhere() {
             }
         }
     }
-    let (own, other) = (json!({"lat": 48, "lon": 11}), json!({"lat": 10, "lon": 10}));
+    let own = json!({"lat": 48, "lon": 11});
+    let other = json!({"lat": 10, "lon": 10});
     for (content, expected) in [
         (json!({"center": other, "gps": other, "position": own}), Some(48.0)),
         (json!({"car": own, "dropOffLocation": other}), Some(48.0)),
@@ -150,7 +152,8 @@ fn a_unit_is_at_its_own_position_or_nowhere() {
     let two = json!({"a": {"lat": 1, "lon": 1}, "b": {"lat": 2, "lon": 2}, "fix": [3, 4]});
     assert_eq!(latitude(&two), None);
     let mut policy = peat_gateway_state::record::CollectionPolicy::default();
-    (policy.latitude_field, policy.longitude_field) = (Some("fix.1".into()), Some("b.lon".into()));
+    policy.latitude_field = Some("fix.1".into());
+    policy.longitude_field = Some("b.lon".into());
     assert_eq!(
         position::find(&two, Some(&policy)).map(|at| (at.latitude, at.longitude)),
         Some((4.0, 2.0))

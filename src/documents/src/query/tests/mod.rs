@@ -48,10 +48,8 @@ impl Formation {
     /// Stores a document's whole history, with one row per change.
     fn store(&mut self, key: &str, document: &mut AutoCommit) {
         let (org, app) = Self::ids();
-        let (row, changes) = (
-            keys::document(&org, &app, &DocumentKey::from_trusted(key)),
-            document.get_changes(&[]),
-        );
+        let row = keys::document(&org, &app, &DocumentKey::from_trusted(key));
+        let changes = document.get_changes(&[]);
         self.events += 1;
         let head = Document {
             heads: document.get_heads().iter().map(|hash| Hash32(hash.0)).collect(),
@@ -92,8 +90,8 @@ impl Formation {
         (limit, steps): (usize, usize),
         cursor: Option<&str>,
     ) -> QueryResult {
-        let (query, (org, app)) =
-            (Query::parse(&parameters(text), None).expect("a valid query"), Self::ids());
+        let query = Query::parse(&parameters(text), None).expect("a valid query");
+        let (org, app) = Self::ids();
         let mut scan = Scan::new(query, Extent::Page, limit, cursor).expect("a valid cursor");
         let mut source =
             Source::new(&self.rows, (&org, &app), &mut self.cache).expect("valid rows");
@@ -109,7 +107,8 @@ impl Formation {
 
     /// Returns the numbers in the keys of all matches.
     fn find(&mut self, text: &str, page: (usize, usize)) -> Vec<usize> {
-        let (mut found, mut cursor) = (Vec::new(), None::<String>);
+        let mut found = Vec::new();
+        let mut cursor = None::<String>;
         loop {
             let result = self.page(text, page, cursor.as_deref());
             found.extend(
@@ -126,12 +125,13 @@ impl Formation {
     }
 
     fn export(&mut self, text: &str, format: Format) -> Result<String, InvalidQuery> {
-        let (mut scan, (org, app)) =
-            (format.scan(Query::parse(&parameters(text), None)?)?, Self::ids());
+        let mut scan = format.scan(Query::parse(&parameters(text), None)?)?;
+        let (org, app) = Self::ids();
         let mut source =
             Source::new(&self.rows, (&org, &app), &mut self.cache).expect("valid rows");
         while !scan.step(&mut source, Instant::now()).expect("valid rows") {}
-        let (mut export, mut file) = (Export::new(scan, format)?, Vec::new());
+        let mut export = Export::new(scan, format)?;
+        let mut file = Vec::new();
         while !export.is_done() {
             file.extend(export.next_part(&mut source, Instant::now()).expect("valid rows"));
         }
@@ -222,11 +222,13 @@ fn pages_of_any_size_list_each_match_once_and_in_order() {
 #[test]
 fn cached_content_follows_changes_merges_and_replaced_histories() {
     for seed in 0..20 {
-        let (mut below, mut formation, mut document) =
-            (numbers(seed), Formation::default(), AutoCommit::new());
+        let mut below = numbers(seed);
+        let mut formation = Formation::default();
+        let mut document = AutoCommit::new();
         for step in 0..40 {
             if below(10) == 0 {
-                (document, formation.rows) = (AutoCommit::new(), Rows::default());
+                document = AutoCommit::new();
+                formation.rows = Rows::default();
             }
             let mut writers = [document.fork(), document.fork()];
             for writer in writers.iter_mut().take(1 + below(2)) {
@@ -307,8 +309,9 @@ fn random_filters_are_rejected_or_evaluated_without_a_panic() {
         "a", "a.b", ".", "@key", "eq", "lt", "pr", "co", "and", "or", "not", "(", ")", "[", "]",
         "<", ">=", "!", "\"", "\"é\"", "1", "null", "-", "\\",
     ];
-    let (mut below, mut formation, mut accepted) =
-        (numbers(1), Formation::of(&[r#"{"a":[{"b":1},"é"]}"#]), 0);
+    let mut below = numbers(1);
+    let mut formation = Formation::of(&[r#"{"a":[{"b":1},"é"]}"#]);
+    let mut accepted = 0;
     for _ in 0..30_000 {
         let filter: String = (0..2 + below(7))
             .flat_map(|_| [tokens[below(tokens.len())], [" ", " ", ""][below(3)]])

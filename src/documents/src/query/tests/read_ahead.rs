@@ -37,7 +37,8 @@ impl Reader for Counted<'_> {
 #[test]
 fn any_sequence_of_reads_returns_what_the_view_does() {
     for seed in 0..40 {
-        let (mut number, mut rows) = (numbers(seed), Rows::default());
+        let mut number = numbers(seed);
+        let mut rows = Rows::default();
         let spaces = [Space::Document, Space::DocumentChange, Space::Journal];
         // Short keys are prefixes of longer ones.
         let key = |at: usize| [(at / 8) as u8, 0, at as u8 % 8][..(at % 8).min(2) + 1].to_vec();
@@ -45,12 +46,15 @@ fn any_sequence_of_reads_returns_what_the_view_does() {
             let value = vec![number(256) as u8; if number(50) == 0 { 150 << 10 } else { 3 }];
             rows.0.insert((spaces[number(3)], key(number(800))), value);
         }
-        let (ahead, mut at) = (ReadAhead::new(&rows, key(700)), 0);
+        let ahead = ReadAhead::new(&rows, key(700));
+        let mut at = 0;
         for _ in 0..600 {
             at = if number(20) == 0 { number(800) } else { (at + number(4)) % 800 };
-            let (space, start, end) =
-                (spaces[number(3)], key(at), key((at + number(30)).saturating_sub(2)));
-            let (reverse, limit) = (number(5) == 0, 1 + number(9));
+            let space = spaces[number(3)];
+            let start = key(at);
+            let end = key((at + number(30)).saturating_sub(2));
+            let reverse = number(5) == 0;
+            let limit = 1 + number(9);
             let read = |reader: &dyn Reader| {
                 let mut found = Vec::new();
                 let mut visit = |key: &[u8], value: &[u8]| {
@@ -73,7 +77,8 @@ fn query_with_an_empty_cache_seeks_far_less_often_than_once_per_document() {
         document.put(ROOT, "n", number).unwrap();
         formation.store(&format!("units:{number:04}"), &mut document);
     }
-    let (view, (org, app)) = (Counted(&formation.rows, Cell::new(0)), Formation::ids());
+    let view = Counted(&formation.rows, Cell::new(0));
+    let (org, app) = Formation::ids();
     let mut source = Source::new(&view, (&org, &app), &mut formation.cache).unwrap();
     let query = Query::parse(&parameters("filter=n ge 500&sort=-n"), None).unwrap();
     let mut scan = Scan::new(query, Extent::Total, 1, None).unwrap();

@@ -102,10 +102,12 @@ pub(super) fn find(blob: &Blob, entries: u64, serial: &[u8]) -> io::Result<Statu
         let mut bytes = [0; KEY_BYTES];
         blob.read_at(&mut bytes, position * KEY_BYTES as u64).map(|()| u128::from_be_bytes(bytes))
     };
-    let (wanted, mut status) = (key(serial), Status::Good);
+    let wanted = key(serial);
+    let mut status = Status::Good;
     for run in 0..entries.div_ceil(RUN_KEYS) {
         let end = entries.min((run + 1) * RUN_KEYS);
-        let (mut low, mut high) = (run * RUN_KEYS, end);
+        let mut low = run * RUN_KEYS;
+        let mut high = end;
         while low < high {
             let middle = low.midpoint(high);
             if key_at(middle)? < wanted { low = middle + 1 } else { high = middle }
@@ -122,9 +124,12 @@ pub(super) fn find(blob: &Blob, entries: u64, serial: &[u8]) -> io::Result<Statu
 /// Verifies the checksum of an index, and returns it with the header.
 pub(super) fn verify(blob: &Blob) -> io::Result<(String, Header)> {
     let corrupt = || io::Error::other("the index is corrupt");
-    let (mut length, mut stored) = ([0; 4], [0; SHA256_OUTPUT_LEN]);
+    let mut length = [0; 4];
+    let mut stored = [0; SHA256_OUTPUT_LEN];
     let checked = blob.length().checked_sub(stored.len() as u64).ok_or_else(corrupt)?;
-    let (mut checksum, mut offset, mut buffer) = (Context::new(&SHA256), 0, Vec::new());
+    let mut checksum = Context::new(&SHA256);
+    let mut offset = 0;
+    let mut buffer = Vec::new();
     while offset < checked {
         buffer.resize(READ_BYTES.min(checked - offset) as usize, 0);
         blob.read_at(&mut buffer, offset)?;

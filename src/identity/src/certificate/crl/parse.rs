@@ -161,7 +161,8 @@ impl<'a> Parser<'a> {
         };
         let signed = self.signed.take().filter(|_| self.offset == head.signed_end);
         let signed = signed.ok_or(MALFORMED)?;
-        let (algorithm, signature) = (self.field()?, self.field()?);
+        let algorithm = self.field()?;
+        let signature = self.field()?;
         let (Some((SEQUENCE, algorithm, _)), Some((BIT_STRING, [0, signature @ ..], _))) =
             (element(&algorithm), element(&signature))
         else {
@@ -362,7 +363,8 @@ mod tests {
             key_identifier_method: KeyIdMethod::Sha256,
         };
         let list = list.signed_by(&Issuer::new(params, key)).unwrap();
-        let (der, pem) = (list.der().to_vec(), list.pem().unwrap());
+        let der = list.der().to_vec();
+        let pem = list.pem().unwrap();
         let id = parse(&der, &signer).unwrap().id;
         let edited = format!("\u{feff}Issuer: CA\n{}", pem.replace('\n', " \r\n\t"));
         assert_eq!(parse(edited.as_bytes(), &signer).unwrap().id, id);
@@ -375,7 +377,8 @@ mod tests {
             ..ProptestConfig::default()
         };
         proptest!(config, |(at in 0..der.len(), flipped in 1..=u8::MAX)| {
-            let (mut changed, mut text) = (der.clone(), pem.clone().into_bytes());
+            let mut changed = der.clone();
+            let mut text = pem.clone().into_bytes();
             changed[at] ^= flipped;
             text[at] ^= flipped;
             prop_assert!(parse(&changed, &signer).is_err());

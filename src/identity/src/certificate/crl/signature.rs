@@ -91,7 +91,8 @@ fn verify(
     signature: &[u8],
 ) -> Option<()> {
     let key_algorithm = signer.fields.subject_public_key_info.algorithm.to_der().ok()?;
-    let (key_algorithm, key) = (key_algorithm.get(2..)?, signer.key());
+    let key_algorithm = key_algorithm.get(2..)?;
+    let key = signer.key();
     match scheme {
         Scheme::Ecdsa if key_algorithm == alg_id::ECDSA_P256.as_ref() => {
             let signature = p256::ecdsa::Signature::from_der(signature).ok()?;

@@ -92,7 +92,8 @@ impl Source {
             (None, Some(remaining_ms)) => (remaining_ms / 2).clamp(REFRESH_MS_MIN, REFRESH_MS_MAX),
             _ => (took_ms * RETRY_FACTOR).clamp(RETRY_DELAY_MS, REFRESH_MS_MAX),
         };
-        (state.download, self.task) = (None, None);
+        state.download = None;
+        self.task = None;
     }
 }
 
@@ -138,16 +139,20 @@ impl Downloader {
         let is_due = source.started_at_ms.is_none_or(|at| now_ms.abs_diff(at) >= source.delay_ms);
         if is_due && source.task.is_none() {
             let (finished, watching) = watch::channel(());
-            let (url, signers) = (url.to_owned(), [&self.issuers, &source.signers[..]].concat());
-            let (downloader, started) = (self.clone(), Instant::now());
+            let url = url.to_owned();
+            let signers = [&self.issuers, &source.signers[..]].concat();
+            let downloader = self.clone();
+            let started = Instant::now();
             let task = tokio::spawn(async move {
                 let result = downloader.download(&url, signers, now_ms, started).await;
                 let took_ms = elapsed_ms(started);
                 downloader.update(&url, |source| source.complete(&url, result, took_ms));
                 drop(finished);
             });
-            (source.started_at_ms, source.task) = (Some(now_ms), Some(task.abort_handle()));
-            (source.state.download, source.state.received_bytes) = (Some((started, watching)), 0);
+            source.started_at_ms = Some(now_ms);
+            source.task = Some(task.abort_handle());
+            source.state.download = Some((started, watching));
+            source.state.received_bytes = 0;
         }
         source.state.clone()
     }
@@ -161,9 +166,11 @@ impl Downloader {
     ) -> Result<Option<Crl>, SourceError> {
         let permit = self.store.budget.start_download().await;
         let (sender, chunks) = mpsc::channel(CHUNKS_QUEUED_MAX);
-        let (downloader, own_url) = (self.clone(), url.to_owned());
+        let downloader = self.clone();
+        let own_url = url.to_owned();
         let parsing = tokio::task::spawn_blocking(move || {
-            let (_permit, mut parser) = (permit, Parser::new(ChunkReader::new(chunks))?);
+            let _permit = permit;
+            let mut parser = Parser::new(ChunkReader::new(chunks))?;
             let head = parser.head()?;
             if !downloader.is_new(&own_url, &head) {
                 return Ok(None);

@@ -71,7 +71,8 @@ impl CrlStore {
             Error::Unavailable("other CRL imports are in progress; try again later".to_owned())
         })?;
         let read = tokio::task::spawn_blocking(move || {
-            let (_permit, mut lists) = (permit, Vec::new());
+            let _permit = permit;
+            let mut lists = Vec::new();
             let mut parser = Parser::new(ChunkReader::new(chunks))?;
             while lists.is_empty() || parser.has_more()? {
                 if lists.len() == ImportedCrl::MAX {

@@ -124,7 +124,8 @@ impl CrlStore {
         {
             let mut state = self.state();
             if state.ledger.merge(entries, now_ms) {
-                (state.ledger_hash, state.is_ledger_unsaved) = (None, true);
+                state.ledger_hash = None;
+                state.is_ledger_unsaved = true;
             }
             if !state.is_ledger_unsaved {
                 return;

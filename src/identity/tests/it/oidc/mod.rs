@@ -42,7 +42,8 @@ fn assert_has_unusual_claims(identity: Identity) {
 
 #[tokio::test]
 async fn each_client_authentication_method_sends_only_its_own_credential() {
-    let (provider, key) = (Provider::start().await, new_key_pem());
+    let provider = Provider::start().await;
+    let key = new_key_pem();
     let assertion_type = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
     for (method, secret, credentials) in [
         (None, None, json!({"client_id": "gateway"})),
@@ -131,7 +132,8 @@ async fn an_id_token_must_be_current_and_for_this_client_and_sign_in() {
 #[tokio::test]
 async fn an_id_token_needs_the_signature_of_a_current_key() {
     let provider = Provider::start().await;
-    let (checker, old) = (provider.checker(), provider.id_token(json!({})));
+    let checker = provider.checker();
+    let old = provider.id_token(json!({}));
     provider.respond(200, json!({"id_token": old}));
     sign_in(&checker).await.unwrap();
     provider.state().key = new_key();
@@ -209,7 +211,8 @@ async fn a_rotated_refresh_token_is_kept_without_a_usable_id_token() {
 #[tokio::test]
 async fn user_info_completes_a_sparse_id_token_of_the_same_subject() {
     let provider = Provider::start().await;
-    let (checker, sparse) = (provider.checker(), provider.tokens(json!({"groups": null})));
+    let checker = provider.checker();
+    let sparse = provider.tokens(json!({"groups": null}));
     let with_info = async |status, body: &str| {
         provider.respond(200, &sparse);
         provider.respond(status, body);
@@ -319,7 +322,8 @@ async fn logout_works_in_both_directions() {
     let checker = provider.checker_with(json!({"provider_logout": true}), None);
     let query = "client_id=gateway&post_logout_redirect_uri=https%3A%2F%2Fgateway.example";
     let page = format!("{}/end_session?{query}", provider.url);
-    let (token, too_long) = (provider.id_token(unusual_claims()), "x".repeat(8 << 10));
+    let token = provider.id_token(unusual_claims());
+    let too_long = "x".repeat(8 << 10);
     for (hint, url) in [(&token, format!("{page}&id_token_hint={token}")), (&too_long, page)] {
         assert_eq!(checker.logout_url(Some(hint), REDIRECT_URI).await, Ok(Some(url)));
     }

@@ -105,7 +105,8 @@ pub(super) fn new_key() -> ClientKey {
 }
 
 async fn serve(mut stream: BufReader<TcpStream>, state: &Mutex<State>) -> std::io::Result<()> {
-    let (mut lines, mut headers) = ((&mut stream).lines(), BTreeMap::new());
+    let mut lines = (&mut stream).lines();
+    let mut headers = BTreeMap::new();
     let target = lines.next_line().await?.unwrap_or_default().replace(" HTTP/1.1", "");
     while let Some((name, value)) = lines.next_line().await?.unwrap_or_default().split_once(": ") {
         headers.insert(name.to_lowercase(), value.to_owned());

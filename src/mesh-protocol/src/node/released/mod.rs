@@ -47,7 +47,8 @@ pub(super) async fn run_library(
     config: Arc<NodeConfig>,
     profile: PeatMesh,
 ) {
-    let (relays, offline) = (profile.is_peat_node(), CancellationToken::new());
+    let relays = profile.is_peat_node();
+    let offline = CancellationToken::new();
     let published = ReleasedPeer { node, has_channels: false, relays, offline };
     let _offline = Offline(published.clone());
     Library { published, endpoint, key, config, profile }.run().await;
@@ -146,7 +147,9 @@ impl ReleasedPeer {
             (node.take(peer, frame), node.heads_of(&frame.key) != before)
         };
         if has_changed && self.relays {
-            let (node, key, source) = (self.clone(), frame.key.clone(), *peer);
+            let node = self.clone();
+            let key = frame.key.clone();
+            let source = *peer;
             // Unlike after a local write, peat-node keeps its sync states.
             self.spawn(async move {
                 for other in node.node.connected_peers().iter().filter(|other| **other != source) {

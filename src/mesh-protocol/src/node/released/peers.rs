@@ -54,7 +54,8 @@ impl Peers {
     }
 
     pub(in crate::node) fn peer(&mut self, id: &EndpointId) -> &mut Peer {
-        let (pacing, failures_max) = (self.pacing, self.failures_max);
+        let pacing = self.pacing;
+        let failures_max = self.failures_max;
         self.known.entry(*id).or_insert_with(|| Peer {
             entry: None,
             states: HashMap::new(),

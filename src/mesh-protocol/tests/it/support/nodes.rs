@@ -41,7 +41,8 @@ pub async fn linked(first: &NodeHandle, second: &NodeHandle) {
 /// Waits until both devices have the same documents and tombstones; returns the documents.
 pub async fn converged(first: &NodeHandle, second: &NodeHandle) -> BTreeMap<String, DocumentState> {
     let probe = async || {
-        let (ours, theirs) = (first.documents(), second.documents());
+        let ours = first.documents();
+        let theirs = second.documents();
         let keys = |node: &NodeHandle| -> Vec<String> {
             node.tombstones().iter().map(|tombstone| tombstone.document_key()).collect()
         };

@@ -105,7 +105,8 @@ impl Inbox {
 
     /// Also reads the frames of another connection.
     pub fn read(&self, connection: &Connection) {
-        let (inbox, connection) = (self.clone(), connection.clone());
+        let inbox = self.clone();
+        let connection = connection.clone();
         tokio::spawn(async move {
             while let Ok((send, mut receive)) = connection.accept_bi().await {
                 let inbox = inbox.clone();

@@ -55,7 +55,8 @@ impl DecodeBudget {
             ChunkType::Document => {
                 let actors = actors(rest)?.len();
                 skip_all(rest, |rest| take(rest, HASH_BYTES).map(drop))?; // heads
-                let (changes, operations) = (Layout::take(rest)?, Layout::take(rest)?);
+                let changes = Layout::take(rest)?;
+                let operations = Layout::take(rest)?;
                 self.changes(changes.take_data(rest)?, actors)?;
                 self.table(operations.take_data(rest)?, CHUNK_ROWS_MAX).map(drop)
             }

@@ -168,7 +168,8 @@ impl Iterator for Runs<'_> {
         }
         let run = self.run();
         if run.is_err() {
-            (self.data, self.single) = (&[], 0);
+            self.data = &[];
+            self.single = 0;
         }
         Some(run)
     }

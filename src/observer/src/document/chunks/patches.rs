@@ -37,9 +37,10 @@ pub(crate) fn check_size(document: &Automerge, change: &Change) -> Result<(), Ch
     let body = ChangeBody::read(chunk.body)?;
     let mut objects = Rows::of(&body, OBJECT_ACTOR).zip(Rows::of(&body, OBJECT_COUNTER));
     let mut keys = Rows::of(&body, KEY);
-    let (mut element_actors, mut element_steps) =
-        (Rows::of(&body, ELEMENT_ACTOR), Rows::of(&body, ELEMENT_COUNTER));
-    let (mut element, mut was_set) = (0_u64, false);
+    let mut element_actors = Rows::of(&body, ELEMENT_ACTOR);
+    let mut element_steps = Rows::of(&body, ELEMENT_COUNTER);
+    let mut element = 0_u64;
+    let mut was_set = false;
     // Size in bytes of the path to each object, by actor and counter.
     let mut paths = HashMap::new();
     let mut bytes = 0_u64;

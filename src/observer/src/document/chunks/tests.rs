@@ -253,7 +253,8 @@ fn text_is_charged_for_its_path_once_per_insertion() {
     patches::check_size(&Automerge::new(), &whole).unwrap();
 
     // The same characters, each in a place of its own, are as many patches.
-    let (before, mut base) = (document.get_heads(), document.fork());
+    let before = document.get_heads();
+    let mut base = document.fork();
     for at in 0..150_000 {
         document.splice_text(&text, 2 * at + 1, 0, "b").unwrap();
     }

@@ -90,7 +90,8 @@ impl Replica {
         if self.newest_ticket <= committed {
             self.events = HashSet::new();
             if self.replaced.len() > REPLACED_KEPT_MAX {
-                (self.replaced, self.replaced_hashes) = (HashSet::new(), ReplacedHashes::Recalled);
+                self.replaced = HashSet::new();
+                self.replaced_hashes = ReplacedHashes::Recalled;
             }
         }
     }

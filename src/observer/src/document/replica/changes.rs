@@ -23,7 +23,8 @@ impl Replica {
         mut changes: Vec<Change>,
     ) -> (Vec<NewEvent>, Option<ApplyError>) {
         let mut events = Vec::new();
-        let (mut patches_bytes, mut image_bytes) = (0, 0);
+        let mut patches_bytes = 0;
+        let mut image_bytes = 0;
         let mut is_history_restored = false;
         let mut failure = None;
         changes.retain(|change| !self.holds(&change.hash()));

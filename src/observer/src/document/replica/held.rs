@@ -103,7 +103,8 @@ impl Held {
     }
 
     fn pop(&mut self) -> Option<ChangeHash> {
-        let (hash, number) = (self.window.pop_front()?, self.first);
+        let hash = self.window.pop_front()?;
+        let number = self.first;
         if let Ok(entry) =
             self.index.find_entry(self.hasher.hash_one(hash), |other| *other == number)
         {
@@ -135,7 +136,8 @@ impl Held {
                 _ => self.is_partial = true,
             }
         }
-        (self.mark_changes, self.mark_ticket) = (self.window.len(), newest_ticket);
+        self.mark_changes = self.window.len();
+        self.mark_ticket = newest_ticket;
         let Self { window, first, index, hasher, .. } = self;
         if window.capacity() > GROWTH_MIN + window.len() * 3 / 2 {
             window.shrink_to_fit();

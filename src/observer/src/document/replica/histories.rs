@@ -138,8 +138,11 @@ impl Replica {
         self.replaced.extend(self.held.hashes());
         self.replaced.retain(|hash| !hashes.contains(hash));
         self.held = Held::of_nodes(&nodes);
-        (self.state, self.actors, self.deleted) = (state, actors, false);
-        (self.trimmed, self.declined_at_changes) = (Trimmed::Nothing, 0);
+        self.state = state;
+        self.actors = actors;
+        self.deleted = false;
+        self.trimmed = Trimmed::Nothing;
+        self.declined_at_changes = 0;
         self.snapshot_event(hash, saved)
     }
 

@@ -311,10 +311,12 @@ impl Replica {
         self.is_erased |= deletion.reason == DeletionReason::Erased;
         self.deletion = Some(deletion);
         self.replaced.extend(std::mem::take(&mut self.held).hashes());
-        (self.state, self.trimmed, self.deleted) =
-            (State::Materialized(Document::default()), Trimmed::Nothing, true);
+        self.state = State::Materialized(Document::default());
+        self.trimmed = Trimmed::Nothing;
+        self.deleted = true;
         self.versions = Divergence::default();
-        (self.actors, self.bytes) = (0, 0);
+        self.actors = 0;
+        self.bytes = 0;
     }
 
     /// Records a tombstone's ID. Returns whether it is new to this replica.

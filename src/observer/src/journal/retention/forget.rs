@@ -40,7 +40,8 @@ pub(super) async fn forget<J: Journal>(
         retained = worker.read(target, move |view, target| retained.resume(view, target)).await?;
     }
     // From here on, `apply` protects a change that the document regains, by moving its row above the floor.
-    let (mut after, mut forgotten) = (None, 0);
+    let mut after = None;
+    let mut forgotten = 0;
     loop {
         let page = worker.read(target, move |view, target| {
             let (hashes, last) = retained.forgettable(view, target, after)?;
@@ -92,7 +93,8 @@ impl Retained {
             return Err(MaintenanceError::Stale);
         }
         let last = floor(&record)?.exact_after;
-        let (from, mut events) = (self.next.take().unwrap_or_default(), Vec::new());
+        let from = self.next.take().unwrap_or_default();
+        let mut events = Vec::new();
         query::scan_changes(view, (org, app), document, from, &mut |sequence, event| {
             if sequence <= last && events.len() == EVENTS_MAX {
                 self.next = Some(sequence);
@@ -122,8 +124,11 @@ impl Retained {
         target: &Target,
         after: Option<Hash32>,
     ) -> Result<(Vec<Hash32>, Option<Hash32>), MaintenanceError> {
-        let (mut hashes, mut rows, mut last) = (Vec::new(), 0, None);
-        let (formation, document) = (target.formation(), &target.document);
+        let mut hashes = Vec::new();
+        let mut rows = 0;
+        let mut last = None;
+        let formation = target.formation();
+        let document = &target.document;
         query::scan_change_index(view, formation, document, after.as_ref(), &mut |row| {
             rows += 1;
             if row.sequence <= self.floor && !self.hashes.contains(&row.hash) {

@@ -78,7 +78,8 @@ impl KeptVersions {
             let spent = worker.spent;
             self.scan(worker).await?;
             let interval = INTERVAL_DEFAULT.max((worker.spent - spent) * MEASURING_RATIO);
-            (self.sequence, self.stale_at) = (sequence, now + interval.as_millis() as u64);
+            self.sequence = sequence;
+            self.stale_at = now + interval.as_millis() as u64;
         }
         Ok(())
     }
@@ -91,7 +92,8 @@ impl KeptVersions {
     ) -> Result<(), MaintenanceError> {
         let Some(cutoff) = self.scan(worker).await?.cutoff(limit) else { return Ok(()) };
         for formation in formations(worker).await? {
-            let (mut after, mut previous) = (None, Vec::new());
+            let mut after = None;
+            let mut previous = Vec::new();
             loop {
                 let oldest = worker
                     .read(&formation, move |view, (org, app)| {
@@ -155,7 +157,8 @@ impl KeptVersions {
             });
             (timeline, ranges) = step.await?;
         }
-        (self.bytes, self.rows) = (timeline.bytes.values().sum(), timeline.rows);
+        self.bytes = timeline.bytes.values().sum();
+        self.rows = timeline.rows;
         Ok(timeline)
     }
 }
@@ -197,7 +200,8 @@ mod tests {
     #[test]
     fn cutoff_keeps_nearly_as_much_as_the_limit_allows() {
         for (count, interval_ms) in [(100, 1), (50_000, 1), (50_000, 977)] {
-            let (mut timeline, start) = (Timeline::default(), 1_800_000_000_000);
+            let mut timeline = Timeline::default();
+            let start = 1_800_000_000_000;
             (0..count).for_each(|number| timeline.add(start + number * interval_ms, 10));
             assert!(timeline.bytes.len() <= PERIODS_MAX && timeline.cutoff(10 * count).is_none());
             let cutoff = timeline.cutoff(5 * count).unwrap();

@@ -76,7 +76,8 @@ impl Measured {
 
     /// Returns the size of everything that is stored for the document, before compression.
     pub(super) fn bytes(&self) -> u64 {
-        let (Target { org, app, document }, record) = (&self.target, &self.record);
+        let Target { org, app, document } = &self.target;
+        let record = &self.record;
         let key_bytes = keys::document(org, app, document).len() as u64;
         record.bytes
             + record.changes * (key_bytes + EVENT_OVERHEAD_BYTES)
@@ -102,8 +103,8 @@ impl Measured {
 
     /// Returns the floor, or the end of a gap in the sequences that directly follows it.
     pub(super) fn floor(&self) -> u64 {
-        let (floor, gap_end) =
-            (floor_of(&self.record), self.index.first_above_floor.saturating_sub(1));
+        let floor = floor_of(&self.record);
+        let gap_end = self.index.first_above_floor.saturating_sub(1);
         if gap_end.saturating_sub(floor) >= GAP_SEQUENCES_MIN { gap_end } else { floor }
     }
 }
@@ -155,9 +156,11 @@ impl IndexScan {
     /// Scans at most `budget` rows, and subtracts them from it. Returns whether the scan is complete.
     fn advance(&mut self, view: &dyn Reader, budget: &mut usize) -> Result<bool, MaintenanceError> {
         let Measured { target, record, index } = &mut self.measured;
-        let (floor, after) = (floor_of(record), self.after.take());
+        let floor = floor_of(record);
+        let after = self.after.take();
         *budget = budget.saturating_sub(SEEK_ROWS);
-        let (formation, document) = (target.formation(), &target.document);
+        let formation = target.formation();
+        let document = &target.document;
         query::scan_change_index(view, formation, document, after.as_ref(), &mut |row| {
             *budget = budget.saturating_sub(1);
             self.after = (*budget == 0).then_some(row.hash);
@@ -193,7 +196,8 @@ pub(super) async fn complete<J: Journal>(
     worker: &mut Worker<J>,
     scans: Vec<IndexScan>,
 ) -> Result<Vec<IndexScan>, MaintenanceError> {
-    let (mut pending, mut done) = (VecDeque::from(scans), Vec::new());
+    let mut pending = VecDeque::from(scans);
+    let mut done = Vec::new();
     while !pending.is_empty() {
         let step = worker.read(&(), move |view, ()| {
             let mut budget = SCAN_ROWS_MAX;
@@ -244,11 +248,12 @@ impl EventIndexSize {
             return Ok(());
         }
         let org: OrgId = worker.proposer.org.clone();
-        let (mut size, mut left) =
-            (Self { activity, ..Self::default() }, Some(keys::organization_range(&org)));
+        let mut size = Self { activity, ..Self::default() };
+        let mut left = Some(keys::organization_range(&org));
         while let Some(range) = left {
             let step = worker.read(&(), move |view, ()| {
-                let (mut budget, mut left) = (SCAN_ROWS_MAX, None);
+                let mut budget = SCAN_ROWS_MAX;
+                let mut left = None;
                 view.scan(Space::EventIndex, &range.0, &range.1, false, &mut |key, value| {
                     size.rows += 1;
                     size.bytes += (key.len() + value.len()) as u64;

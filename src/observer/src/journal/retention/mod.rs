@@ -88,7 +88,8 @@ pub(crate) async fn run<J: Journal>(
             let proposer =
                 Proposer { org: org.clone(), journal: journal.clone(), metrics: metrics.clone() };
             let worker = Worker::new(proposer, turn.clone());
-            let (now, outlook) = (journal.retention_time(), Outlook::default());
+            let now = journal.retention_time();
+            let outlook = Outlook::default();
             passes.push(async move {
                 let pass = Pass { worker, knowledge: &mut knowledge, retention, now, outlook };
                 let result = pass.run().await;
@@ -145,7 +146,8 @@ impl Schedule {
         }
         let journal = journal.clone();
         let (all, took) = blocking(move || {
-            let (view, started) = (journal.view(), std::time::Instant::now());
+            let view = journal.view();
+            let started = std::time::Instant::now();
             let mut all = BTreeMap::new();
             for organization in query::organizations_with_events(&*view)? {
                 let counters = query::counters(&*view, &organization.org_id)?;
@@ -182,7 +184,8 @@ impl Schedule {
 
     /// Begins the pass that has been due the longest.
     fn start_next(&mut self) -> Option<(OrgId, HistoryRetention, Knowledge)> {
-        let (now, now_ms) = (Instant::now(), unix_ms());
+        let now = Instant::now();
+        let now_ms = unix_ms();
         let due = self.organizations.iter_mut().filter(|(_, known)| {
             let has_work = known.handled != Some(known.inputs)
                 || known.due_at.is_some_and(|due_at| due_at <= now_ms);

@@ -121,7 +121,8 @@ impl<J: Journal> Pass<'_, J> {
                 let excess = totals.usage.bytes - (limit - limit / SLACK_DIVISOR);
                 totals = self.walk(Some(totals.savings.cap_for(excess))).await?;
             }
-            let (bytes, savings) = (totals.usage.bytes, totals.savings.max());
+            let bytes = totals.usage.bytes;
+            let savings = totals.savings.max();
             if is_shared {
                 self.limit_kept(total.saturating_sub(bytes.saturating_sub(savings))).await?;
             }
@@ -150,7 +151,8 @@ impl<J: Journal> Pass<'_, J> {
     /// Visits every document, and trims it for age, and to `cap` bytes if that is set.
     async fn walk(&mut self, cap: Option<u64>) -> Result<Totals, MaintenanceError> {
         let org = self.worker.proposer.org.clone();
-        let (mut totals, mut left) = (Totals::default(), Some(keys::organization_range(&org)));
+        let mut totals = Totals::default();
+        let mut left = Some(keys::organization_range(&org));
         // Documents of deleted formations drop out, because only visited ones are cached again.
         let mut earlier = std::mem::take(&mut self.knowledge.documents);
         self.knowledge.documents = HashMap::with_hasher(earlier.hasher().clone());
@@ -159,7 +161,8 @@ impl<J: Journal> Pass<'_, J> {
             let spent = self.worker.spent;
             let page;
             (page, left) = self.worker.read(&org, |view, org| read_page(view, org, range)).await?;
-            let (mut known, mut scans) = (Vec::new(), Vec::new());
+            let mut known = Vec::new();
+            let mut scans = Vec::new();
             for (target, record) in page {
                 match earlier.get(&earlier.hasher().hash_one(&target)) {
                     Some(Cached { index, .. }) if index.describes(&record) => {
@@ -354,7 +357,8 @@ fn size_of(measured: &Measured) -> DocumentSize {
 type Page = (Vec<(Target, Document)>, Option<KeyRange>);
 
 fn read_page(view: &dyn Reader, org: &OrgId, range: KeyRange) -> Result<Page, MaintenanceError> {
-    let (mut page, mut left) = (Vec::new(), None);
+    let mut page = Vec::new();
+    let mut left = None;
     query::scan_records(view, Space::Document, &range, false, &mut |key, record| {
         if let (Some((_, app)), Some(document)) = (keys::formation_of(key), keys::document_key(key))
         {

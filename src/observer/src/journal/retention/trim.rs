@@ -56,7 +56,8 @@ pub(super) async fn trim<J: Journal>(
     split: Split,
 ) -> Result<(), MaintenanceError> {
     let proposer = worker.proposer.clone();
-    let (mut has_checkpointed, passes_gaps) = (false, proposer.journal.version() >= RETENTION_FROM);
+    let mut has_checkpointed = false;
+    let passes_gaps = proposer.journal.version() >= RETENTION_FROM;
     loop {
         let step = worker
             .read(target, move |view, target| next_step(view, target, (floor, passes_gaps), split));
@@ -157,7 +158,8 @@ fn fold_events(
     mut floor: u64,
 ) -> Result<NewBase, MaintenanceError> {
     let Target { org, app, document } = target;
-    let (mut events, mut bytes) = (Vec::new(), 0);
+    let mut events = Vec::new();
+    let mut bytes = 0;
     query::scan_changes(view, (org, app), document, 0, &mut |sequence, change| {
         if sequence > floor {
             return false;
@@ -191,7 +193,9 @@ fn partition_base(
     Target { org, app, document }: &Target,
     floor: u64,
 ) -> Result<(Vec<Change>, Vec<Change>), MaintenanceError> {
-    let (mut trimmed, mut kept, mut hashes) = (Vec::new(), Vec::new(), HashSet::new());
+    let mut trimmed = Vec::new();
+    let mut kept = Vec::new();
+    let mut hashes = HashSet::new();
     for change in changes_of(&query::document_base(view, org, app, document)?)? {
         let is_trimmed = change.deps().iter().all(|dep| hashes.contains(dep))
             && query::change_sequence(view, org, app, document, &Hash32(change.hash().0))?

@@ -58,7 +58,9 @@ impl<J: Journal> Observation<J> {
         for document in self.reviews.erasures() {
             self.erase(&document, Instant::now())?;
         }
-        let (view, org, app) = (self.store.journal.view(), &self.store.org, &self.store.app);
+        let view = self.store.journal.view();
+        let org = &self.store.org;
+        let app = &self.store.app;
         let was_ignoring = self.reviews.any_policy(|policy| policy.ignore);
         if !self.reviews.set_policies(query::collection_policies(&*view, org, app)?) {
             return Ok(());
@@ -67,7 +69,8 @@ impl<J: Journal> Observation<J> {
             self.devices.check_all();
         }
         self.devices.track_held(self.reviews.any_policy(|policy| policy.expire_unheld));
-        let (now, mut updated_at) = (unix_ms(), 0);
+        let now = unix_ms();
+        let mut updated_at = 0;
         if self.reviews.any_policy(|_| true)
             || query::document_totals(&*view, org, app)?.diverged > 0
         {
@@ -140,8 +143,9 @@ impl<J: Journal> Observation<J> {
             return None;
         }
         let uptime = self.reviews.uptime.take_record()?;
-        let (fence, org_id, app_id) =
-            (self.store.journal.fence(), self.store.org.clone(), self.store.app.clone());
+        let fence = self.store.journal.fence();
+        let org_id = self.store.org.clone();
+        let app_id = self.store.app.clone();
         Some(RecordUptime { fence, org_id, app_id, uptime })
     }
 
@@ -153,7 +157,8 @@ impl<J: Journal> Observation<J> {
             return;
         }
         self.reviews.surveyed_at = now_ms;
-        let (mut held, mut unheld) = (BTreeMap::new(), Vec::new());
+        let mut held = BTreeMap::new();
+        let mut unheld = Vec::new();
         for (document, position) in &self.reviews.watched {
             let since = self.reviews.absent_since(document, now_ms);
             let positions = held.entry(since).or_insert_with(|| self.devices.held_since(since));

@@ -77,8 +77,8 @@ impl Reviews {
     pub(super) fn add(&mut self, document: &DocumentKey, head: &Document, now: u64) {
         let changed_at = self.policies.as_ref().map_or(0, |policies| policies.changed_at);
         let policy = self.policy(document).filter(|_| !head.deleted);
-        let (is_ignored, expiry) =
-            (policy.is_some_and(|one| one.ignore), policy.and_then(|one| one.expire_after_ms));
+        let is_ignored = policy.is_some_and(|one| one.ignore);
+        let expiry = policy.and_then(|one| one.expire_after_ms);
         let may_be_marked = policy.is_some_and(|one| one.soft_delete)
             && head.last_modified <= changed_at.saturating_add(DIVERGED_INTERVAL_MS)
             && now < changed_at.saturating_add(SOFT_SEARCH_MS);
@@ -102,10 +102,8 @@ impl Reviews {
     /// Updates the schedule for a document's new events.
     pub(crate) fn record_events(&mut self, document: &DocumentKey, replica: &Replica) {
         let policy = self.policy(document).filter(|_| !replica.is_deleted());
-        let (expiry, is_watched) = (
-            policy.and_then(|one| one.expire_after_ms),
-            policy.is_some_and(|one| one.expire_unheld),
-        );
+        let expiry = policy.and_then(|one| one.expire_after_ms);
+        let is_watched = policy.is_some_and(|one| one.expire_unheld);
         if replica.is_deleted() && !self.requests.contains_key(document) {
             self.unschedule(document);
         }

@@ -46,7 +46,8 @@ impl UptimeTracker {
             if from < self.started_at {
                 self.uptime.record_outage(from, self.started_at);
             }
-            (self.uptime.until, self.recorded_until) = (unix_ms(), None);
+            self.uptime.until = unix_ms();
+            self.recorded_until = None;
         }
         self.record_interval_ms =
             shortest_ms.map(|ms| (ms / 2).clamp(RECORD_INTERVAL_MS.0, RECORD_INTERVAL_MS.1));
@@ -70,7 +71,8 @@ impl UptimeTracker {
 
     /// Returns the record to store, if one is due.
     pub(super) fn take_record(&mut self) -> Option<Uptime> {
-        let (interval_ms, until) = (self.record_interval_ms?, self.uptime.until);
+        let interval_ms = self.record_interval_ms?;
+        let until = self.uptime.until;
         self.recorded_until.is_none_or(|recorded| until >= recorded + interval_ms).then(|| {
             self.recorded_until = Some(until);
             self.uptime.clone()

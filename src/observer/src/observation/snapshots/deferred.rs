@@ -34,7 +34,8 @@ pub(crate) struct DeferredSnapshots {
 
 impl DeferredSnapshots {
     pub(crate) fn new(budget: MemoryBudget) -> Self {
-        let (waiting, order) = (HashMap::new(), VecDeque::new());
+        let waiting = HashMap::new();
+        let order = VecDeque::new();
         let charge = budget.charge(Usage::Buffers, 0);
         Self { waiting, order, budget, charge, deferred_until: Instant::now() }
     }
@@ -116,7 +117,8 @@ mod tests {
 
     #[test]
     fn only_the_newest_deferred_snapshot_is_decoded() {
-        let (mut deferred, now) = (empty(), Instant::now() + Duration::from_secs(1));
+        let mut deferred = empty();
+        let now = Instant::now() + Duration::from_secs(1);
         let key = |name: &str| DocumentKey::from_trusted(format!("platforms:{name}"));
         assert!(deferred.offer(1, &key("a"), state(1), now).is_some(), "nothing was read before");
         deferred.record_decode_time(Duration::from_millis(10), now);
@@ -134,7 +136,8 @@ mod tests {
 
     #[test]
     fn snapshot_over_the_buffer_limit_is_decoded_immediately() {
-        let (mut deferred, now) = (empty(), Instant::now());
+        let mut deferred = empty();
+        let now = Instant::now();
         deferred.record_decode_time(Duration::from_secs(9), now);
         let large = Bytes::from(vec![0; WAITING_BYTES_MAX]);
         let key = DocumentKey::from_trusted("platforms:a".to_owned());

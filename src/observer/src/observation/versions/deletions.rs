@@ -56,7 +56,9 @@ impl<J: Journal> Observation<J> {
         else {
             return Ok(());
         };
-        let (key, device, hash) = (state.peer, state.device, event::tombstone_hash(payload));
+        let key = state.peer;
+        let device = state.device;
+        let hash = event::tombstone_hash(payload);
         let is_repeated = !state.probes.record_deleted(document, hash);
         if self.reviews.is_ignored(document) {
             return Ok(());
@@ -66,7 +68,8 @@ impl<J: Journal> Observation<J> {
         if is_known && is_repeated {
             return Ok(());
         }
-        let (head, deleted_at) = (self.store.head(document)?, deleted_at(payload));
+        let head = self.store.head(document)?;
+        let deleted_at = deleted_at(payload);
         let is_uncommitted = self.replicas.uncommitted_ticket(document).is_some();
         if head.is_none() && !is_uncommitted && self.store.may_have_forgotten(deleted_at)? {
             return Ok(());
@@ -79,7 +82,8 @@ impl<J: Journal> Observation<J> {
             let holder = this.replicas.peek(document, live).unwrap_or_else(stored);
             holder.map(|key| this.devices.identities.holder(key))
         };
-        let (payload, deleted_by) = (payload.clone(), deleted_by.clone());
+        let payload = payload.clone();
+        let deleted_by = deleted_by.clone();
         let mut pending = None;
         if !is_known
             || is_uncommitted
@@ -114,7 +118,8 @@ impl<J: Journal> Observation<J> {
         deleted_by: String,
     ) -> Result<(), VersionError> {
         let Origin { link, device, document, .. } = origin;
-        let (hash, deleted_at) = (event::tombstone_hash(payload), deleted_at(payload));
+        let hash = event::tombstone_hash(payload);
+        let deleted_at = deleted_at(payload);
         // A deletion by the gateway or by a later tombstone keeps out more old copies than this one would.
         let is_covered =
             replica.deletion().filter(|_| replica.is_deleted()).is_some_and(|deletion| {
@@ -190,7 +195,8 @@ impl<J: Journal> Observation<J> {
             && deleted_at(payload) < connected_at
             && self.unconfirmed_deletions.len() < UNCONFIRMED_DELETIONS_MAX;
         if is_postponed {
-            let (payload, deleted_by) = (Bytes::copy_from_slice(payload), deleted_by.to_owned());
+            let payload = Bytes::copy_from_slice(payload);
+            let deleted_by = deleted_by.to_owned();
             let deletion = UnconfirmedDeletion { payload, deleted_by, is_postponed };
             self.unconfirmed_deletions.insert((state.peer, document.clone()), deletion);
         }
@@ -225,7 +231,8 @@ impl<J: Journal> Observation<J> {
             Deletion::by_tombstone(event::tombstone_hash(&payload), deleted_at(&payload));
         self.with_replica(link, &document, now, |this, replica| {
             if is_postponed {
-                let (transport, document) = (Transport::Snapshot, &document);
+                let transport = Transport::Snapshot;
+                let document = &document;
                 let waited = Some(Waited { is_live: false, is_outdated: false });
                 let origin = Origin { link, device, document, transport, now, waited };
                 return this
@@ -238,7 +245,8 @@ impl<J: Journal> Observation<J> {
                 && replica.versions.holders.first() == Some(&device)
                 && !is_held
             {
-                let (fields, content) = (this.reviews.version_fields(&document), replica.fields());
+                let fields = this.reviews.version_fields(&document);
+                let content = replica.fields();
                 // An absent device may still have a version that is newer than the tombstone.
                 let is_newer =
                     |(_, at)| content.compare_with_time(at, fields) == Some(Ordering::Greater);
@@ -263,8 +271,8 @@ impl<J: Journal> Observation<J> {
         replica: &mut Replica,
         reason: DeletionReason,
     ) {
-        let (mut deletion, fields) =
-            (Deletion::by_gateway(reason), self.reviews.version_fields(document));
+        let mut deletion = Deletion::by_gateway(reason);
+        let fields = self.reviews.version_fields(document);
         if matches!(
             reason,
             DeletionReason::Expired | DeletionReason::Unheld | DeletionReason::SoftDeleted

@@ -33,7 +33,8 @@ impl<J: Journal> Observation<J> {
         else {
             return Ok(false);
         };
-        let (heads, content) = (event::sorted(&version.heads()), version.fields());
+        let heads = event::sorted(&version.heads());
+        let content = version.fields();
         if erased.versions.contains(&heads) {
             return self.ignore(origin, replica, version).map(|()| true);
         }

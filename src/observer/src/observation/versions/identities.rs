@@ -18,7 +18,8 @@ impl<J: Journal> Observation<J> {
     /// # Errors
     /// The committed state can't be read.
     pub(crate) fn read_identities(&mut self) -> Result<(), ReadError> {
-        let (view, formation) = (self.store.journal.view(), (&self.store.org, &self.store.app));
+        let view = self.store.journal.view();
+        let formation = (&self.store.org, &self.store.app);
         let identities = Identities::new(&all_former_keys(&*view, formation)?);
         if identities == self.devices.identities {
             return Ok(());
@@ -40,7 +41,8 @@ impl<J: Journal> Observation<J> {
 
     /// Replaces former keys among a replica's recorded holders.
     pub(in crate::observation) fn identify_holders(&self, replica: &mut Replica) {
-        let (identities, versions) = (&self.devices.identities, &mut replica.versions);
+        let identities = &self.devices.identities;
+        let versions = &mut replica.versions;
         if identities.is_empty() {
             return;
         }

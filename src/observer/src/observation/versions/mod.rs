@@ -158,7 +158,8 @@ impl<J: Journal> Observation<J> {
         }
         Some(match is_alternative {
             true => {
-                let (heads, versions) = (event::sorted(heads), &replica.versions);
+                let heads = event::sorted(heads);
+                let versions = &replica.versions;
                 let mut alternatives = versions.alternatives.iter();
                 // Repeating a report adds no evidence, unless an operator has linked the holders to the device since.
                 let is_repeated = versions.holders.is_empty()
@@ -223,7 +224,8 @@ impl<J: Journal> Observation<J> {
     /// Whether the current version came from the reporting device, and no other is known to have it. If that device
     /// continues from an earlier state, as after a restore, it has lost the rest, and no merge would ever happen on it.
     pub(super) fn is_only_holder(&self, origin: Origin<'_>, replica: &Replica) -> bool {
-        let (Origin { device, document, .. }, versions) = (origin, &replica.versions);
+        let Origin { device, document, .. } = origin;
+        let versions = &replica.versions;
         let was_holder = match versions.holders.first() {
             Some(holder) => *holder == device,
             None => versions.alternatives.iter().any(|one| one.holders == [device]),

@@ -73,7 +73,8 @@ impl<J: Journal> Observation<J> {
         if self.stale.due.is_none_or(|due| now < due) {
             return;
         }
-        let (mut connected, mut checking) = (HashSet::new(), HashSet::new());
+        let mut connected = HashSet::new();
+        let mut checking = HashSet::new();
         for (link, device) in self.links.open() {
             connected.insert(device);
             checking.extend(self.devices.is_checking(link).then_some(device));

@@ -27,7 +27,8 @@ impl<J: Journal> Observation<J> {
         replica: &mut Replica,
         version: Version,
     ) -> Result<(), VersionError> {
-        let (document, heads) = (origin.document, version.heads());
+        let document = origin.document;
+        let heads = version.heads();
         if replica.is_deleted() {
             return self.process_after_deletion(origin, replica, version);
         }
@@ -74,7 +75,8 @@ impl<J: Journal> Observation<J> {
             }
             Decision::Ignore => {
                 // It may have been another writer's, so sinks get to see it.
-                let (heads, content) = (event::sorted(&heads), Some(version.content_text()));
+                let heads = event::sorted(&heads);
+                let content = Some(version.content_text());
                 self.ignore(origin, replica, &version)?;
                 self.report_losers(
                     origin,
@@ -96,7 +98,8 @@ impl<J: Journal> Observation<J> {
         replica: &Replica,
         version: &Version,
     ) -> Result<bool, ReadError> {
-        let (Origin { device, document, .. }, heads) = (origin, version.heads());
+        let Origin { device, document, .. } = origin;
+        let heads = version.heads();
         let is_new = !self.store.knows(document, replica, &heads)?;
         if is_new {
             self.device_versions.record_lead(document, device, event::snapshot_hash(&heads));
@@ -131,7 +134,8 @@ impl<J: Journal> Observation<J> {
     /// the first time.
     pub(super) fn report(&mut self, origin: Origin<'_>, replica: &Replica, is_new: bool) -> Report {
         let Origin { device, document, .. } = origin;
-        let (holders, evidence) = (self.rivals(origin, replica), self.evidence(origin, replica));
+        let holders = self.rivals(origin, replica);
+        let evidence = self.evidence(origin, replica);
         let succeeds = |writer| self.devices.identities.succeeds(device, writer);
         let is_successor = is_new && evidence.writer.is_some_and(succeeds);
         Report {
@@ -171,7 +175,8 @@ impl<J: Journal> Observation<J> {
         if !may_wait || !is_diverging || !may_be_lagging {
             return false;
         }
-        let (heads, saved) = (version.heads(), version.save().into());
+        let heads = version.heads();
+        let saved = version.save().into();
         if !self.undecided.insert(
             link,
             document,
@@ -271,8 +276,8 @@ impl<J: Journal> Observation<J> {
         }
         let fields = self.reviews.version_fields(document);
         if !fields.is_empty() {
-            let (content, unwrapped) =
-                (version.fields(), |text: &String| value_wrapper::unwrap_content(text.as_bytes()));
+            let content = version.fields();
+            let unwrapped = |text: &String| value_wrapper::unwrap_content(text.as_bytes());
             let parse = |text| Content::parse(&unwrapped(text).unwrap_or_else(|| text.clone()));
             let is_older = |text| parse(text).compare(&content, fields) == Some(Ordering::Less);
             let older: Vec<bool> = next

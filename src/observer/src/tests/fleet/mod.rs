@@ -130,8 +130,8 @@ impl Fleet {
     pub(super) fn change_key(&mut self, at: usize, change: fn(PublicKey) -> PresenceChange) {
         self.disconnect(at);
         let unused = self.devices.iter().map(|one| one.key).max().unwrap() + 1;
-        let (old, new) =
-            (device(std::mem::replace(&mut self.devices[at].key, unused)), device(unused));
+        let old = device(std::mem::replace(&mut self.devices[at].key, unused));
+        let new = device(unused);
         [old, new].into_iter().for_each(|key| self.journal.add_peer(key));
         let command = ChangePresence::new((org(), app()), Some(new), vec![change(old)]);
         self.operate(Extension::ChangePresence(command));
@@ -225,9 +225,11 @@ impl Fleet {
     }
 
     fn receive_tombstone(&mut self, at: usize, tombstone: Tombstone) {
-        let (device, payload) = (&mut self.devices[at], tombstone.encode().unwrap());
+        let device = &mut self.devices[at];
+        let payload = tombstone.encode().unwrap();
         if device.tombstone.as_ref().is_none_or(|own| own.lamport < tombstone.lamport) {
-            (device.document, device.tombstone) = (None, Some(tombstone));
+            device.document = None;
+            device.tombstone = Some(tombstone);
             self.report_tombstone(at, payload);
             self.confirm_deletions();
         }
@@ -342,7 +344,8 @@ impl Fleet {
             return;
         };
         *sync = State::new();
-        let (link, key) = (*link, KEY.to_owned());
+        let link = *link;
+        let key = KEY.to_owned();
         let received = match self.transport {
             Transport::Snapshot => {
                 DocumentMessage::Snapshot { key, payload: document.save().into(), is_listed }
@@ -368,7 +371,8 @@ impl Fleet {
             document.receive_sync_message(sync, Message::decode(&payload).unwrap()).unwrap();
             if let Some(message) = document.generate_sync_message(sync) {
                 self.changes_sent += message.changes.len();
-                let (link, payload) = (*link, message.encode().into());
+                let link = *link;
+                let payload = message.encode().into();
                 let received = DocumentMessage::Sync { key: KEY.into(), payload, is_listed: false };
                 to_device.extend(self.deliver(link, received));
             }

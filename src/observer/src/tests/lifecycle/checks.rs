@@ -73,7 +73,8 @@ impl World {
 
     /// Checks what reads return, and what they lack.
     pub(super) fn check_documents(&mut self) -> Verdict {
-        let (view, events) = (self.site.view(), self.events_after(0));
+        let view = self.site.view();
+        let events = self.events_after(0);
         for (doc, event) in events.iter().filter_map(|one| Some((doc_of(&one.event)?, &one.event)))
         {
             revealed(event)
@@ -81,7 +82,8 @@ impl World {
                 .try_for_each(|serial| self.model.check_visible(doc, serial, "the journal"))?;
         }
         for doc in Doc::ALL {
-            let (key, shown) = (key(doc.key()), self.site.shown(doc));
+            let key = key(doc.key());
+            let shown = self.site.shown(doc);
             let head = query::document(&*view, &org(), &app(), &key).unwrap().unwrap_or_default();
             let alternatives = head.divergence.iter().flat_map(|one| &one.alternatives);
             let mut texts: Vec<u8> = alternatives

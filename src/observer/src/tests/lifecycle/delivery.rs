@@ -149,7 +149,8 @@ impl World {
 
     fn send(&mut self, JournaledEvent { sequence, event }: &JournaledEvent) -> Verdict {
         let Some(doc) = doc_of(event) else { return Ok(()) };
-        let (document_sequence, after) = (event.document_sequence, serials(after(event)).pop());
+        let document_sequence = event.document_sequence;
+        let after = serials(after(event)).pop();
         after
             .into_iter()
             .try_for_each(|serial| self.model.check_visible(doc, serial, "the sink"))?;

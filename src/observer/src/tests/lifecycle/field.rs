@@ -78,7 +78,8 @@ impl World {
         let token = self.site.service.enrollment_tokens.create(&call(), "acme", new).await.unwrap();
         self.disconnect(at);
         let device = &mut self.devices[at];
-        (device.key, device.secrets) = (self.model.next_key(), Vec::new());
+        device.key = self.model.next_key();
+        device.secrets = Vec::new();
         self.request(at, token.value.secret.map(|secret| secret.as_str().to_owned())).await
     }
 
@@ -106,7 +107,8 @@ impl World {
         if device.mesh_id != enrolled.mesh_id {
             device.revocations.clear();
         }
-        (device.mesh_id, device.certificate) = (enrolled.mesh_id, enrolled.certificate.encoded);
+        device.mesh_id = enrolled.mesh_id;
+        device.certificate = enrolled.certificate.encoded;
         let Some(secret) = enrolled.formation_secret.map(|secret| secret.to_vec()) else {
             return Ok(());
         };
@@ -155,7 +157,8 @@ impl World {
         if !self.status(at).is_admitted() {
             return Ok(());
         }
-        let (link, key) = (self.site.next_number(), self.devices[at].key);
+        let link = self.site.next_number();
+        let key = self.devices[at].key;
         self.model.check_admitted(key, &secret)?;
         self.site.observation.as_mut().unwrap().connect(link, public_key(key));
         self.devices[at].link = Some(link);
@@ -170,10 +173,8 @@ impl World {
         {
             observation.disconnect(link, &Sample::default());
             // Without packets, the observation knows only when the link opened.
-            let (key, summary) = (
-                public_key(self.devices[at].key),
-                DeviceSummary { heard_at: unix_ms(), ..Default::default() },
-            );
+            let key = public_key(self.devices[at].key);
+            let summary = DeviceSummary { heard_at: unix_ms(), ..Default::default() };
             observation.devices.restore(key, summary.clone());
             self.site.summaries.insert(key, summary);
         }
@@ -181,7 +182,8 @@ impl World {
 
     /// Does what a formation's membership task does: relearns, closes links, and announces revocations.
     pub(super) async fn enforce_membership(&mut self) -> Verdict {
-        let (enrollment, formation) = (self.site.service.enrollment.clone(), (&org(), &app()));
+        let enrollment = self.site.service.enrollment.clone();
+        let formation = (&org(), &app());
         if self.site.observation.is_none() {
             return Ok(());
         }
@@ -237,7 +239,8 @@ impl World {
 
     pub(super) fn write(&mut self, doc: Doc) {
         self.model.serial += 1;
-        let (serial, documents) = (self.model.serial, &mut self.devices[doc.writer()].documents);
+        let serial = self.model.serial;
+        let documents = &mut self.devices[doc.writer()].documents;
         let earlier = documents.remove(&doc).filter(|_| doc.has_history());
         let mut document = earlier.map(|(_, document)| document).unwrap_or_default();
         document.set_actor(ActorId::from(serial.to_be_bytes().as_slice()));
@@ -274,7 +277,8 @@ impl World {
             return;
         };
         let Some((_, document)) = documents.get(&doc) else { return };
-        let (link, key) = (*link, doc.key().to_owned());
+        let link = *link;
+        let key = doc.key().to_owned();
         let state = sync.entry(key.clone()).insert_entry(State::new()).into_mut();
         let message = match doc.has_history() {
             true => {
@@ -301,7 +305,8 @@ impl World {
             let state = sync.entry(key.clone()).or_default();
             document.receive_sync_message(state, Message::decode(&payload).unwrap()).unwrap();
             if let Some(message) = document.generate_sync_message(state) {
-                let (link, payload) = (*link, message.encode().into());
+                let link = *link;
+                let payload = message.encode().into();
                 replies.extend(
                     self.deliver(link, DocumentMessage::Sync { key, payload, is_listed: false }),
                 );
@@ -331,7 +336,8 @@ impl World {
                 events,
                 sender: item.sender,
             };
-            let (fence, rows) = (self.site.journal.fence(), RowForm::Shared);
+            let fence = self.site.journal.fence();
+            let rows = RowForm::Shared;
             self.site.lead(Command::AppendChanges(AppendChanges {
                 fence,
                 org_id: org(),

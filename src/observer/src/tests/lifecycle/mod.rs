@@ -58,7 +58,8 @@ fn run(steps: &[Step], coverage: &Mutex<Coverage>) -> Verdict {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().on_thread_start(move || of_threads.inject());
     runtime.build().unwrap().block_on(async {
-        let (site, devices) = (Site::start(clock), vec![Device::default(); DEVICES]);
+        let site = Site::start(clock);
+        let devices = vec![Device::default(); DEVICES];
         let mut world = World { site, devices, backups: Vec::new(), model: Model::default() };
         for (number, step) in Step::SETUP.iter().chain(steps).enumerate() {
             let verdict = Box::pin(world.take(*step)).await;
@@ -114,7 +115,8 @@ fn responses_last_in_rare_sequences() {
     use self::Step::*;
     use self::steps::Doc::Order;
     use self::steps::Log::{Readable, Unreadable};
-    let (restore, release) = (|age| Restore(age, Readable), Release { is_forced: true });
+    let restore = |age| Restore(age, Readable);
+    let release = Release { is_forced: true };
     let sequences: [&[Step]; 3] = [
         // The cluster that revokes a device doesn't know its key.
         &[Enroll(2), BackUp, restore(1), release, Revoke(2), restore(0), release, Connect(2)],

@@ -98,7 +98,9 @@ impl Model {
     pub(super) fn erase(&mut self, doc: Doc, shown: Option<u64>) {
         self.erasures += 1;
         let earlier = self.known.responses.erased.get(&doc).map_or(0, |erasure| erasure.shown);
-        let (number, through, shown) = (self.erasures, self.serial, shown.unwrap_or(earlier));
+        let number = self.erasures;
+        let through = self.serial;
+        let shown = shown.unwrap_or(earlier);
         self.known
             .responses
             .erased

@@ -58,7 +58,8 @@ impl World {
                 self.connect(at).await?;
             }
             Step::Revoke(at) if self.site.mesh_id().as_ref() == Some(&self.devices[at].mesh_id) => {
-                let (key, request) = (self.devices[at].key, RevocationRequest::default());
+                let key = self.devices[at].key;
+                let request = RevocationRequest::default();
                 self.disconnect(at);
                 if service
                     .certificates
@@ -71,7 +72,8 @@ impl World {
             }
             Step::Revoke(_) => {}
             Step::Rotate { is_emergency } => {
-                let (before, mut body) = (self.accepted_secrets().await, RotationBody::default());
+                let before = self.accepted_secrets().await;
+                let mut body = RotationBody::default();
                 body.emergency = is_emergency;
                 if service.formations.rotate(&call(), FORMATION, body).await.is_ok() {
                     for old in before {
@@ -129,8 +131,8 @@ impl World {
             }
             Step::TrimJournal => {
                 let cursor = query::cursor(&*self.site.view(), &org(), &sink()).unwrap();
-                let (fence, through) =
-                    (self.site.journal.fence(), cursor.map_or(0, |one| one.acknowledged));
+                let fence = self.site.journal.fence();
+                let through = cursor.map_or(0, |one| one.acknowledged);
                 self.change_sink(Command::TrimJournal(TrimJournal {
                     fence,
                     org_id: org(),
@@ -197,7 +199,8 @@ impl World {
 
     /// Whatever content the gateway has, it must accept its erasure.
     async fn erase(&mut self, doc: Doc) -> Verdict {
-        let (shown, is_stored) = (self.site.shown(doc), !self.journaled(doc).is_empty());
+        let shown = self.site.shown(doc);
+        let is_stored = !self.journaled(doc).is_empty();
         match self.site.service.documents.erase(&call(), FORMATION, doc.key()).await {
             Ok(_) => self.model.erase(doc, shown),
             Err(error) => {

@@ -36,8 +36,8 @@ impl World {
     /// A held cluster saves no backups.
     pub(super) fn back_up(&mut self) {
         if !self.site.is_held() {
-            let (cluster, summaries) =
-                (self.site.journal.cluster.back_up(), self.site.summaries.clone());
+            let cluster = self.site.journal.cluster.back_up();
+            let summaries = self.site.summaries.clone();
             self.backups.push(SavedBackup {
                 cluster,
                 summaries,
@@ -79,8 +79,8 @@ impl World {
         }
         let restore = self.site.service.restore.clone();
         let told = restore.get(&call()).await.unwrap().unwrap().unknown.join("\n");
-        let (view, rotation) =
-            (self.site.view(), query::rotation(&*self.site.view(), &org(), &app()).unwrap());
+        let view = self.site.view();
+        let rotation = query::rotation(&*self.site.view(), &org(), &app()).unwrap();
         let is_open = rotation.is_in_progress()
             && rotation.started_at < query::origin(&*view).unwrap().unwrap().restored_at;
         let lacks_log = self.model.lacks_log;

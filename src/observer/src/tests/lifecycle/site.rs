@@ -72,7 +72,8 @@ fn service(cluster: &Arc<Memory>) -> Service {
 impl Site {
     pub(super) fn start(clock: VirtualClock) -> Self {
         let cluster = Arc::new(Memory::start());
-        let (service, destination) = (service(&cluster), tempfile::tempdir().unwrap());
+        let service = service(&cluster);
+        let destination = tempfile::tempdir().unwrap();
         Self {
             recovery_log: RecoveryLog::new(&service, Some(destination.path().join("backups"))),
             service,
@@ -93,7 +94,8 @@ impl Site {
     pub(super) fn replace(&mut self, cluster: Memory) {
         self.applied = self.take_applied();
         self.journal.cluster = Arc::new(cluster);
-        (self.service, self.observation) = (service(&self.journal.cluster), None);
+        self.service = service(&self.journal.cluster);
+        self.observation = None;
         self.recovery_log =
             RecoveryLog::new(&self.service, Some(self.destination.path().join("backups")));
         self.checked = query::journal_bounds(&*self.view(), &org()).unwrap().last;
@@ -112,7 +114,8 @@ impl Site {
         }
         self.relearned = Some(observation.watch_revocations());
         observation.read_policies().unwrap();
-        (self.observation, self.running_since) = (Some(observation), unix_ms());
+        self.observation = Some(observation);
+        self.running_since = unix_ms();
     }
 
     pub(super) fn advance(&self, ms: u64) {

@@ -135,7 +135,8 @@ impl Step {
 
 /// Returns sequences of steps. The weights keep the formation running for most of a sequence.
 pub(super) fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let (device, doc) = (|| 0..DEVICES, || prop::sample::select(&Doc::ALL[..]));
+    let device = || 0..DEVICES;
+    let doc = || prop::sample::select(&Doc::ALL[..]);
     let policies =
         prop::sample::select(&[Policies::Usual, Policies::Exclusive, Policies::None][..]);
     let log = prop::sample::select(&[Log::Readable, Log::Unreadable][..]);

@@ -35,8 +35,10 @@ fn report(message: Message) -> Announcement {
 #[test]
 fn relayed_copy_gets_a_reply_only_if_the_device_could_run_out_of_messages_or_asks_again() {
     for keeps_state in [true, false] {
-        let (mut device, mut state) = (AutoCommit::new(), State::new());
-        let (mut exchange, mut now) = (Exchange::new(orphan_budget()), Instant::now());
+        let mut device = AutoCommit::new();
+        let mut state = State::new();
+        let mut exchange = Exchange::new(orphan_budget());
+        let mut now = Instant::now();
         let mut offer = |device: &mut AutoCommit, state: &mut State| {
             let push = device.sync().generate_sync_message(state);
             let push = report(push.expect("having nothing to send counts as a failure"));

@@ -33,13 +33,15 @@ impl DeviceVersions {
         let latest = heads.iter().fold(0, |all, head| all ^ bits(head));
         let holding = self.of(document, device);
         if holding.link != link as u32 {
-            (holding.link, holding.is_live) = (link as u32, is_live);
+            holding.link = link as u32;
+            holding.is_live = is_live;
         }
         if is_snapshot {
             holding.transport = Transport::Snapshot;
         }
         let before = std::mem::replace(&mut holding.latest, latest);
-        let (index, age) = (holding.device, now.saturating_sub(holding.updated_at));
+        let index = holding.device;
+        let age = now.saturating_sub(holding.updated_at);
         if before == latest {
             if holding.position == Position::Current && u64::from(age) > REORDER_WINDOW.as_secs() {
                 let tracked = self.documents.get_mut(&self.fingerprint(document));

@@ -182,19 +182,22 @@ impl DeviceVersions {
         let holding = self.of(document, device);
         // A device that merely repeats its report, also to a new leader, may be the one that delivered the version.
         let is_copy = holding.position != Position::Current;
-        let (index, is_first) = (holding.device, holding.position == Position::Unknown);
+        let index = holding.device;
+        let is_first = holding.position == Position::Unknown;
         let learned =
             self.documents.get(&self.fingerprint(document)).and_then(|tracked| tracked.writer);
         if is_copy && learned.map_or(!is_first, |learned| learned.device != index) {
             let holding = self.of(document, device);
-            (holding.has_copied, holding.leads.0) = (true, 0);
+            holding.has_copied = true;
+            holding.leads.0 = 0;
         }
         self.settle(document, device, Position::Current);
     }
 
     /// Records that a document has changed while the gateway wasn't watching.
     pub(crate) fn record_gap(&mut self, document: &DocumentKey) {
-        let (now, fingerprint) = (self.seconds(), self.fingerprint(document));
+        let now = self.seconds();
+        let fingerprint = self.fingerprint(document);
         if let Some(learned) =
             self.documents.get_mut(&fingerprint).and_then(|one| one.writer.as_mut())
         {
@@ -211,7 +214,8 @@ impl DeviceVersions {
     ) {
         let (count, latest) = &mut self.of(document, device).leads;
         if *count == 0 || *latest != version.0[0] {
-            (*count, *latest) = (count.saturating_add(1), version.0[0]);
+            *count = count.saturating_add(1);
+            *latest = version.0[0];
         }
     }
 
@@ -242,9 +246,12 @@ impl DeviceVersions {
         gap: Gap,
         is_stand_in: bool,
     ) {
-        let (now, fingerprint) = (self.seconds(), self.fingerprint(document));
+        let now = self.seconds();
+        let fingerprint = self.fingerprint(document);
         let holding = self.of(document, device);
-        let (device, has_copied, leads) = (holding.device, holding.has_copied, holding.leads.0);
+        let device = holding.device;
+        let has_copied = holding.has_copied;
+        let leads = holding.leads.0;
         let latest = holding.latest as u16;
         let Some(tracked) = self.documents.get_mut(&fingerprint) else { return };
         let first = Learned { device, versions: 0, gap, gap_at: now, unsettled: [0; 4] };
@@ -255,7 +262,8 @@ impl DeviceVersions {
         if learned.device == device {
             learned.versions = learned.versions.saturating_add(1);
         } else if !(is_stand_in && has_copied) {
-            (learned.device, learned.versions) = (device, leads.max(1));
+            learned.device = device;
+            learned.versions = leads.max(1);
         }
         if learned.device == device {
             // What the others reported before has been overtaken, and says nothing about who writes now.
@@ -274,7 +282,8 @@ impl DeviceVersions {
         holder: Option<PublicKey>,
     ) -> Evidence {
         let holding = self.of(document, device);
-        let (has_copied, is_source) = (holding.has_copied, holding.leads.0 >= SOURCE_VERSIONS_MIN);
+        let has_copied = holding.has_copied;
+        let is_source = holding.leads.0 >= SOURCE_VERSIONS_MIN;
         let learned =
             self.documents.get(&self.fingerprint(document)).and_then(|tracked| tracked.writer);
         let (writer, is_established, gap) = match learned {
@@ -295,7 +304,8 @@ impl DeviceVersions {
 
     /// Makes the recorded holder the writer, unless this leader has learned better. Call it before a new version.
     pub(crate) fn assume_writer(&mut self, document: &DocumentKey, holder: PublicKey) {
-        let (device, gap_at) = (self.of(document, holder).device, self.seconds());
+        let device = self.of(document, holder).device;
+        let gap_at = self.seconds();
         if let Some(tracked) = self.documents.get_mut(&self.fingerprint(document)) {
             tracked.writer.get_or_insert(Learned {
                 device,
@@ -325,7 +335,8 @@ impl DeviceVersions {
     /// Records that the device's report has been handled.
     pub(crate) fn settle(&mut self, document: &DocumentKey, device: PublicKey, position: Position) {
         let holding = self.of(document, device);
-        (holding.position, holding.is_live) = (position, true);
+        holding.position = position;
+        holding.is_live = true;
         if position == Position::Current && std::mem::take(&mut holding.regressions) > 0 {
             self.resets.remove(&(self.fingerprint(document), device));
         }
@@ -416,7 +427,8 @@ impl DeviceVersions {
 impl Learned {
     fn widen(&mut self, gap: Gap, now: u32) {
         if gap > Gap::None {
-            (self.gap, self.gap_at) = (self.gap_since(now).max(gap), now);
+            self.gap = self.gap_since(now).max(gap);
+            self.gap_at = now;
         }
     }
 
@@ -436,8 +448,8 @@ mod tests {
 
     #[test]
     fn limit_drops_only_the_documents_that_were_mentioned_longest_ago() {
-        let (mut device_versions, device) =
-            (DeviceVersions::new(&MemoryBudget::of_bytes(1 << 30)), PublicKey([1; 32]));
+        let mut device_versions = DeviceVersions::new(&MemoryBudget::of_bytes(1 << 30));
+        let device = PublicKey([1; 32]);
         let key = |number: usize| DocumentKey::from_trusted(format!("tracks:{number}"));
         let count = 2 * HOLDINGS_BYTES_MAX / (DOCUMENT_BYTES + HOLDING_BYTES);
         device_versions.settle(&key(0), device, Position::Current);
