@@ -208,10 +208,8 @@ fn secrets_move_between_providers_and_each_previous_one_can_be_removed() {
         let Some(vault) = key_servers::Vault::start(what).await else { return };
         vault.make_key("peat-gateway").await;
         let (role, secret) = vault.make_role("1h").await;
-        let kms = match cfg!(feature = "aws-kms") {
-            true => key_servers::Kms::start(what).await,
-            false => None,
-        };
+        let kms =
+            if cfg!(feature = "aws-kms") { key_servers::Kms::start(what).await } else { None };
         let mut cluster = Cluster::prepare(1);
         cluster.nodes[0].unset("PEAT_KEK");
         cluster.nodes[0].set("PEAT_KEY_PROVIDER", "plaintext");

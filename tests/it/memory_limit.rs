@@ -21,9 +21,10 @@ struct MemoryGroup(PathBuf);
 impl MemoryGroup {
     fn create() -> std::io::Result<Self> {
         let name = format!("peat-gateway-test-{}", std::process::id());
-        let (root, limit, no_swap) = match Path::new("/sys/fs/cgroup/memory").exists() {
-            true => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes", "memory.swappiness"),
-            false => ("/sys/fs/cgroup", "memory.max", "memory.swap.max"),
+        let (root, limit, no_swap) = if Path::new("/sys/fs/cgroup/memory").exists() {
+            ("/sys/fs/cgroup/memory", "memory.limit_in_bytes", "memory.swappiness")
+        } else {
+            ("/sys/fs/cgroup", "memory.max", "memory.swap.max")
         };
         let group = Self(Path::new(root).join(name));
         std::fs::create_dir(&group.0)?;

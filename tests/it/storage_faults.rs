@@ -140,9 +140,10 @@ fn leader_whose_disk_stalls_steps_down_and_recovers_automatically() {
             let leads = nodes
                 .iter()
                 .any(|node| node["role"] == "leader" && node["address"] != address.as_str());
-            match leads && alarms(&seen, &name) == ["disk_stalled"] {
-                true => Ok(()),
-                false => Err(format!("{seen}")),
+            if leads && alarms(&seen, &name) == ["disk_stalled"] {
+                Ok(())
+            } else {
+                Err(format!("{seen}"))
             }
         })
         .await;

@@ -47,9 +47,10 @@ pub fn carried_move(path: &Path) -> Option<Relocation> {
     let mut carried = None;
     let read = reader.each_row(|_, space, key, value| {
         carried = transit::announced(space, &key[1..], value);
-        match space == Space::Cluster && carried.is_none() {
-            true => Ok(()),
-            false => Err(StoreError::Snapshot("the remaining rows aren't needed".to_owned())),
+        if space == Space::Cluster && carried.is_none() {
+            Ok(())
+        } else {
+            Err(StoreError::Snapshot("the remaining rows aren't needed".to_owned()))
         }
     });
     read.err().and(carried)

@@ -108,11 +108,12 @@ impl Versions<'_> {
         let version = self.cluster_version();
         let members = status::members(self.core, QUERY_TIMEOUT).await;
         let blockers = blockers(needed, &members);
-        let held_back = match blockers.is_empty() {
-            true => "every member supports it; finish the upgrade with `peat-gateway cluster \
+        let held_back = if blockers.is_empty() {
+            "every member supports it; finish the upgrade with `peat-gateway cluster \
                      upgrade`"
-                .to_owned(),
-            false => blockers.join("; "),
+                .to_owned()
+        } else {
+            blockers.join("; ")
         };
         Err(ProposeError::TooNew { needed, version, held_back })
     }

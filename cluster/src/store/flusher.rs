@@ -72,9 +72,10 @@ impl Failure {
             if current.is_some() {
                 return false;
             }
-            let reason = match is_full(reason) {
-                true => format!("{reason}; {}", FREE_SPACE_ADVICE),
-                false => reason.to_owned(),
+            let reason = if is_full(reason) {
+                format!("{reason}; {}", FREE_SPACE_ADVICE)
+            } else {
+                reason.to_owned()
             };
             tracing::error!(reason, "the store failed");
             *current = Some(reason);

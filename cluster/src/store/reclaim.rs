@@ -146,11 +146,12 @@ impl Store {
             if released_bytes > 0 {
                 directory.drop_ballast()?;
             }
-            match measure(directory.root())?.free_bytes
+            if measure(directory.root())?.free_bytes
                 >= memtable_bytes.saturating_sub(released_bytes)
             {
-                true => Ok(()),
-                false => Err(std::io::ErrorKind::StorageFull.into()),
+                Ok(())
+            } else {
+                Err(std::io::ErrorKind::StorageFull.into())
             }
         };
         check().map_err(StoreError::file("flush the rows in memory to", directory.root()))

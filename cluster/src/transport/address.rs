@@ -66,9 +66,10 @@ impl PeerAddress {
         }
         let mut state = self.state.subscribe();
         let started = self.start_lookup();
-        let deadline = match state.borrow().found.is_empty() {
-            true => Instant::now() + FIRST_LOOKUP_TIMEOUT,
-            false => started + FRESH_LOOKUP_TIMEOUT,
+        let deadline = if state.borrow().found.is_empty() {
+            Instant::now() + FIRST_LOOKUP_TIMEOUT
+        } else {
+            started + FRESH_LOOKUP_TIMEOUT
         };
         drop(timeout_at(deadline, state.wait_for(|state| state.started != Some(started))).await);
         let Lookups { found, error, .. } = &*state.borrow();

@@ -58,9 +58,10 @@ pub fn check_ranges<T: PartialSchema>(fields: &Map<String, Value>) -> Result<(),
         let bound = |name| schema["properties"][field][name].as_u64();
         let minimum = bound("minimum").unwrap_or(0);
         let maximum = bound("maximum").unwrap_or(u64::MAX);
-        match value.as_u64().is_none_or(|number| (minimum..=maximum).contains(&number)) {
-            true => Ok(()),
-            false => Err(OutOfRange { field: field.clone(), minimum, maximum }),
+        if value.as_u64().is_none_or(|number| (minimum..=maximum).contains(&number)) {
+            Ok(())
+        } else {
+            Err(OutOfRange { field: field.clone(), minimum, maximum })
         }
     })
 }

@@ -65,9 +65,10 @@ async fn list_documents(
             documents.list(&request.call, (&org, &app), selection(filter), start, ROWS_MAX).await?;
         return rows.respond(&uri, all, |summary| summary).await;
     }
-    let position = match newest_first {
-        true => Position::NewestFirst(cursor.as_deref().map(time_and_key).transpose()?),
-        false => Position::ByKey(cursor.map(DocumentKey::from_trusted)),
+    let position = if newest_first {
+        Position::NewestFirst(cursor.as_deref().map(time_and_key).transpose()?)
+    } else {
+        Position::ByKey(cursor.map(DocumentKey::from_trusted))
     };
     let reply = api
         .service

@@ -74,10 +74,8 @@ async fn respond(api: Api, mut request: Request, next: Next) -> Response {
         request_id: request_id(&request),
     };
     let is_device = route.as_ref().is_some_and(|route| DEVICES.contains(&route.as_str()));
-    let formation: Option<Path<(String, String)>> = match is_device {
-        true => request.extract_parts().await.ok(),
-        false => None,
-    };
+    let formation: Option<Path<(String, String)>> =
+        if is_device { request.extract_parts().await.ok() } else { None };
     let matched = route.as_ref().map_or("", MatchedPath::as_str);
     let takes_certificate = is_device || CERTIFICATE_SIGN_IN.contains(&matched);
     let is_upload = method == Method::POST && matched.ends_with("/idps/{idp_id}/crls");
@@ -159,10 +157,11 @@ async fn with_limits(
         if matches!(*method, Method::GET | Method::HEAD) { Effect::Read } else { Effect::Write };
     // Pinned here, so that the large future isn't copied into each future that wraps it.
     let handler = pin!(AssertUnwindSafe(handler).catch_unwind());
-    let result = match is_upload {
+    let result = if is_upload {
         // An upload outlasts the request timeout, and has its own limits on duration and concurrency.
-        true => Ok(handler.await),
-        false => api.service.capacity.run(effect, handler).await,
+        Ok(handler.await)
+    } else {
+        api.service.capacity.run(effect, handler).await
     };
     match result {
         Ok(Ok(response)) => response,

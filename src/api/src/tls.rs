@@ -202,9 +202,12 @@ impl Contents {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let server = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map(|versions| match files.request_client_cert {
-                true => versions.with_client_cert_verifier(any_client()),
-                false => versions.with_no_client_auth(),
+            .map(|versions| {
+                if files.request_client_cert {
+                    versions.with_client_cert_verifier(any_client())
+                } else {
+                    versions.with_no_client_auth()
+                }
             })
             .and_then(|server| server.with_single_cert(chain, key));
         let mut server = server.map_err(|error| match error {

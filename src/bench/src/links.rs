@@ -116,9 +116,10 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
 }
 
 async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result<Vec<Value>> {
-    let sizes = match arguments.quick {
-        true => Sizes { documents: 150, large_bytes: 3_000, speedup: 60 },
-        false => Sizes { documents: 1000, large_bytes: 30_000, speedup: 1 },
+    let sizes = if arguments.quick {
+        Sizes { documents: 150, large_bytes: 3_000, speedup: 60 }
+    } else {
+        Sizes { documents: 1000, large_bytes: 30_000, speedup: 1 }
     };
     type Scenario = fn(Site) -> LocalBoxFuture<'static, anyhow::Result<Vec<f64>>>;
     let scenarios: [(&[Row], Scenario, bool); 4] = [
@@ -135,10 +136,8 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
             continue;
         }
         let (credentials, site) = Site::with_gateway(sizes, &mut cluster, number).await?;
-        let baseline = match has_baseline {
-            true => Some(Site::with_device(sizes, &credentials).await?),
-            false => None,
-        };
+        let baseline =
+            if has_baseline { Some(Site::with_device(sizes, &credentials).await?) } else { None };
         running.push(Box::pin(async move {
             let theirs = async {
                 let Some(baseline) = baseline else { return Ok(Vec::new()) };

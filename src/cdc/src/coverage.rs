@@ -47,9 +47,10 @@ pub fn gap(
     head: &Document,
 ) -> Result<Option<Gap>, ReadError> {
     let discarded = query::discarded_event(view, sink, app, key)?.map(|(sequence, _)| sequence);
-    let latest = match discarded.is_some() && discarded == head.sequence {
-        true => Some(SkipReason::Discarded),
-        false => coverage.skip_of(app, key, head).map(|skip| skip.reason),
+    let latest = if discarded.is_some() && discarded == head.sequence {
+        Some(SkipReason::Discarded)
+    } else {
+        coverage.skip_of(app, key, head).map(|skip| skip.reason)
     };
     // A Postgres sink writes whole documents with any payload.
     let needs_all = sink.payload != Some(Payload::State) && sink.sink_type.name() != "Postgres";

@@ -88,9 +88,10 @@ pub(crate) struct Source {
 impl Source {
     pub(crate) fn wants(&self, event: &JournalEvent) -> bool {
         let filter = &self.sink.filter;
-        match event.is_presence() {
-            true => self.renderer.has_presence && filter.has_formation(&event.app_id),
-            false => filter.matches(&event.app_id, &event.document, event.kind),
+        if event.is_presence() {
+            self.renderer.has_presence && filter.has_formation(&event.app_id)
+        } else {
+            filter.matches(&event.app_id, &event.document, event.kind)
         }
     }
 }

@@ -73,9 +73,12 @@ impl Destination for Guarded {
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
         Box::pin(async move {
             let _open = self.gate.read().await;
-            self.destination.deliver(batch).await.map_err(|failure| match self.decrypts {
-                true => Failure { response: None, headers: None, ..failure },
-                false => failure,
+            self.destination.deliver(batch).await.map_err(|failure| {
+                if self.decrypts {
+                    Failure { response: None, headers: None, ..failure }
+                } else {
+                    failure
+                }
             })
         })
     }

@@ -344,9 +344,10 @@ impl Lanes {
         // The rest of a batch that is split has already waited.
         *repeat = None;
         *is_due = *is_due || !is_delivered;
-        match is_delivered {
-            true => size.record_success(events, duration),
-            false => size.record_failure(events, duration),
+        if is_delivered {
+            size.record_success(events, duration)
+        } else {
+            size.record_failure(events, duration)
         }
     }
 

@@ -38,9 +38,10 @@ pub(super) fn hexadecimal(text: &str) -> Result<String, String> {
     let text = text.trim().trim_start_matches("0x").to_ascii_lowercase();
     let digits: String =
         text.chars().filter(|c| !c.is_whitespace() && !":-".contains(*c)).collect();
-    match digits.chars().all(|digit| digit.is_ascii_hexdigit()) {
-        true => Ok(digits),
-        false => Err("it contains non-hexadecimal characters".to_owned()),
+    if digits.chars().all(|digit| digit.is_ascii_hexdigit()) {
+        Ok(digits)
+    } else {
+        Err("it contains non-hexadecimal characters".to_owned())
     }
 }
 

@@ -107,9 +107,10 @@ pub(super) fn ask(yes: bool) -> Result<bool, Failure> {
     if yes || !has_terminal() {
         return Ok(yes);
     }
-    match offer("Continue?")? {
-        true => Ok(true),
-        false => Err(Failure::new(Exit::Refused, "canceled; nothing was changed")),
+    if offer("Continue?")? {
+        Ok(true)
+    } else {
+        Err(Failure::new(Exit::Refused, "canceled; nothing was changed"))
     }
 }
 

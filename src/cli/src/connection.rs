@@ -86,9 +86,10 @@ impl Connection {
             let file = variable(name).map(read_path).transpose();
             file.map_err(|why| Error::Usage(format!("the variable {name} is {why}")))
         };
-        let given = match self.url.is_empty() {
-            true => variable("PEAT_URL").map(split_urls),
-            false => Some(split_urls(&self.url.join(","))),
+        let given = if self.url.is_empty() {
+            variable("PEAT_URL").map(split_urls)
+        } else {
+            Some(split_urls(&self.url.join(",")))
         };
         let bind = variable("PEAT_GATEWAY_BIND");
         let saved = match self.context.as_deref().or_else(|| variable("PEAT_CONTEXT")) {

@@ -356,9 +356,10 @@ async fn wait(
     let deadline = Instant::now() + WAIT_TIMEOUT;
     while status.erasing || status.resolving {
         if Instant::now() >= deadline {
-            let cause = match status.erasing {
-                true => "the journal is large or full, or the formation isn't being observed",
-                false => "the chosen version has to come from a device that holds it",
+            let cause = if status.erasing {
+                "the journal is large or full, or the formation isn't being observed"
+            } else {
+                "the chosen version has to come from a device that holds it"
             };
             eprintln!("still pending: {cause}; `document status` shows when it has finished");
             break;

@@ -265,9 +265,10 @@ fn print(
     let is_whole = columns.len() == 2;
     columns.extend(is_whole.then_some(("CONTENT", "/content")));
     let row = |version: &ObservedVersion| {
-        let content = match is_whole {
-            true => json!(version.content.get()),
-            false => serde_json::from_str(version.content.get()).unwrap_or_default(),
+        let content = if is_whole {
+            json!(version.content.get())
+        } else {
+            serde_json::from_str(version.content.get()).unwrap_or_default()
         };
         let ObservedVersion { doc_id, last_modified, received_from, .. } = version;
         json!({"doc_id": doc_id, "last_modified": last_modified, "received_from": received_from, "content": content})

@@ -455,9 +455,10 @@ fn read_genesis(path: &Path) -> Result<String, Failure> {
 fn encode_genesis(file: &[u8]) -> String {
     let text = decode(file).unwrap_or_default();
     let encoded: String = text.split_ascii_whitespace().collect();
-    match !encoded.is_empty() && STANDARD.decode(&encoded).is_ok() {
-        true => encoded,
-        false => STANDARD.encode(file),
+    if !encoded.is_empty() && STANDARD.decode(&encoded).is_ok() {
+        encoded
+    } else {
+        STANDARD.encode(file)
     }
 }
 

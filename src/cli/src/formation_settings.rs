@@ -26,14 +26,15 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(context: &Context, org: &str, arguments: Arguments) -> Result<(), Failure> {
     let patch: Map<_, _> =
         arguments.changes.iter().map(|one| change(one)).collect::<Result<_, _>>()?;
-    let request = match patch.is_empty() {
-        true => requests::get_formation_settings(org, &arguments.formation),
-        false => requests::update_formation_settings(
+    let request = if patch.is_empty() {
+        requests::get_formation_settings(org, &arguments.formation)
+    } else {
+        requests::update_formation_settings(
             org,
             &arguments.formation,
             &FormationSettings::default(),
         )
-        .body(&patch),
+        .body(&patch)
     };
     let settings = context.client.send(request).await?.into_json();
     if context.format == Format::Json {

@@ -261,9 +261,10 @@ fn report(format: Format, response: &Response<ProviderCheckView>) -> Result<(), 
         Format::Json => output::json(response.json()),
         Format::Table => check.findings.iter().map(line).collect::<String>(),
     })?;
-    match check.ok {
-        true => Ok(()),
-        false => Err(Failure::new(Exit::Failed, "the provider can't be used as configured")),
+    if check.ok {
+        Ok(())
+    } else {
+        Err(Failure::new(Exit::Failed, "the provider can't be used as configured"))
     }
 }
 

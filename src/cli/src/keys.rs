@@ -158,9 +158,10 @@ async fn start(
 ) -> Result<(), Failure> {
     let started =
         context.client.send(request(&RewrapOrder { rows_per_second: options.rate })).await?;
-    let rewrap = match options.no_wait {
-        true => started.into_json(),
-        false => wait(context, &started.decode()?).await?,
+    let rewrap = if options.no_wait {
+        started.into_json()
+    } else {
+        wait(context, &started.decode()?).await?
     };
     context.print_record(REWRAP, &rewrap)?;
     match field!(RewrapView: failed).decode(&rewrap) {

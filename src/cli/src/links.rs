@@ -144,9 +144,10 @@ pub(super) async fn budget(context: &Context, org: &str, budget: Budget) -> Resu
     let mut body = LinkBudget::default();
     body.device = budget.devices.device;
     body.hourly_bytes = budget.per_hour;
-    let request = match budget.remove || budget.per_hour.is_some() {
-        true => requests::set_link_budget(org, app, &body),
-        false => requests::get_link_budget(org, app),
+    let request = if budget.remove || budget.per_hour.is_some() {
+        requests::set_link_budget(org, app, &body)
+    } else {
+        requests::get_link_budget(org, app)
     };
     let budget = context.client.send(request).await?.into_json();
     if context.format == Format::Json {

@@ -126,9 +126,10 @@ fn plain(value: &Value) -> String {
 fn shell_word(text: &str) -> String {
     let is_safe =
         |character: char| character.is_ascii_alphanumeric() || "+,-./:=@_".contains(character);
-    match !text.is_empty() && text.chars().all(is_safe) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
+    if !text.is_empty() && text.chars().all(is_safe) {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }
 
@@ -150,10 +151,11 @@ pub(super) fn read_key(
         )
     };
     let mut bytes = Zeroizing::new(Vec::new());
-    let read = match path == Path::new("-") {
-        true => std::io::stdin().take(KEY_FILE_BYTES_MAX + 1).read_to_end(&mut bytes),
-        false => std::fs::File::open(path)
-            .and_then(|file| file.take(KEY_FILE_BYTES_MAX + 1).read_to_end(&mut bytes)),
+    let read = if path == Path::new("-") {
+        std::io::stdin().take(KEY_FILE_BYTES_MAX + 1).read_to_end(&mut bytes)
+    } else {
+        std::fs::File::open(path)
+            .and_then(|file| file.take(KEY_FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
     };
     if read.map_err(|error| failure(&error))? as u64 > KEY_FILE_BYTES_MAX {
         return Err(failure(&"the file is over 64 KiB"));

@@ -61,9 +61,12 @@ impl<T> Request<T> {
     pub(crate) fn from_template(method: Method, template: &str, ids: &[String]) -> Self {
         let mut ids = ids.iter();
         let segments: Vec<&str> = (template.split('/').skip(1))
-            .map(|segment| match segment.starts_with('{') {
-                true => ids.next().expect("an operation has an argument for each path parameter"),
-                false => segment,
+            .map(|segment| {
+                if segment.starts_with('{') {
+                    ids.next().expect("an operation has an argument for each path parameter")
+                } else {
+                    segment
+                }
             })
             .collect();
         Self::new(method, &segments)

@@ -178,10 +178,11 @@ pub(crate) async fn read(base: &Url, mut response: reqwest::Response) -> Result<
         }
         bytes.extend_from_slice(&chunk);
     }
-    let json = match bytes.is_empty() {
-        true => Value::Null,
-        false => serde_json::from_slice(&bytes)
-            .map_err(|error| unexpected(base, format!("status {status}, {error}")))?,
+    let json = if bytes.is_empty() {
+        Value::Null
+    } else {
+        serde_json::from_slice(&bytes)
+            .map_err(|error| unexpected(base, format!("status {status}, {error}")))?
     };
     Ok(Content { url: base.clone(), json, bytes, next })
 }

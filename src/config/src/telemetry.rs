@@ -62,10 +62,8 @@ pub fn start(log: &Log) -> Result<(), TelemetryError> {
         // Internal errors would be printed to the stderr that just failed, and that failure panics.
         .log_internal_errors(false)
         .with_ansi(io::stderr().is_terminal());
-    let started = match is_json {
-        true => builder.json().flatten_event(true).try_init(),
-        false => builder.try_init(),
-    };
+    let started =
+        if is_json { builder.json().flatten_event(true).try_init() } else { builder.try_init() };
     started.map_err(|error| TelemetryError(error.to_string()))
 }
 
@@ -82,9 +80,10 @@ fn with_moved_targets(filter: &str) -> String {
     // Some modules of `control` are now in `auth`, under the same names. A filter that names `auth` knows that.
     let split =
         filter.split(',').filter_map(|directive| directive.strip_prefix("peat_gateway_control"));
-    match filter.contains("peat_gateway_auth") {
-        true => filter,
-        false => split.fold(filter.clone(), |all, rest| format!("{all},peat_gateway_auth{rest}")),
+    if filter.contains("peat_gateway_auth") {
+        filter
+    } else {
+        split.fold(filter.clone(), |all, rest| format!("{all},peat_gateway_auth{rest}"))
     }
 }
 
@@ -103,9 +102,10 @@ impl<W: Write> Write for WithTraceId<W> {
         };
         let trace_id = context.trace_id();
         let span_id = context.span_id();
-        let fields = match self.is_json {
-            true => format!(r#","trace_id":"{trace_id}","span_id":"{span_id}""#),
-            false => format!(" trace_id={trace_id} span_id={span_id}"),
+        let fields = if self.is_json {
+            format!(r#","trace_id":"{trace_id}","span_id":"{span_id}""#)
+        } else {
+            format!(" trace_id={trace_id} span_id={span_id}")
         };
         self.output.write_all(&[start, fields.as_bytes(), end].concat())?;
         Ok(line.len())

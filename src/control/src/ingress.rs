@@ -66,9 +66,12 @@ impl Ingress {
         if role.is_some() {
             // The cause may name servers and users of the platform.
             let sees_cause = call.caller.may(Operation::ReadDiagnostics, Resource::Platform);
-            problems.extend(connection_problem(reader)?.map(|cause| match sees_cause {
-                true => cause,
-                false => "commands are not being consumed; contact a platform administrator".into(),
+            problems.extend(connection_problem(reader)?.map(|cause| {
+                if sees_cause {
+                    cause
+                } else {
+                    "commands are not being consumed; contact a platform administrator".into()
+                }
             }));
             problems.extend(query::ingress_health(reader, Some(&org))?.and_then(|own| own.problem));
         }

@@ -84,9 +84,10 @@ impl Moves {
         existing_organization(&snapshot, &org)?;
         let stored = query::relocation(snapshot.reader(), &org)?;
         if !stored.as_ref().is_some_and(Relocation::is_exportable) {
-            let message = match stored.is_some_and(|one| one.is_pruned) {
-                true => Message::OrganizationHandedOver { org },
-                false => Message::MoveNotStopped { org },
+            let message = if stored.is_some_and(|one| one.is_pruned) {
+                Message::OrganizationHandedOver { org }
+            } else {
+                Message::MoveNotStopped { org }
             };
             return Err(StoredRejection::from(message).render().into());
         }

@@ -107,9 +107,10 @@ impl<'l> Timeline<'l> {
 
     /// Returns the state before the first change.
     pub(super) fn start(&self) -> Result<Document, Error> {
-        match Document::is_checkpoint(&self.base) {
-            true => Document::from_checkpoint(&self.base).map_err(Error::internal),
-            false => Ok(Document::default()),
+        if Document::is_checkpoint(&self.base) {
+            Document::from_checkpoint(&self.base).map_err(Error::internal)
+        } else {
+            Ok(Document::default())
         }
     }
 

@@ -322,9 +322,10 @@ async fn open_keyring(config: &Config, node: &Node) -> Result<Keyring, ServeErro
 
 /// Returns the drain lead time. A node without peers doesn't wait, because no other node can take its requests.
 fn drain_lead(config: &Config) -> Duration {
-    match config.cluster.has_peers() {
-        true => Duration::from_millis(config.gateway.drain_lead_ms),
-        false => Duration::ZERO,
+    if config.cluster.has_peers() {
+        Duration::from_millis(config.gateway.drain_lead_ms)
+    } else {
+        Duration::ZERO
     }
 }
 

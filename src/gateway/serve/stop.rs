@@ -79,15 +79,14 @@ pub(super) async fn end(
     }
     running.http_shutdown.cancel();
     drain(running.http).await;
-    match transfer_leadership {
-        true => {
-            if let Some(set) = running.stateful_set {
-                Box::pin(set.leave_if_scaled_down(&node.handle(), node.removed())).await;
-            }
-            node.stop().await;
-            info!("the node has stopped");
+    if transfer_leadership {
+        if let Some(set) = running.stateful_set {
+            Box::pin(set.leave_if_scaled_down(&node.handle(), node.removed())).await;
         }
-        false => node.abandon().await,
+        node.stop().await;
+        info!("the node has stopped");
+    } else {
+        node.abandon().await
     }
     leader_work_ended(leader_work)
 }

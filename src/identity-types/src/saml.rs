@@ -88,9 +88,10 @@ impl Settings {
 
     /// Returns the names of the keys that the gateway needs: none if it neither signs nor decrypts.
     pub fn keys_in_use(&self) -> &[String] {
-        match self.sign_requests || !self.assertion_encryption.is_off() {
-            true => &self.key_names,
-            false => &[],
+        if self.sign_requests || !self.assertion_encryption.is_off() {
+            &self.key_names
+        } else {
+            &[]
         }
     }
 }

@@ -95,9 +95,12 @@ impl Fetcher {
         (self.guard)(request.url()).map_err(Error::Misconfigured)?;
         let timeout = *request.timeout_mut().get_or_insert(RESPONSE_TIMEOUT);
         let url = request.url().clone();
-        let failed = |error: reqwest::Error| match error.is_timeout() {
-            true => timed_out(&url, timeout),
-            false => self.not_reached(&url, &error),
+        let failed = |error: reqwest::Error| {
+            if error.is_timeout() {
+                timed_out(&url, timeout)
+            } else {
+                self.not_reached(&url, &error)
+            }
         };
         let mut response = self.client.execute(request).await.map_err(failed)?;
         let mut body = Vec::new();

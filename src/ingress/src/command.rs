@@ -173,9 +173,10 @@ async fn revoke(
     let digits = id.trim().to_ascii_lowercase().replace(':', "");
     let is_named = |certificate: &Certificate| {
         let key = certificate.subject.to_string();
-        let is_alias = match is_peer {
-            true => certificate.node_id.as_str() == id,
-            false => certificate.serial.to_string() == id.trim() || key.get(..16) == Some(&digits),
+        let is_alias = if is_peer {
+            certificate.node_id.as_str() == id
+        } else {
+            certificate.serial.to_string() == id.trim() || key.get(..16) == Some(&digits)
         };
         is_alias || key == digits
     };

@@ -193,9 +193,10 @@ impl<'a> History<'a> {
                     state => state?,
                 };
                 // Hashing the saved changes is the slow part, and is needed only if a row may refer to them.
-                let held = match self.continues(saved.heads()) {
-                    true => saved.heads().iter().copied().collect(),
-                    false => chunks::decode([*bytes])?.iter().map(Change::hash).collect(),
+                let held = if self.continues(saved.heads()) {
+                    saved.heads().iter().copied().collect()
+                } else {
+                    chunks::decode([*bytes])?.iter().map(Change::hash).collect()
                 };
                 (document, held)
             }

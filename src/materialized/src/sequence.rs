@@ -225,9 +225,10 @@ impl Sequence {
 
     /// Returns the size of a node's child, and its element with the lowest ID.
     fn summary(&self, node: &Node, child: usize) -> (Position, usize) {
-        match node.is_leaf {
-            true => (Position { rank: 1, index: self.elements[child].width }, child),
-            false => (self.nodes[child].size, self.nodes[child].lowest),
+        if node.is_leaf {
+            (Position { rank: 1, index: self.elements[child].width }, child)
+        } else {
+            (self.nodes[child].size, self.nodes[child].lowest)
         }
     }
 
@@ -258,9 +259,10 @@ impl Sequence {
             if offset == 0 || self.elements[lowest].id < self.elements[node.lowest].id {
                 node.lowest = lowest;
             }
-            match node.is_leaf {
-                true => self.elements[*child].leaf = at,
-                false => self.nodes[*child].parent = Some(at),
+            if node.is_leaf {
+                self.elements[*child].leaf = at;
+            } else {
+                self.nodes[*child].parent = Some(at);
             }
         }
         self.nodes[at] = node;

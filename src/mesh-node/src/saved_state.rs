@@ -46,9 +46,12 @@ pub(super) struct SavedGateway {
 /// Returns the state directory of a node without `--state`. Any name becomes one distinct path component.
 pub(super) fn default_directory(mesh: &str, name: &str) -> PathBuf {
     let component = |text: &str| -> String {
-        let escape = |byte: u8| match byte.is_ascii_alphanumeric() || b"-_".contains(&byte) {
-            true => char::from(byte).to_string(),
-            false => format!("%{byte:02X}"),
+        let escape = |byte: u8| {
+            if byte.is_ascii_alphanumeric() || b"-_".contains(&byte) {
+                char::from(byte).to_string()
+            } else {
+                format!("%{byte:02X}")
+            }
         };
         text.bytes().map(escape).collect()
     };

@@ -258,9 +258,10 @@ async fn challenge(
 ) -> Result<HandshakeOutcome, LinkError> {
     let peer = connection.remote_id();
     let previous = previous.as_deref();
-    let (key, other) = match has_previous_id {
-        true => (previous.and_then(PreviousSecret::key), None),
-        false => (Some(&key), previous.and_then(PreviousSecret::key_for_current_id)),
+    let (key, other) = if has_previous_id {
+        (previous.and_then(PreviousSecret::key), None)
+    } else {
+        (Some(&key), previous.and_then(PreviousSecret::key_for_current_id))
     };
     let is_certified =
         certified.is_none_or(|bundle| bundle.validate_peer(peer.as_bytes(), now_ms()).is_some());

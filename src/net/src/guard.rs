@@ -254,9 +254,10 @@ impl Resolve for Resolver {
         let guard = self.guard.clone();
         let port = self.port;
         Box::pin(async move {
-            let found = match guard.is_proxy(&normalized(name.as_str())) {
-                true => lookup(name.as_str(), 0).await?,
-                false => guard.allowed(name.as_str(), port).await?,
+            let found = if guard.is_proxy(&normalized(name.as_str())) {
+                lookup(name.as_str(), 0).await?
+            } else {
+                guard.allowed(name.as_str(), port).await?
             };
             // Port 0 stands for the URL's port.
             Ok(Box::new(found.into_iter().map(|one| SocketAddr::new(one.ip(), 0))) as Addrs)

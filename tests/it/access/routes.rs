@@ -121,14 +121,15 @@ fn every_route_allows_denies_or_hides_according_to_the_role_table() {
         check_page_of_roles(&roles);
         let mut holders = Vec::new();
         for role in roles {
-            let scopes = match role["scope"] == "platform" {
-                true => vec![(None, None)],
-                false => vec![
+            let scopes = if role["scope"] == "platform" {
+                vec![(None, None)]
+            } else {
+                vec![
                     (Some("acme"), None),
                     (Some("acme"), Some("field")),
                     (Some("acme"), Some("depot")),
                     (Some("other"), None),
-                ],
+                ]
             };
             for (org, app) in scopes {
                 let secret = token(&admin, &text(&role["role"]), org, app).await;

@@ -31,9 +31,10 @@ fn commands_take_names_and_formations_and_show_what_was_delivered() {
             let flow = cluster.any().get_json(&format!("/flow?since={}", u64::MAX)).await?;
             let sinks =
                 [&all, &none, &hook].map(|sink| flow[0]["points"][0]["sinks"][id(sink)].clone());
-            match sinks.iter().all(|sink| sink["acknowledged"] == 1) {
-                true => Ok(sinks.map(|sink| sink["delivered"].clone())),
-                false => Err(flow.to_string()),
+            if sinks.iter().all(|sink| sink["acknowledged"] == 1) {
+                Ok(sinks.map(|sink| sink["delivered"].clone()))
+            } else {
+                Err(flow.to_string())
             }
         })
         .await;

@@ -339,9 +339,10 @@ async fn compacted_table(device: &MeshNode, kafka: &Server, documents: usize) ->
         };
         let is_compacted =
             records.len() <= documents && records.iter().all(|(_, value)| *value != "NULL");
-        std::future::ready(match is_compacted {
-            true => Ok(records.iter().map(row).collect()),
-            false => Err(format!("{} records", records.len())),
+        std::future::ready(if is_compacted {
+            Ok(records.iter().map(row).collect())
+        } else {
+            Err(format!("{} records", records.len()))
         })
     })
     .await

@@ -15,9 +15,10 @@ async fn endpoint(logins: [&'static str; 2]) -> String {
     let router = axum::Router::new().fallback(move |headers: HeaderMap| async move {
         let given = headers.get("authorization").and_then(|value| value.to_str().ok());
         let given = given.unwrap_or_default();
-        match logins.iter().any(|login| given == format!("Basic {}", STANDARD.encode(login))) {
-            true => (StatusCode::OK, String::new()),
-            false => (StatusCode::UNAUTHORIZED, format!("unknown login {given}")),
+        if logins.iter().any(|login| given == format!("Basic {}", STANDARD.encode(login))) {
+            (StatusCode::OK, String::new())
+        } else {
+            (StatusCode::UNAUTHORIZED, format!("unknown login {given}"))
         }
     });
     tokio::spawn(async move { axum::serve(listener, router).await });

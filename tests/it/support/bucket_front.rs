@@ -142,15 +142,16 @@ async fn serve(
             )
         }
         Rules { kms_key: Some(key), .. } if creates => {
-            match has("x-amz-server-side-encryption", "aws:kms")
+            if has("x-amz-server-side-encryption", "aws:kms")
                 && has("x-amz-server-side-encryption-aws-kms-key-id", key)
             {
-                true => [("etag", "\"1\"")].into_response(),
-                false => error(
+                [("etag", "\"1\"")].into_response()
+            } else {
+                error(
                     StatusCode::FORBIDDEN,
                     "AccessDenied",
                     "An explicit deny in a resource-based policy",
-                ),
+                )
             }
         }
         _ => {

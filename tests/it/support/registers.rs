@@ -103,9 +103,10 @@ impl Registers {
             let there = self.apis.iter().enumerate().filter(|(node, _)| !gone.contains(node));
             for (_, api) in there {
                 wait_for("a last read", Duration::from_secs(30), || async {
-                    match read(api, register, &self.shared).await {
-                        true => Ok(()),
-                        false => Err("no response".to_owned()),
+                    if read(api, register, &self.shared).await {
+                        Ok(())
+                    } else {
+                        Err("no response".to_owned())
                     }
                 })
                 .await;

@@ -56,9 +56,10 @@ impl Members<'_> {
     ) -> Result<(), ChangeResult> {
         let node = announcement.node_id;
         if node == self.core.node_id().0 {
-            return match announcement.boot_id == self.core.boot_id {
-                true => Ok(()),
-                false => Err(duplicate(node, &self.core.member.peer_address)),
+            return if announcement.boot_id == self.core.boot_id {
+                Ok(())
+            } else {
+                Err(duplicate(node, &self.core.member.peer_address))
             };
         }
         let seen =

@@ -58,8 +58,9 @@ pub(crate) fn check_is_voter(core: &Core, config: &MembershipConfig) -> Result<(
     }
     let membership = core.membership();
     let voter_sets = membership.membership().get_joint_config();
-    match voter_sets.iter().all(|voters| voters.contains(&core.node_id().0)) {
-        true => Ok(()),
-        false => Err(ReadinessError::NotVoter),
+    if voter_sets.iter().all(|voters| voters.contains(&core.node_id().0)) {
+        Ok(())
+    } else {
+        Err(ReadinessError::NotVoter)
     }
 }

@@ -46,10 +46,11 @@ pub(crate) async fn run(
     trigger: ScrubTrigger,
     shutdown: CancellationToken,
 ) {
-    let mut delay = match limits.scrub_interval.is_zero() {
+    let mut delay = if limits.scrub_interval.is_zero() {
         // Without an interval, only the trigger starts a pass.
-        true => Duration::MAX,
-        false => limits.scrub_interval.min(FIRST_PASS),
+        Duration::MAX
+    } else {
+        limits.scrub_interval.min(FIRST_PASS)
     };
     loop {
         tokio::select! {

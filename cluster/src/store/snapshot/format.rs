@@ -172,9 +172,10 @@ impl RowCheck {
     }
 
     pub(super) fn finish(&self, wanted: &StateHash) -> Result<(), StoreError> {
-        match wanted.digest() == self.sums.digest() {
-            true => Ok(()),
-            false => Err(corrupt("its rows don't match its state hash")),
+        if wanted.digest() == self.sums.digest() {
+            Ok(())
+        } else {
+            Err(corrupt("its rows don't match its state hash"))
         }
     }
 }

@@ -151,9 +151,10 @@ pub(super) fn set_decoding(work: &mut ApplyContext<'_>, command: &SetSinkDecodin
     let SetSinkDecoding { org_id, sink_id, decoding } = command;
     let sink = sink_row::existing(work, org_id, sink_id)?;
     let key = keys::sink_decoding(org_id, sink_id);
-    match decoding.is_on() {
-        true => work.rows.put_record(Space::SinkHistory, key, decoding)?,
-        false => work.rows.delete(Space::SinkHistory, key)?,
+    if decoding.is_on() {
+        work.rows.put_record(Space::SinkHistory, key, decoding)?
+    } else {
+        work.rows.delete(Space::SinkHistory, key)?
     }
     sink_row::reopen(work, Sink { changed: work.last_change()?, ..sink })?;
     Ok(Outcome::Done)

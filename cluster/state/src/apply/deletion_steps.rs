@@ -70,11 +70,10 @@ pub(super) fn check_is_free(
     org: &OrgId,
     app: Option<&AppId>,
 ) -> Decided<()> {
-    match is_being_deleted(&work.rows, org, app)? {
-        true => reject(Message::DeletionInProgress {
-            name: echo(app.map_or(org.as_str(), AppId::as_str)),
-        }),
-        false => Ok(()),
+    if is_being_deleted(&work.rows, org, app)? {
+        reject(Message::DeletionInProgress { name: echo(app.map_or(org.as_str(), AppId::as_str)) })
+    } else {
+        Ok(())
     }
 }
 
@@ -84,9 +83,10 @@ pub(super) fn check_predecessor_ended(
     org: &OrgId,
     app: &AppId,
 ) -> Decided<()> {
-    match pending_deletions(&work.rows, org)?.iter().any(|one| one.app_id.as_ref() == Some(app)) {
-        true => reject(Message::DeletionInProgress { name: echo(app.as_str()) }),
-        false => Ok(()),
+    if pending_deletions(&work.rows, org)?.iter().any(|one| one.app_id.as_ref() == Some(app)) {
+        reject(Message::DeletionInProgress { name: echo(app.as_str()) })
+    } else {
+        Ok(())
     }
 }
 
@@ -105,9 +105,10 @@ fn advance(
     let deletion = &mut all[position];
     change(deletion);
     let has_steps = work.has_version(DELETION_STEPS_FROM)?;
-    let mut budget = match has_steps {
-        true => Budget { rows: STEP_ROWS_MAX, bytes: STEP_BYTES_MAX },
-        false => Budget { rows: u64::MAX, bytes: u64::MAX },
+    let mut budget = if has_steps {
+        Budget { rows: STEP_ROWS_MAX, bytes: STEP_BYTES_MAX }
+    } else {
+        Budget { rows: u64::MAX, bytes: u64::MAX }
     };
     if let Some(from) = deletion.rows.take() {
         deletion.rows = remove_rows(work, (org, app), from, &mut budget)?;

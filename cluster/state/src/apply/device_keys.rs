@@ -147,8 +147,9 @@ fn write(
     }
     work.effects.formations = true;
     let row = rows::former_keys(formation, &current);
-    match former.0.is_empty() {
-        true => Ok(work.rows.delete(Space::Peer, row)?),
-        false => Ok(work.rows.put_record(Space::Peer, row, &former)?),
+    if former.0.is_empty() {
+        Ok(work.rows.delete(Space::Peer, row)?)
+    } else {
+        Ok(work.rows.put_record(Space::Peer, row, &former)?)
     }
 }

@@ -62,9 +62,10 @@ fn step(work: &mut ApplyContext<'_>, org: &OrgId, erasures: Vec<Erasure>) -> Dec
     }
     left.extend(waiting);
     let key = OwnedRow::Erasures.key(Some(org));
-    match left.is_empty() {
-        true => work.rows.delete(Space::Cluster, key)?,
-        false => work.rows.put_record(Space::Cluster, key, &left)?,
+    if left.is_empty() {
+        work.rows.delete(Space::Cluster, key)?
+    } else {
+        work.rows.put_record(Space::Cluster, key, &left)?
     }
     work.effects.configuration = true;
     Ok(())

@@ -17,9 +17,10 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangeFormationSettin
         };
     }
     let key = keys::formation_settings(&org, &app);
-    match settings.is_empty() {
-        true => work.rows.delete(Space::Peer, key)?,
-        false => work.rows.put_record(Space::Peer, key, &settings)?,
+    if settings.is_empty() {
+        work.rows.delete(Space::Peer, key)?
+    } else {
+        work.rows.put_record(Space::Peer, key, &settings)?
     }
     work.effects.configuration = true;
     Ok(Outcome::Done)

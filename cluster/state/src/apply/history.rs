@@ -157,9 +157,10 @@ fn existing<'d>(
     document: &'d DocumentKey,
 ) -> Decided<OpenDocument<'d>> {
     let open = OpenDocument::open(work, org, app, document)?;
-    match open.existed {
-        true => Ok(open),
-        false => reject(Message::DocumentNotFound { document: echo(document.as_str()) }),
+    if open.existed {
+        Ok(open)
+    } else {
+        reject(Message::DocumentNotFound { document: echo(document.as_str()) })
     }
 }
 

@@ -102,9 +102,10 @@ fn append_batches(
     let is_from_observer = erasing.is_none();
     let formations = erasing.into_iter().map(|one| (one.app_id.clone(), one.into())).collect();
     let version = version::current(&work.rows)?;
-    let newest = match version >= DELIVERY_FROM {
-        true => Some(query::counters(&work.rows, org)?.journal_last),
-        false => None,
+    let newest = if version >= DELIVERY_FROM {
+        Some(query::counters(&work.rows, org)?.journal_last)
+    } else {
+        None
     };
     let runs = Vec::new();
     let erasures = Vec::new();
@@ -113,13 +114,14 @@ fn append_batches(
         append_document(work, &mut batch, org, events)?;
     }
     for (app_id, named) in &mut batch.formations {
-        let forgotten = match named.has_deletions {
-            true => lifecycle::forget_excess(
+        let forgotten = if named.has_deletions {
+            lifecycle::forget_excess(
                 work,
                 (org, app_id),
                 batch.organization.quotas.max_documents_per_formation,
-            )?,
-            false => 0,
+            )?
+        } else {
+            0
         };
         named.formation.documents = named.formation.documents.saturating_sub(forgotten);
         // Keep the revision, because `If-Match` only covers writes by clients.

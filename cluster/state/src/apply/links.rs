@@ -25,9 +25,10 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: &ReportLinks) -> Deci
             let secret_generation = report.secret_generation.max(known.secret_generation);
             contacts::record_traffic(work, (org_id, app_id, device), (&known, report))?;
             let mut report = LinkReport { secret_generation, ..report.clone() };
-            report.moved_at = match secret_generation > known.secret_generation {
-                true => Some(work.entry.now),
-                false => known.moved_at,
+            report.moved_at = if secret_generation > known.secret_generation {
+                Some(work.entry.now)
+            } else {
+                known.moved_at
             };
             // Nodes of the previous release don't store these fields.
             if !work.has_version(DEVICE_KEYS_FROM)? {

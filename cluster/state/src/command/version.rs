@@ -216,10 +216,13 @@ impl Command {
                 let is_new = c.order.is_some() || c.attempts_max.is_some();
                 sink_version(c.sink_type.as_ref(), c.filter.as_ref(), is_new)
             }
-            Command::CommitCursors(c) => match c.advances.iter().any(|one| one.round.is_some()) {
-                false => FIRST_VERSION,
-                true => DELIVERY_FROM,
-            },
+            Command::CommitCursors(c) => {
+                if c.advances.iter().any(|one| one.round.is_some()) {
+                    DELIVERY_FROM
+                } else {
+                    FIRST_VERSION
+                }
+            }
             Command::SettleLetters(c) if c.report.has_response_headers() => IDENTITY_FROM,
             Command::RedriveLetters(_)
             | Command::DiscardLetters(_)
@@ -262,9 +265,10 @@ impl Command {
             Command::CreateFormation(c) if c.shared_port_key.is_some() => SHARED_PORT_FROM,
             Command::CreateFormation(CreateFormation { enrollment, .. })
             | Command::UpdateFormation(UpdateFormation { enrollment, .. }) => {
-                match enrollment.is_some_and(|settings| settings.mesh_access.is_some()) {
-                    false => FIRST_VERSION,
-                    true => ACCESS_FROM,
+                if enrollment.is_some_and(|settings| settings.mesh_access.is_some()) {
+                    ACCESS_FROM
+                } else {
+                    FIRST_VERSION
                 }
             }
             Command::RecordAccesses(_)
@@ -286,10 +290,13 @@ impl Command {
             Command::RememberPeers(c) if c.peers.iter().any(|peer| peer.link.is_some()) => {
                 IDENTITY_FROM
             }
-            Command::RememberPeers(c) => match c.peers.iter().any(Peer::has_details) {
-                false => FIRST_VERSION,
-                true => 5,
-            },
+            Command::RememberPeers(c) => {
+                if c.peers.iter().any(Peer::has_details) {
+                    5
+                } else {
+                    FIRST_VERSION
+                }
+            }
             Command::SetHistoryRetention(_)
             | Command::CheckpointDocument(_)
             | Command::TrimHistory(_)

@@ -121,9 +121,10 @@ pub fn describe(command: &Command) -> Description<'_> {
         RevokeCertificate(c) => {
             let app_id = c.app_id.clone();
             let node_id = c.node_id.clone();
-            let (action, approval) = match c.eject {
-                true => (Action::EjectNode, InApply(GuardedAction::EjectNode { app_id, node_id })),
-                false => (Action::RevokeCertificate, Never),
+            let (action, approval) = if c.eject {
+                (Action::EjectNode, InApply(GuardedAction::EjectNode { app_id, node_id }))
+            } else {
+                (Action::RevokeCertificate, Never)
             };
             let audit = (As(action), Target::certificate(&c.org_id, &c.app_id, &c.node_id));
             client(EndsAccess, audit, Role(Operation::RevokeCertificate), approval)

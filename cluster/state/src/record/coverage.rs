@@ -221,9 +221,10 @@ pub struct Opening {
 impl Skip {
     /// Whether the skip includes any of a document's events.
     fn concerns(&self, app: &AppId, key: &DocumentKey, head: &Document) -> bool {
-        let kinds: &[EventKind] = match head.deleted {
-            true => &[EventKind::Tombstone],
-            false => &[EventKind::Change, EventKind::Snapshot],
+        let kinds: &[EventKind] = if head.deleted {
+            &[EventKind::Tombstone]
+        } else {
+            &[EventKind::Change, EventKind::Snapshot]
         };
         let passed = |filter: &SinkFilter| kinds.iter().all(|kind| filter.matches(app, key, *kind));
         self.after < head.sequence.unwrap_or(0)

@@ -61,9 +61,10 @@ impl<C> Encode<C> for OrganizationRow {
 impl<'b, C> Decode<'b, C> for OrganizationRow {
     fn decode(decoder: &mut Decoder<'b>, context: &mut C) -> Result<Self, DecodeError> {
         let organization = Organization::decode(decoder, context)?;
-        let audit_head = match decoder.position() < decoder.input().len() {
-            true => Some(AuditHead::decode(decoder, context)?),
-            false => None,
+        let audit_head = if decoder.position() < decoder.input().len() {
+            Some(AuditHead::decode(decoder, context)?)
+        } else {
+            None
         };
         Ok(Self { organization, audit_head })
     }

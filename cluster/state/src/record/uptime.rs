@@ -37,20 +37,14 @@ impl Uptime {
     /// Returns the time at which the formation has been observed for `duration` since `start`.
     pub fn after(&self, start: u64, duration: u64) -> u64 {
         self.outages.iter().fold(start.saturating_add(duration), |due, &(from, to)| {
-            match from < due {
-                true => due.saturating_add(to.saturating_sub(from.max(start))),
-                false => due,
-            }
+            if from < due { due.saturating_add(to.saturating_sub(from.max(start))) } else { due }
         })
     }
 
     /// Returns the time from which the formation has been observed for `duration` by `end`.
     pub fn before(&self, end: u64, duration: u64) -> u64 {
         self.outages.iter().rfold(end.saturating_sub(duration), |start, &(from, to)| {
-            match start < to {
-                true => start.saturating_sub(to.min(end).saturating_sub(from)),
-                false => start,
-            }
+            if start < to { start.saturating_sub(to.min(end).saturating_sub(from)) } else { start }
         })
     }
 }

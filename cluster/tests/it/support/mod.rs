@@ -233,9 +233,10 @@ impl Cluster {
                 .map(|handle| handle.local_status())
                 .map(|status| (status.applied_index, status.state_hash))
                 .collect();
-            match all.iter().all(|one| *one == all[0]) {
-                true => Ok(all[0].0),
-                false => Err(format!("{all:?}")),
+            if all.iter().all(|one| *one == all[0]) {
+                Ok(all[0].0)
+            } else {
+                Err(format!("{all:?}"))
             }
         })
         .await

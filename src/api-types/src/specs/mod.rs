@@ -86,9 +86,10 @@ pub trait Spec: Serialize + ToSchema + Sized + 'static {
     fn check(&self, usage: SpecUsage) -> Result<(), MisplacedField> {
         Self::RULES.iter().try_for_each(|rule| {
             let is_set = (rule.is_set)(self);
-            let is_valid = match is_set {
-                true => rule.allowed.contains(&usage),
-                false => !rule.required.contains(&usage),
+            let is_valid = if is_set {
+                rule.allowed.contains(&usage)
+            } else {
+                !rule.required.contains(&usage)
             };
             let misplaced = MisplacedField { field: rule.name, usage, is_missing: !is_set };
             if is_valid { Ok(()) } else { Err(misplaced) }

@@ -130,9 +130,8 @@ impl<R: Row> Selection<R> {
         for row in rows.filter(|row| self.matches(row)) {
             total += 1;
             let position = ((self.sort.2)(&row), row.id());
-            let follows = |after: &Position| match self.is_descending {
-                true => position < *after,
-                false => position > *after,
+            let follows = |after: &Position| {
+                if self.is_descending { position < *after } else { position > *after }
             };
             if self.after.as_ref().is_none_or(follows) {
                 page.insert(position, row);
@@ -172,9 +171,10 @@ fn condition<R: Row>(text: &str) -> Result<(&'static Field<R>, Key), Error> {
         let fields = R::FIELDS.iter().filter(|field| !field.1.is_empty());
         let known: Vec<_> =
             fields.map(|field| format!("{}:{}", field.0, field.1.join("|"))).collect();
-        match known.is_empty() {
-            true => invalid_parameter("filter", "has no fields in this listing; search with 'q'"),
-            false => invalid_parameter("filter", &format!("must be one of {}", known.join(", "))),
+        if known.is_empty() {
+            invalid_parameter("filter", "has no fields in this listing; search with 'q'")
+        } else {
+            invalid_parameter("filter", &format!("must be one of {}", known.join(", ")))
         }
     })
 }

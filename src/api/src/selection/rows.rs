@@ -131,9 +131,8 @@ impl Row for DeviceView {
         }),
         Field("connected", BOOLEANS, |row| word(row.connected)),
         Field("tier", TIERS, |row| word(row.certificate.rights.tier)),
-        Field("last_seen", &[], |row| match row.connected {
-            true => Number(u64::MAX),
-            false => Number(row.last_seen.unwrap_or(0)),
+        Field("last_seen", &[], |row| {
+            if row.connected { Number(u64::MAX) } else { Number(row.last_seen.unwrap_or(0)) }
         }),
         Field("issued_by", &[], |row| text(&row.certificate.issued_by)),
         Field("valid_until", &[], |row| expiry(row.certificate.valid_until)),

@@ -169,9 +169,10 @@ impl Roles {
         person = last.unwrap_or(person);
         person.groups = groups.unwrap_or(person.groups);
         let resource = Resource::of(org_id.as_ref(), app_id.as_ref());
-        let membership = match sees_sessions {
-            true => Membership::of(state, &person, unix_ms())?,
-            false => Membership::Claimed,
+        let membership = if sees_sessions {
+            Membership::of(state, &person, unix_ms())?
+        } else {
+            Membership::Claimed
         };
         let unknown = if membership == Membership::Claimed { unknown } else { "" };
         let mut allowed_by = membership.bindings(state, &person)?;
@@ -211,9 +212,10 @@ fn provider(state: &dyn Reader, name: &ScopedId) -> Result<Provider, Error> {
 
 /// Returns a person as of their newest session, which is found by subject if that is known, or else by name.
 fn last_sign_in(state: &dyn Reader, person: &Person) -> Result<Option<Person>, Error> {
-    let sessions = match person.subject.is_empty() {
-        true => query::sessions_of(state, person.provider.org.as_ref(), &person.principal())?,
-        false => query::sessions_of_person(state, &person.id())?,
+    let sessions = if person.subject.is_empty() {
+        query::sessions_of(state, person.provider.org.as_ref(), &person.principal())?
+    } else {
+        query::sessions_of_person(state, &person.id())?
     };
     Ok(match sessions.into_iter().max_by_key(|session| session.created_at) {
         Some(Session { holder: Holder::Person { person, .. }, .. }) => Some(person),

@@ -70,9 +70,10 @@ impl Settings {
         };
         if guard.restricts() {
             // A proxy resolves names itself, so the operator has to opt in to it.
-            match self.allow_private {
-                true => guard = guard.through(net::proxy::hosts(&Process.variables())),
-                false => client = client.no_proxy(),
+            if self.allow_private {
+                guard = guard.through(net::proxy::hosts(&Process.variables()));
+            } else {
+                client = client.no_proxy();
             }
             client = client.dns_resolver(guard.resolver(None));
         }

@@ -243,9 +243,10 @@ impl Providers {
 
     async fn revoke(&self, id: ScopedId, why: &str, suspends_tokens: bool) -> Result<(), Error> {
         tracing::info!(session = %id, why, "revoking a session");
-        let command = match suspends_tokens {
-            true => ChangeLifecycle::Suspend(id).into(),
-            false => ChangeAccess::EndSession(id).into(),
+        let command = if suspends_tokens {
+            ChangeLifecycle::Suspend(id).into()
+        } else {
+            ChangeAccess::EndSession(id).into()
         };
         self.store_result(command, Some(why.to_owned())).await
     }

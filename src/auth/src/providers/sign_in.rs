@@ -165,13 +165,10 @@ impl SignIn {
     ) -> Result<Reply<NewSession>, Error> {
         let provider = self.people_provider(provider).await?;
         if chain.is_empty() {
-            return Err(credential_rejected(match self.providers.settings.client_certificates {
-                true => {
-                    "the connection has no client certificate: insert your smart card and restart the browser"
-                }
-                false => {
-                    "this node doesn't request client certificates: an administrator must set PEAT_TLS_CLIENT_CERTIFICATES, or PEAT_CLIENT_CERTIFICATE_HEADER behind a proxy"
-                }
+            return Err(credential_rejected(if self.providers.settings.client_certificates {
+                "the connection has no client certificate: insert your smart card and restart the browser"
+            } else {
+                "this node doesn't request client certificates: an administrator must set PEAT_TLS_CLIENT_CERTIFICATES, or PEAT_CLIENT_CERTIFICATE_HEADER behind a proxy"
             }));
         }
         let verified =

@@ -42,9 +42,10 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
 }
 
 async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result<Vec<Value>> {
-    let (rounds, count, live) = match arguments.quick {
-        true => (1, QUICK_BACKLOG, QUICK_BACKLOG),
-        false => (arguments.rounds, BACKLOG, arguments.seconds as usize * LIVE_PER_SECOND as usize),
+    let (rounds, count, live) = if arguments.quick {
+        (1, QUICK_BACKLOG, QUICK_BACKLOG)
+    } else {
+        (arguments.rounds, BACKLOG, arguments.seconds as usize * LIVE_PER_SECOND as usize)
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let webhook = format!("http://{}/", listener.local_addr()?);

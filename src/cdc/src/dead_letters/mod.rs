@@ -179,9 +179,10 @@ impl DeadLetters {
                 continue;
             }
             let age = Duration::from_millis(entry.rejected_at.saturating_sub(entry.created_at));
-            let delay = match self.has_waiting_state(&entry.document) {
-                true => self.policy.dead_letter_min,
-                false => self.policy.dead_letter_delay(age),
+            let delay = if self.has_waiting_state(&entry.document) {
+                self.policy.dead_letter_min
+            } else {
+                self.policy.dead_letter_delay(age)
             };
             if now >= entry.rejected_at + milliseconds(delay) {
                 self.ready.insert(*sequence);

@@ -176,10 +176,9 @@ pub(super) fn check_region(field: &'static str, region: Option<&str>) -> Result<
         (1..=63).contains(&text.len())
             && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
     };
-    match region.is_none_or(is_valid) {
-        true => Ok(()),
-        false => {
-            Err(Invalid::of(field, "must be lowercase letters, digits and '-', such as eu-west-1"))
-        }
+    if region.is_none_or(is_valid) {
+        Ok(())
+    } else {
+        Err(Invalid::of(field, "must be lowercase letters, digits and '-', such as eu-west-1"))
     }
 }

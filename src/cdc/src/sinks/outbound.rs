@@ -25,9 +25,10 @@ pub type Server = (String, u16);
 impl NodeSettings {
     /// Returns the guard for an organization's webhooks.
     pub(super) fn webhook_guard(&self, org: &str) -> Guard {
-        let fallback = match self.webhook_allow_private {
-            true => Fallback::Anywhere,
-            false => Fallback::Public("PEAT_WEBHOOK_ALLOW_PRIVATE"),
+        let fallback = if self.webhook_allow_private {
+            Fallback::Anywhere
+        } else {
+            Fallback::Public("PEAT_WEBHOOK_ALLOW_PRIVATE")
         };
         self.outbound.guard(org, fallback)
     }

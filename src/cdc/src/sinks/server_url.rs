@@ -34,9 +34,10 @@ pub(super) fn parse_stored(text: &str, schemes: &[&str]) -> Result<Url, Invalid>
     check_length(text)?;
     let url = Url::parse(text).map_err(|error| {
         // A list of servers that is split at a comma in a password has a piece with no `@`.
-        match text.contains("://") || text.contains('@') {
-            true => malformed(&format!("is invalid: {error}")),
-            false => invalid(&format!("must be absolute: {error}")),
+        if text.contains("://") || text.contains('@') {
+            malformed(&format!("is invalid: {error}"))
+        } else {
+            invalid(&format!("must be absolute: {error}"))
         }
     })?;
     if !schemes.contains(&url.scheme()) {
@@ -63,9 +64,10 @@ pub(super) fn parse(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
 
 /// Rejects a URL or list of URLs that is too long to store.
 pub(super) fn check_length(text: &str) -> Result<(), Invalid> {
-    match text.len() <= SINK_TEXT_BYTES_MAX {
-        true => Ok(()),
-        false => Err(invalid(&format!("must be at most {SINK_TEXT_BYTES_MAX} bytes"))),
+    if text.len() <= SINK_TEXT_BYTES_MAX {
+        Ok(())
+    } else {
+        Err(invalid(&format!("must be at most {SINK_TEXT_BYTES_MAX} bytes")))
     }
 }
 

@@ -41,9 +41,10 @@ impl Destination for Database {
 
     fn check(&self) -> BoxFuture<'_, Result<Vec<String>, Failure>> {
         let loss = Loss::new(RepairFrom::After(1), None);
-        let result = match self.has_lost_data.load(Ordering::SeqCst) {
-            true => Err(Failure::lost("restored", loss)),
-            false => Ok(Vec::new()),
+        let result = if self.has_lost_data.load(Ordering::SeqCst) {
+            Err(Failure::lost("restored", loss))
+        } else {
+            Ok(Vec::new())
         };
         async { result }.boxed()
     }

@@ -73,9 +73,10 @@ impl<J: Journal> Worker<J> {
             Err(failure) => {
                 self.note_loss(&failure);
                 self.checks.failures = self.checks.failures.saturating_add(1);
-                match self.checks.is_failing() {
-                    true => self.attempt_log.record_unavailable(&failure, delay),
-                    false => delay = Duration::ZERO,
+                if self.checks.is_failing() {
+                    self.attempt_log.record_unavailable(&failure, delay)
+                } else {
+                    delay = Duration::ZERO;
                 }
             }
         }

@@ -110,9 +110,10 @@ impl<J: Journal> Worker<J> {
 
     /// Opens the circuit breaker. Its backoff doesn't grow at first if the next attempt `differs` from this one.
     fn pace(&mut self, failure: &Failure, differs: bool) {
-        match differs && (2..=SEARCH_ATTEMPTS_MAX).contains(&self.failed_attempts) {
-            true => self.breaker.open_for(self.policy.down.delay(1), Instant::now()),
-            false => self.trip(failure),
+        if differs && (2..=SEARCH_ATTEMPTS_MAX).contains(&self.failed_attempts) {
+            self.breaker.open_for(self.policy.down.delay(1), Instant::now())
+        } else {
+            self.trip(failure)
         }
     }
 
@@ -294,9 +295,10 @@ impl<J: Journal> Worker<J> {
                 queued.iter().for_each(|waiting| queue.dead_letter(waiting, 0, None));
             }
         }
-        match self.lanes.set_aside(lane, delivery) {
-            true => self.evidence.inherit(lane),
-            false => self.evidence.clear(lane, delivery.sequence),
+        if self.lanes.set_aside(lane, delivery) {
+            self.evidence.inherit(lane)
+        } else {
+            self.evidence.clear(lane, delivery.sequence)
         }
         if !is_repeated {
             let org = &self.sink.org_id;

@@ -64,9 +64,10 @@ const COLUMNS: &[Column] = &[
 
 fn context_name(text: &str) -> Result<String, &'static str> {
     let is_allowed = |character: char| character.is_alphanumeric() || "._-".contains(character);
-    match !text.is_empty() && text.chars().all(is_allowed) {
-        true => Ok(text.to_owned()),
-        false => Err("expected letters, digits, '.', '_' and '-'"),
+    if !text.is_empty() && text.chars().all(is_allowed) {
+        Ok(text.to_owned())
+    } else {
+        Err("expected letters, digits, '.', '_' and '-'")
     }
 }
 

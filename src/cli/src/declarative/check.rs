@@ -197,9 +197,10 @@ async fn ask_gateway(
     confirmed: Confirmations,
 ) -> Result<Vec<String>, Failure> {
     let checks = async {
-        let problems = match change.declared().is_some() && change.conflict.is_none() {
-            true => validate(client, change, secrets, confirmed).await?,
-            false => Vec::new(),
+        let problems = if change.declared().is_some() && change.conflict.is_none() {
+            validate(client, change, secrets, confirmed).await?
+        } else {
+            Vec::new()
         };
         warnings::add(client, change).await.map(|()| problems)
     };

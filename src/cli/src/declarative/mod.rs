@@ -155,9 +155,10 @@ pub(crate) async fn diff(arguments: DiffArguments) -> Result<(), Failure> {
     let plan = checked_plan(&desired, &live, Options { prune: true, update_secrets: false })?;
     report.plan(&plan)?;
     report.finish(&plan)?;
-    match plan.changes.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::with_code(EXIT_DIFFERS, "the cluster differs from the files")),
+    if plan.changes.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::with_code(EXIT_DIFFERS, "the cluster differs from the files"))
     }
 }
 

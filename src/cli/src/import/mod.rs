@@ -274,9 +274,10 @@ impl Importer<'_> {
             let why = format!("the response with the token of {:?} was lost", device.name);
             return Err(Failure::new(Exit::UnknownOutcome, why));
         }
-        entry.detail = match text("join").is_empty() {
-            true => "the gateway returned no join string; enroll with the token".to_owned(),
-            false => String::new(),
+        entry.detail = if text("join").is_empty() {
+            "the gateway returned no join string; enroll with the token".to_owned()
+        } else {
+            String::new()
         };
         entry.credential = Credential {
             join: text("join").into(),

@@ -173,11 +173,12 @@ impl Planner {
             let was_interrupted = earlier.is_some_and(|entry| entry.status == PENDING);
             if !was_interrupted && !self.replace {
                 let id = &token.token_id;
-                return Action::Conflict(match is_saved(token) {
-                    true => format!("token {id} has other settings; pass --replace to replace it"),
-                    false => format!(
+                return Action::Conflict(if is_saved(token) {
+                    format!("token {id} has other settings; pass --replace to replace it")
+                } else {
+                    format!(
                         "an earlier import created token {id}; pass its --results file, or --replace to replace the token"
-                    ),
+                    )
                 });
             }
         }

@@ -48,11 +48,10 @@ pub(super) async fn sign_in(
         let response = uri.query().map_or(form, str::to_owned);
         // Browsers also request favicons, and any web page can send requests to this port.
         let is_ours = form_urlencoded::parse(response.as_bytes()).any(|(_, value)| value == state);
-        match is_ours && sender.try_send(response).is_ok() {
-            true => (StatusCode::OK, "Close this page and go back to the terminal."),
-            false => {
-                (StatusCode::NOT_FOUND, "This is not the sign-in that the terminal is waiting for.")
-            }
+        if is_ours && sender.try_send(response).is_ok() {
+            (StatusCode::OK, "Close this page and go back to the terminal.")
+        } else {
+            (StatusCode::NOT_FOUND, "This is not the sign-in that the terminal is waiting for.")
         }
     });
     tokio::spawn(async move { axum::serve(listener, router).await });

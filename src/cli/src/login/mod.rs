@@ -68,9 +68,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         (_, Some(name)) => name,
         (org, None) => only_provider(&client, org.as_deref()).await?,
     };
-    let redeemed = match arguments.device_code {
-        true => with_device_code(&client, &provider).await?,
-        false => browser::sign_in(&client, &provider, !arguments.no_browser).await?,
+    let redeemed = if arguments.device_code {
+        with_device_code(&client, &provider).await?
+    } else {
+        browser::sign_in(&client, &provider, !arguments.no_browser).await?
     };
     let Redeemed::SignedIn { token, name, expires_at } = redeemed else {
         return Err(Failure::new(Exit::Failed, "the gateway's response has no session"));

@@ -182,9 +182,10 @@ fn set_choice<T: DeserializeOwned>(
     let Some(text) = text.as_deref().map(trim) else { return Ok(()) };
     let choice = choices.iter().find(|choice| choice.eq_ignore_ascii_case(text));
     *option = choice.and_then(|choice| serde_json::from_value((*choice).into()).ok());
-    match option.is_some() || text.is_empty() {
-        true => Ok(()),
-        false => Err(invalid(format!("{flag} must be one of: {}", choices.join(", ")))),
+    if option.is_some() || text.is_empty() {
+        Ok(())
+    } else {
+        Err(invalid(format!("{flag} must be one of: {}", choices.join(", "))))
     }
 }
 

@@ -39,9 +39,10 @@ pub(super) async fn run(
     let repaired = field!(JobView: comparison?.repaired).decode(&job).unwrap_or(0);
     let is_cancelled = field!(JobView: state).decode(&job) == Some(JobState::Cancelled);
     if different > repaired && !is_cancelled {
-        let remedy = match repair {
-            true => "the repair did not correct them; see `peat-gateway sink status`",
-            false => "run the command again with --repair",
+        let remedy = if repair {
+            "the repair did not correct them; see `peat-gateway sink status`"
+        } else {
+            "run the command again with --repair"
         };
         let message =
             format!("documents that differ from the gateway's: {}; {remedy}", different - repaired);

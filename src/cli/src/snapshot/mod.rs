@@ -93,9 +93,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Inspect { file } => {
             let mut meter = ProgressMeter::new("inspecting");
-            let inspection = match file.as_path() == Path::new(STDOUT) {
-                true => backup::inspect_stream(&mut io::stdin(), &mut |p| meter.show(p))?,
-                false => backup::inspect(&file, &mut |progress| meter.show(progress))?,
+            let inspection = if file.as_path() == Path::new(STDOUT) {
+                backup::inspect_stream(&mut io::stdin(), &mut |p| meter.show(p))?
+            } else {
+                backup::inspect(&file, &mut |progress| meter.show(progress))?
             };
             Ok(output::write(&render_inspection(format, &inspection))?)
         }

@@ -150,18 +150,16 @@ fn next_steps(data_dir: &Path, backup: Option<Backup>) -> String {
         data_dir.display()
     );
     let Some(backup) = backup else { return start };
-    let delivery = match backup.is_released {
-        true => {
-            "Delivery and mesh observation start as soon as the node has replayed the recovery log, if there is one.\nIf that fails, or a rotation is open, `cluster status` says so."
-        }
-        false => {
-            "Delivery and mesh observation are paused until `cluster release`, and `cluster status` lists what \
+    let delivery = if backup.is_released {
+        "Delivery and mesh observation start as soon as the node has replayed the recovery log, if there is one.\nIf that fails, or a rotation is open, `cluster status` says so."
+    } else {
+        "Delivery and mesh observation are paused until `cluster release`, and `cluster status` lists what \
              to check first."
-        }
     };
-    let tokens = match backup.keeps_tokens {
-        true => "remain valid, even if they were used up or revoked later",
-        false => "are revoked",
+    let tokens = if backup.keeps_tokens {
+        "remain valid, even if they were used up or revoked later"
+    } else {
+        "are revoked"
     };
     format!("{start}{delivery}\nThe snapshot's enrollment and API tokens {tokens}.\n")
 }

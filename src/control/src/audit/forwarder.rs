@@ -234,9 +234,10 @@ fn backlogs(view: &dyn Reader, forwarding: &Forwarding) -> Result<Vec<Backlog>, 
     }
     let mut backlogs = Vec::new();
     for chain in chains {
-        let last = match forwarding.settings.checkpoints_only {
-            true => query::audit_mark(view, chain.as_ref(), AuditMark::Checkpoint)?.unwrap_or(0),
-            false => query::audit_head(view, chain.as_ref())?.number,
+        let last = if forwarding.settings.checkpoints_only {
+            query::audit_mark(view, chain.as_ref(), AuditMark::Checkpoint)?.unwrap_or(0)
+        } else {
+            query::audit_head(view, chain.as_ref())?.number
         };
         let first =
             match (query::audit_mark(view, owner, AuditMark::Forwarded(chain.as_ref()))?, owner) {

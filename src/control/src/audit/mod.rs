@@ -106,9 +106,10 @@ async fn readable_chain(
     let head = query::audit_head(snapshot.reader(), org.as_ref())?;
     let mut first = query::audit_floor(snapshot.reader(), org.as_ref())?.number + 1;
     if let Some(org) = &org {
-        let readable = match call.caller.may(Operation::ReadAudit, Resource::Platform) {
-            true => (head.number > 0).then_some(first),
-            false => query::first_own_entry(snapshot.reader(), org)?,
+        let readable = if call.caller.may(Operation::ReadAudit, Resource::Platform) {
+            (head.number > 0).then_some(first)
+        } else {
+            query::first_own_entry(snapshot.reader(), org)?
         };
         first = readable.ok_or_else(|| Error::not_found("organization", org.as_str()))?;
     }

@@ -283,10 +283,11 @@ impl Enrollment {
         });
         let envelope = Envelope::new(actor, command);
         let reply = self.propose_for_device(&envelope).await.map_err(mask_token_error)?;
-        let formation = match formation.enrollment_settings().shares_secret {
+        let formation = if formation.enrollment_settings().shares_secret {
             // An operator may have disabled sharing the secret since this node's earlier read.
-            true => scope.formation(&self.store.read_since(reply.index).await?)?,
-            false => formation,
+            scope.formation(&self.store.read_since(reply.index).await?)?
+        } else {
+            formation
         };
         match reply.value {
             Outcome::Certificate(certificate) => {

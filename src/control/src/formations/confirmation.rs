@@ -32,9 +32,10 @@ pub async fn confirm_devices(
     let snapshot = formations.store.read_linearizable(0).await?;
     scope.formation(&snapshot)?;
     let FormationRef { org, app, .. } = scope.clone();
-    let select = snapshot.read_long(move |reader| match body.all {
-        true => Ok(unconfirmed_certificates(reader, (&org, &app))?),
-        false => {
+    let select = snapshot.read_long(move |reader| {
+        if body.all {
+            Ok(unconfirmed_certificates(reader, (&org, &app))?)
+        } else {
             let find = |node: &String| {
                 let missing = || Error::not_found("certificate", node);
                 query::certificate(

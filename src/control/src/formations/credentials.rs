@@ -77,9 +77,10 @@ impl Formations {
         let command =
             Command::ExportCredentials(ExportCredentials { org_id: org_key, app_id: app_key });
         // Until the upgrade is finished, the export is recorded only in the node's log.
-        let index = match command.minimum_version() <= self.store.cluster_version() {
-            true => self.store.propose(call, command).await?.index,
-            false => index,
+        let index = if command.minimum_version() <= self.store.cluster_version() {
+            self.store.propose(call, command).await?.index
+        } else {
+            index
         };
         tracing::info!(
             principal = call.caller.name(),
@@ -123,9 +124,10 @@ impl Formations {
         formation: &Formation,
         genesis: &Genesis,
     ) -> Result<EndpointId, Error> {
-        Ok(match formation.uses_shared_port() {
-            true => self.shared_port_identity().await?.public(),
-            false => endpoint_id(&genesis.shared_key(), &self.mesh_node_name),
+        Ok(if formation.uses_shared_port() {
+            self.shared_port_identity().await?.public()
+        } else {
+            endpoint_id(&genesis.shared_key(), &self.mesh_node_name)
         })
     }
 

@@ -58,9 +58,10 @@ pub(super) fn reachable(
     if bind.is_unspecified() && hosts.is_empty() {
         return interfaces().into_iter().map(in_url).collect();
     }
-    hosts.extend(match bind.is_unspecified() {
-        true => remote_host(own_peer_address),
-        false => Some(in_url(bind)),
+    hosts.extend(if bind.is_unspecified() {
+        remote_host(own_peer_address)
+    } else {
+        Some(in_url(bind))
     });
     // Every node reports the same list.
     hosts.sort_unstable();

@@ -36,19 +36,19 @@ impl Formations {
 
     /// Returns a formation's UDP port, dedicated or shared, or `None` if it is unknown.
     pub fn port_of(&self, formation: &Formation) -> Option<u16> {
-        match formation.uses_shared_port() {
-            true => self.shared_port().map(|shared| shared.bind.port()),
-            false => {
-                self.ports.of(formation).or_else(|| self.mesh_addresses.port(formation.mesh_slot))
-            }
+        if formation.uses_shared_port() {
+            self.shared_port().map(|shared| shared.bind.port())
+        } else {
+            self.ports.of(formation).or_else(|| self.mesh_addresses.port(formation.mesh_slot))
         }
     }
 
     /// Returns the addresses at which devices reach a formation, as `host:port`. Empty if unknown.
     pub fn addresses_of(&self, formation: &Formation) -> Vec<String> {
-        let (configured, slot) = match formation.uses_shared_port() {
-            true => (self.shared_port(), Some(0)),
-            false => (Some(&*self.mesh_addresses), formation.mesh_slot),
+        let (configured, slot) = if formation.uses_shared_port() {
+            (self.shared_port(), Some(0))
+        } else {
+            (Some(&*self.mesh_addresses), formation.mesh_slot)
         };
         let Some((configured, port)) = configured.zip(self.port_of(formation)) else {
             return Vec::new();

@@ -182,14 +182,15 @@ fn settle(results: &mut [ImportResult], positions: &[usize], error: Error) -> Re
     {
         return Err(error);
     }
-    let settled = match error.code == code::ALREADY_IMPORTED {
+    let settled = if error.code == code::ALREADY_IMPORTED {
         // A concurrent import was faster.
-        true => result(ImportStatus::AlreadyImported),
-        false => ImportResult {
+        result(ImportStatus::AlreadyImported)
+    } else {
+        ImportResult {
             status: ImportStatus::Rejected,
             code: Some(error.code.into_owned()),
             detail: Some(error.detail),
-        },
+        }
     };
     positions.iter().for_each(|at| results[*at] = settled.clone());
     Ok(())

@@ -73,14 +73,13 @@ impl RecoveryLog {
             return true;
         };
         drop(snapshot);
-        let failure = match is_held && state.replayed_to.is_none() {
-            true => {
-                if state.awaits_log {
-                    self.wait_for_leader().await;
-                }
-                self.replay().await.err()
+        let failure = if is_held && state.replayed_to.is_none() {
+            if state.awaits_log {
+                self.wait_for_leader().await;
             }
-            false => None,
+            self.replay().await.err()
+        } else {
+            None
         };
         // A backup of a cluster that kept no log restores without one.
         let problem = failure.as_ref().filter(|_| state.awaits_log).map(|error| {

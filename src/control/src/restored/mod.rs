@@ -84,9 +84,12 @@ impl Restore {
     /// The state can't be read.
     pub async fn preview(&self, call: &Call) -> Result<Reply<Vec<ReleaseEffect>>, Error> {
         authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
-        let list = |reader: &dyn Reader, _: &_| match is_held(reader)? {
-            true => Ok(query::all_sinks(reader)?.into_iter().map(effect).collect()),
-            false => Ok(Vec::new()),
+        let list = |reader: &dyn Reader, _: &_| {
+            if is_held(reader)? {
+                Ok(query::all_sinks(reader)?.into_iter().map(effect).collect())
+            } else {
+                Ok(Vec::new())
+            }
         };
         self.store.read_blocking(call, list).await
     }

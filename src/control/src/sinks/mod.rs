@@ -135,9 +135,10 @@ impl Sinks {
             order: spec.order.map(Into::into),
             attempts_max: spec.attempts_max,
             name: checked_name(spec.name)?.filter(|name| !name.is_empty()),
-            unwrap_value: match self.store.cluster_version() >= PEAT_NODE_FROM {
-                true => spec.unwrap_value.or(Some(true)),
-                false => spec.unwrap_value.filter(|unwraps| *unwraps),
+            unwrap_value: if self.store.cluster_version() >= PEAT_NODE_FROM {
+                spec.unwrap_value.or(Some(true))
+            } else {
+                spec.unwrap_value.filter(|unwraps| *unwraps)
             },
             // The defaults are omitted, so that stating them doesn't require a newer cluster version.
             payload: spec.payload.map(Payload::from).filter(|payload| *payload != Payload::Patches),

@@ -75,9 +75,12 @@ async fn aliases(servers: BTreeSet<&Server>) -> BTreeSet<Server> {
         let found = timeout(RESOLVE_TIMEOUT, lookup_host((host.clone(), *port))).await;
         let found = found.into_iter().flatten().flatten().map(|one| one.ip().to_canonical());
         // A server that listens on all interfaces has every loopback address.
-        let spelled = |ip: IpAddr| match ip.is_loopback() || ip.is_unspecified() {
-            true => "localhost".to_owned(),
-            false => ip.to_string(),
+        let spelled = |ip: IpAddr| {
+            if ip.is_loopback() || ip.is_unspecified() {
+                "localhost".to_owned()
+            } else {
+                ip.to_string()
+            }
         };
         found.map(spelled).chain([host]).map(|alias| (alias, *port)).collect::<Vec<_>>()
     });

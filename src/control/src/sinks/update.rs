@@ -54,9 +54,10 @@ impl Sinks {
             || spec.keep_credentials.is_some()
             || changes.sink_type.is_some();
         // If the sink no longer exists, `apply` rejects the request or, for a retry, returns the earlier result.
-        let stored = match is_constrained || changes.credentials.is_some() {
-            true => self.read_stored(call, &org_id, &sink_id).await?,
-            false => None,
+        let stored = if is_constrained || changes.credentials.is_some() {
+            self.read_stored(call, &org_id, &sink_id).await?
+        } else {
+            None
         };
         let old = stored.as_ref().map(|stored| &stored.sink.sink_type);
         let given = (changes.sink_type, spec.options);

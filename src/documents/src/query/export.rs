@@ -228,9 +228,10 @@ fn text_cell(text: &str) -> String {
         bare.starts_with(|first: char| first.is_ascii_digit()) && bare.parse::<f64>().is_ok();
     let has_leading_zero = matches!(bare.as_bytes(), [b'0', b'0'..=b'9', ..]);
     let is_long = bare.len() > SPREADSHEET_DIGITS_MAX && !bare.contains('.');
-    match is_number && (has_leading_zero || is_long || bare.contains(['e', 'E'])) {
-        true => format!("'{text}"),
-        false => escape_formulas(text),
+    if is_number && (has_leading_zero || is_long || bare.contains(['e', 'E'])) {
+        format!("'{text}")
+    } else {
+        escape_formulas(text)
     }
 }
 

@@ -68,9 +68,10 @@ impl<'r> ReadAhead<'r> {
         self.view.scan(space, start, &self.end, false, &mut |key, value| {
             bytes += key.len() + value.len();
             let fits = rows.len() < rows_max && bytes <= WINDOW_BYTES_MAX;
-            match fits {
-                true => rows.push((key.to_vec(), value.to_vec())),
-                false => end = key.to_vec(),
+            if fits {
+                rows.push((key.to_vec(), value.to_vec()))
+            } else {
+                end = key.to_vec();
             }
             fits
         })?;
@@ -100,9 +101,10 @@ impl Reader for ReadAhead<'_> {
         let next = [key, &[0]].concat();
         let mut exists = false;
         let find = |rows: &[Row]| exists = rows.first().map(|(_, value)| see(value)).is_some();
-        match self.visit(space, (key, &next), find)? {
-            true => Ok(exists),
-            false => self.view.look(space, key, see),
+        if self.visit(space, (key, &next), find)? {
+            Ok(exists)
+        } else {
+            self.view.look(space, key, see)
         }
     }
 
@@ -115,9 +117,10 @@ impl Reader for ReadAhead<'_> {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), ReadError> {
         let visit_all = |rows: &[Row]| _ = rows.iter().all(|(key, value)| visit(key, value));
-        match !reverse && self.visit(space, (start, end), visit_all)? {
-            true => Ok(()),
-            false => self.view.scan(space, start, end, reverse, visit),
+        if !reverse && self.visit(space, (start, end), visit_all)? {
+            Ok(())
+        } else {
+            self.view.scan(space, start, end, reverse, visit)
         }
     }
 }

@@ -83,15 +83,19 @@ impl Snapshot {
             return None;
         }
         let cluster = self.without(|pod| !pod.is_running);
-        let is_down = |pod: &&Pod| match is_leader {
-            true => !pod.is_ready && must_stay(&cluster, &pod.name).is_none(),
-            false => !pod.is_running && pod.has_failed,
+        let is_down = |pod: &&Pod| {
+            if is_leader {
+                !pod.is_ready && must_stay(&cluster, &pod.name).is_none()
+            } else {
+                !pod.is_running && pod.has_failed
+            }
         };
         let mut outdated = self.pods.iter().rev().filter(|pod| pod.is_outdated);
-        match is_paused {
-            true => outdated.find(is_down),
+        if is_paused {
+            outdated.find(is_down)
+        } else {
             // With the feature gate MaxUnavailableStatefulSet, the controller doesn't replace a broken pod itself.
-            false => outdated.next().filter(is_down),
+            outdated.next().filter(is_down)
         }
     }
 

@@ -145,9 +145,10 @@ impl StatefulSet {
 
     async fn guarded_snapshot(&self, node: &Handle) -> Result<Option<Snapshot>, String> {
         let set = self.client.get(STATEFUL_SET, &self.name).await?;
-        match Rollout::parse(&set).is_guarded {
-            true => self.snapshot(node, &set).await.map(Some),
-            false => Ok(None),
+        if Rollout::parse(&set).is_guarded {
+            self.snapshot(node, &set).await.map(Some)
+        } else {
+            Ok(None)
         }
     }
 

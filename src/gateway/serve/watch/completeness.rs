@@ -99,9 +99,10 @@ fn tenant_problem(one: &FormationCompleteness, includes_unknown: bool) -> Option
     let details = &mut problem.details;
     let name = format!("{}/{}", one.org_id, one.app_id);
     details.is_critical = one.status == CompletenessStatus::Incomplete;
-    details.title = Some(match details.is_critical {
-        true => format!("Formation {name} is incomplete"),
-        false => format!("The completeness of {name} is unknown"),
+    details.title = Some(if details.is_critical {
+        format!("Formation {name} is incomplete")
+    } else {
+        format!("The completeness of {name} is unknown")
     });
     details.since = one.gaps.iter().map(|gap| gap.since).min();
     let rejects_devices =

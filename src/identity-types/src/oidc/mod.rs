@@ -181,9 +181,10 @@ impl Settings {
 
     /// Returns the accepted audiences. A bearer token must list one of them.
     pub fn accepted_audiences(&self) -> &[String] {
-        match self.audiences.is_empty() {
-            true => std::slice::from_ref(&self.client_id),
-            false => &self.audiences,
+        if self.audiences.is_empty() {
+            std::slice::from_ref(&self.client_id)
+        } else {
+            &self.audiences
         }
     }
 

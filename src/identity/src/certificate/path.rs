@@ -69,9 +69,10 @@ impl<'a> PathSearch<'a> {
             return Ok(path);
         }
         Err(self.error.unwrap_or_else(|| {
-            match self.signatures > SIGNATURES_MAX {
-                true => "its chain has too many possible paths: remove unneeded intermediates",
-                false => "no trusted CA issued it; if an intermediate CA did, send that certificate too or add it to intermediates_pem",
+            if self.signatures > SIGNATURES_MAX {
+                "its chain has too many possible paths: remove unneeded intermediates"
+            } else {
+                "no trusted CA issued it; if an intermediate CA did, send that certificate too or add it to intermediates_pem"
             }
             .to_owned()
         }))

@@ -29,10 +29,11 @@ pub(super) fn check(
     let mut level = Level::from([(ANY, ANY)]);
     for (depth, certificate) in path.iter().enumerate().rev() {
         let is_leaf = depth == 0;
-        let allows_any = match is_leaf {
+        let allows_any = if is_leaf {
             // Stricter than the RFC: a required policy states how the holder was vetted, so the leaf must name it.
-            true => until_no_any > 0 && (required.is_empty() || required.contains(&ANY)),
-            false => until_no_any > 0 || certificate.is_self_issued(),
+            until_no_any > 0 && (required.is_empty() || required.contains(&ANY))
+        } else {
+            until_no_any > 0 || certificate.is_self_issued()
         };
         // Policies that can't be read count as none, which never makes a path valid.
         level = descend(&level, &limited(certificate.policies())?, allows_any);

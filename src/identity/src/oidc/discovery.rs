@@ -169,11 +169,14 @@ impl Discovery {
     async fn document<T: DeserializeOwned>(&self, url: &str, what: &str) -> Result<T, Failure> {
         let (status, body) = self.fetcher.fetch(self.fetcher.get(url), RESPONSE_BYTES_MAX).await?;
         let document = serde_json::from_slice(&body).ok().filter(|_| status.is_success());
-        Ok(document.ok_or_else(|| match status.is_server_error() {
-            true => Error::Unavailable(format!("{url} returned {status}")),
-            false => Error::Misconfigured(format!(
-                "{url} returned {status} without {what}: check issuer_url"
-            )),
+        Ok(document.ok_or_else(|| {
+            if status.is_server_error() {
+                Error::Unavailable(format!("{url} returned {status}"))
+            } else {
+                Error::Misconfigured(format!(
+                    "{url} returned {status} without {what}: check issuer_url"
+                ))
+            }
         })?)
     }
 

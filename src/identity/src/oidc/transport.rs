@@ -54,11 +54,12 @@ impl From<RequestError> for Error {
             return error;
         }
         let message = quoted(error.to_string().trim_end_matches([':', ' ']));
-        match error.rejects_client() {
-            true => Self::Misconfigured(format!(
+        if error.rejects_client() {
+            Self::Misconfigured(format!(
                 "the provider rejected the gateway with {message}: check client_id, client_secret and the client's flows"
-            )),
-            false => Self::Refused(format!("the provider returned {message}")),
+            ))
+        } else {
+            Self::Refused(format!("the provider returned {message}"))
         }
     }
 }

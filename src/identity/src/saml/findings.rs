@@ -107,9 +107,10 @@ impl Checker {
             ));
         }
         if self.settings.has_default_groups_attribute() {
-            let usual = match is_entra {
-                true => "http://schemas.microsoft.com/ws/2008/06/identity/claims/groups",
-                false => "http://schemas.xmlsoap.org/claims/Group",
+            let usual = if is_entra {
+                "http://schemas.microsoft.com/ws/2008/06/identity/claims/groups"
+            } else {
+                "http://schemas.xmlsoap.org/claims/Group"
             };
             findings.push(Finding::warning(format!(
                 "this provider usually sends groups as {usual}, so users would have no groups: set groups_attribute"

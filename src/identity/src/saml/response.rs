@@ -161,9 +161,10 @@ impl Checker {
                 is_signed || signature::signed_assertion(&xml, &wrapper, certificates).is_ok();
             is_authentic.then_some(wrapper)
         });
-        opened.ok_or_else(|| match is_signed {
-            true => "its assertion can't be decrypted: give the provider the gateway's current certificate".into(),
-            false => Rejection::Undecryptable,
+        opened.ok_or_else(|| if is_signed {
+            "its assertion can't be decrypted: give the provider the gateway's current certificate".into()
+        } else {
+            Rejection::Undecryptable
         })
     }
 

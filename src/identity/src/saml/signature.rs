@@ -45,9 +45,10 @@ pub(super) fn signed_assertion<'a>(
     if root.anywhere("Assertion").len() != 1 {
         return Err("it must have exactly one Assertion".into());
     }
-    match root.is(PROTOCOL, "Response") {
-        true => verify(xml, root, &[root, assertion], certificates)?,
-        false => verify(xml, root, &[root], certificates)?,
+    if root.is(PROTOCOL, "Response") {
+        verify(xml, root, &[root, assertion], certificates)?
+    } else {
+        verify(xml, root, &[root], certificates)?
     }
     Ok(assertion)
 }

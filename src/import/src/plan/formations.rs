@@ -104,9 +104,10 @@ impl Planner<'_> {
             planned.push((Item { key_problem: genesis.problem, ..item }, own));
         }
         for (app, tokens) in tokens {
-            let (outcome, what) = match exists(&app) {
-                true => (Outcome::LeftOut, "was left out"),
-                false => (Outcome::Obsolete, "no longer exists"),
+            let (outcome, what) = if exists(&app) {
+                (Outcome::LeftOut, "was left out")
+            } else {
+                (Outcome::Obsolete, "no longer exists")
             };
             for (token, _) in tokens {
                 report.skip(&token.subject, outcome, format!("formation {app} {what}"));

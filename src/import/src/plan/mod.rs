@@ -300,11 +300,10 @@ fn parse<T: Record>(subject: Subject, row: &Row, report: &mut Report) -> Option<
     // The long texts of the other records are shortened.
     let is_limited =
         matches!(subject.table, Table::Formations | Table::Rules | Table::Providers | Table::Sinks);
-    let parsed = match is_limited && row.value.len() > ROW_BYTES_MAX {
-        true => Err(format!(
-            "the record is larger than {ROW_BYTES_MAX} bytes; create it through the API"
-        )),
-        false => records::parse::<T>(&row.value),
+    let parsed = if is_limited && row.value.len() > ROW_BYTES_MAX {
+        Err(format!("the record is larger than {ROW_BYTES_MAX} bytes; create it through the API"))
+    } else {
+        records::parse::<T>(&row.value)
     };
     match parsed {
         Ok(record) => {

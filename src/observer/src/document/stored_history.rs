@@ -103,9 +103,10 @@ impl<'v> StoredHistory<'v> {
             distance = distance.saturating_mul(DISTANCE_FACTOR);
         }
         let floor_heads = self.floor_heads();
-        points.extend(match floor_heads.is_empty() {
-            true => chunks::heads(&self.base()?),
-            false => Some(floor_heads),
+        points.extend(if floor_heads.is_empty() {
+            chunks::heads(&self.base()?)
+        } else {
+            Some(floor_heads)
         });
         Ok(points)
     }

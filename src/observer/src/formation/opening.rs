@@ -98,16 +98,12 @@ async fn open<J: Journal>(
         let key = rotation.accepts_previous_secret().then_some(key);
         let identity = identity::endpoint_secret(secret.as_slice(), node_name);
         previous_secret = key.is_some().then_some(secret);
-        previous = match formation.uses_shared_port() {
-            true => key.map(PreviousSecret::with_same_id),
-            false => {
-                let bound = PreviousSecret::with_own_id(
-                    identity,
-                    key,
-                    formations.mesh_addresses().bind.ip(),
-                );
-                Some(bound.await.map_err(|error| chain(&error))?)
-            }
+        previous = if formation.uses_shared_port() {
+            key.map(PreviousSecret::with_same_id)
+        } else {
+            let bound =
+                PreviousSecret::with_own_id(identity, key, formations.mesh_addresses().bind.ip());
+            Some(bound.await.map_err(|error| chain(&error))?)
         };
     }
     let endpoint = if formation.uses_shared_port() {

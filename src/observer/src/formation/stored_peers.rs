@@ -116,9 +116,12 @@ impl<J: Journal> PeerWriter<J> {
                 report.secret_generation = id.and_then(|id| self.credentials.generation_of(id));
             }
             let current = (peer, report);
-            let is_due = written.get(&key).is_none_or(|before| match is_connected.contains(&key) {
-                true => is_periodic || differs_notably(before, &current),
-                false => *before != current,
+            let is_due = written.get(&key).is_none_or(|before| {
+                if is_connected.contains(&key) {
+                    is_periodic || differs_notably(before, &current)
+                } else {
+                    *before != current
+                }
             });
             changed.extend(is_due.then_some((key, current)));
         }

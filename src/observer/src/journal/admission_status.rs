@@ -80,11 +80,13 @@ pub(crate) fn check(
         Some(certificate) if certificate.revoked_at.is_some() => {
             return Ok(AdmissionStatus::Revoked);
         }
-        Some(certificate) if certificate.is_valid_at(now_ms) => match rotation.trusts(&certificate)
-        {
-            true => return Ok(AdmissionStatus::Admitted),
-            false => AdmissionStatus::Outdated,
-        },
+        Some(certificate) if certificate.is_valid_at(now_ms) => {
+            if rotation.trusts(&certificate) {
+                return Ok(AdmissionStatus::Admitted);
+            } else {
+                AdmissionStatus::Outdated
+            }
+        }
         Some(_) => AdmissionStatus::Expired,
         None => AdmissionStatus::Uncertified,
     };

@@ -279,9 +279,10 @@ fn materialize(content: &DocumentContent) -> Result<materialized::Document, Main
 }
 
 fn load_automerge(content: &DocumentContent) -> Result<Automerge, MaintenanceError> {
-    let mut document = match content.base.is_empty() {
-        true => Automerge::new(),
-        false => Automerge::load(&content.base).map_err(MaintenanceError::failed)?,
+    let mut document = if content.base.is_empty() {
+        Automerge::new()
+    } else {
+        Automerge::load(&content.base).map_err(MaintenanceError::failed)?
     };
     let mut changes = Vec::new();
     for row in rows(content) {

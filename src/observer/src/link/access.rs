@@ -117,11 +117,10 @@ impl Access {
             return false;
         }
         self.awaits_adoption(peer).await
-            || match reports {
-                true => self.admits(peer, None).await,
-                false => {
-                    self.admission_status(peer).await.is_some_and(AdmissionStatus::is_admitted)
-                }
+            || if reports {
+                self.admits(peer, None).await
+            } else {
+                self.admission_status(peer).await.is_some_and(AdmissionStatus::is_admitted)
             }
     }
 

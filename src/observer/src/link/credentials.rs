@@ -60,9 +60,10 @@ impl Credentials {
 
     /// Records which secret a device has.
     pub(crate) fn record(&self, peer: EndpointId, has_previous: bool) {
-        match has_previous {
-            true => self.unmoved().insert(peer),
-            false => self.unmoved().remove(&peer),
+        if has_previous {
+            self.unmoved().insert(peer)
+        } else {
+            self.unmoved().remove(&peer)
         };
     }
 

@@ -256,9 +256,10 @@ async fn dial_with_backoff(
             return;
         }
         let Some(caller) = context.credentials.for_dialing(id) else {
-            match target.is_static {
-                true => sleep(REDIAL_DELAY_MAX).await,
-                false => return,
+            if target.is_static {
+                sleep(REDIAL_DELAY_MAX).await
+            } else {
+                return;
             }
             continue;
         };
@@ -360,9 +361,10 @@ fn report_failure(
     if target.is_named && !context.credentials.is_rotating() && error.is_identity_mismatch() {
         context.peer_errors.handshake_failed(id, error);
     }
-    match is_unexplained {
-        true => tracing::debug!(%error, peer = %id, "timed out connecting to device; retrying"),
-        false => context.peer_errors.note(id, error),
+    if is_unexplained {
+        tracing::debug!(%error, peer = %id, "timed out connecting to device; retrying")
+    } else {
+        context.peer_errors.note(id, error)
     }
 }
 

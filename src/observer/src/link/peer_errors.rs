@@ -123,9 +123,10 @@ impl FormationPeerErrors {
     pub(crate) fn record_duplicate_keys(&self, keys: &BTreeSet<EndpointId>) {
         let formation_id = (self.org.clone(), self.app.clone());
         let mut all = self.all.duplicates.lock().unwrap_or_else(PoisonError::into_inner);
-        match keys.is_empty() {
-            true => drop(all.remove(&formation_id)),
-            false => drop(all.insert(formation_id, keys.clone())),
+        if keys.is_empty() {
+            drop(all.remove(&formation_id))
+        } else {
+            drop(all.insert(formation_id, keys.clone()))
         }
         let org = &self.org;
         let app = &self.app;

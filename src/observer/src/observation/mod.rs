@@ -123,9 +123,10 @@ impl<J: Journal> Observation<J> {
         let Some(state) = self.links.get_mut(link) else { return successor };
         state.is_closed = true;
         let device = state.device;
-        match self.links.is_connected(&device) {
-            true => self.forget_link(link),
-            false => self.release_if_closed(link),
+        if self.links.is_connected(&device) {
+            self.forget_link(link)
+        } else {
+            self.release_if_closed(link)
         }
         successor
     }
@@ -457,9 +458,10 @@ impl<J: Journal> Observation<J> {
         }
         self.reviews.record_events(document, replica);
         let too_deep = self.update_gaps(link, document, replica, &events).then_some(true);
-        match self.store.journal.version() >= PEAT_NODE_FROM {
-            true => events.iter_mut().for_each(|event| event.too_deep = too_deep),
-            false => events.iter_mut().for_each(|event| event.wrapping = None),
+        if self.store.journal.version() >= PEAT_NODE_FROM {
+            events.iter_mut().for_each(|event| event.too_deep = too_deep)
+        } else {
+            events.iter_mut().for_each(|event| event.wrapping = None)
         }
         for event in &mut events {
             match event.body {

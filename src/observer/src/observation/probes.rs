@@ -131,9 +131,10 @@ impl Probes {
     pub(super) fn record_change(&mut self, document: &DocumentKey, delay: Duration, now: Instant) {
         self.changed.remove(document);
         self.followed_up.remove(document);
-        match delay.is_zero() {
-            true => self.changed.add(document, now),
-            false => self.followed_up.add(document, now + delay),
+        if delay.is_zero() {
+            self.changed.add(document, now)
+        } else {
+            self.followed_up.add(document, now + delay)
         }
     }
 

@@ -121,14 +121,11 @@ impl<J: Journal> Store<J> {
         let notes = query::document_notes(&*self.journal.view(), (&self.org, &self.app), document)?;
         let Some((current, versions)) = &notes.unrefuted else { return Ok(false) };
         // A deletion that isn't committed yet, such as an erasure, is about to end the alternatives.
-        let is_current = match replica.is_deleted() {
-            true => {
-                notes.deletion.as_ref().is_none_or(|stored| Some(stored) == replica.deletion())
-                    && self
-                        .head(document)?
-                        .is_some_and(|head| head.deleted && head.heads == *current)
-            }
-            false => *current == event::sorted(&replica.heads()),
+        let is_current = if replica.is_deleted() {
+            notes.deletion.as_ref().is_none_or(|stored| Some(stored) == replica.deletion())
+                && self.head(document)?.is_some_and(|head| head.deleted && head.heads == *current)
+        } else {
+            *current == event::sorted(&replica.heads())
         };
         let is_listed = |all: &[Vec<Hash32>]| all.iter().any(|one| one == heads);
         Ok(is_current && is_listed(versions) && !is_listed(&notes.dismissed))
@@ -206,9 +203,10 @@ impl<J: Journal> Store<J> {
         replica: &mut Replica,
         changes: &[Change],
     ) -> Result<(), ReadError> {
-        match replica.outgrows_state(changes) {
-            true => self.restore_history(document, replica),
-            false => Ok(()),
+        if replica.outgrows_state(changes) {
+            self.restore_history(document, replica)
+        } else {
+            Ok(())
         }
     }
 

@@ -198,9 +198,10 @@ fn relay_that_passes_on_missed_versions_is_not_taken_for_a_reset_clock() {
         fleet.connect(WRITER);
         write(&mut fleet, 11);
         (0..missed).for_each(|version| fleet.copy(COURIER + version, BASE));
-        match catches_up {
-            true => fleet.copy(WRITER, BASE),
-            false => write(&mut fleet, 12),
+        if catches_up {
+            fleet.copy(WRITER, BASE)
+        } else {
+            write(&mut fleet, 12)
         }
         fleet.pass(2 * DECISION_DELAY);
         assert_eq!(fleet.marked_events().0, 0, "{missed} versions, catches up: {catches_up}");
@@ -231,9 +232,10 @@ fn old_copy_does_not_bring_back_a_deleted_or_expired_document_but_a_write_does()
         fleet.copy(WRITER, COURIER);
         write(&mut fleet, 2);
         fleet.copy(WRITER, BASE);
-        match expires {
-            true => expire(&mut fleet, has_field),
-            false => fleet.delete_locally(WRITER, START_MS + 3),
+        if expires {
+            expire(&mut fleet, has_field)
+        } else {
+            fleet.delete_locally(WRITER, START_MS + 3)
         }
         fleet.settle();
         fleet.fail_over();

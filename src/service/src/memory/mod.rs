@@ -326,12 +326,11 @@ impl Cluster for Memory {
         _without: Vec<NodeId>,
         _timeout: Duration,
     ) -> BoxFuture<'_, Result<VersionRaised, RaiseError>> {
-        let raised = match self.has_no_leader.load(Ordering::Relaxed) {
-            true => Err(RaiseError::Unavailable("no leader is known".to_owned())),
-            false => {
-                let applied_index = self.state.lock().unwrap().index;
-                Ok(VersionRaised { from: VERSION, to: VERSION, applied_index })
-            }
+        let raised = if self.has_no_leader.load(Ordering::Relaxed) {
+            Err(RaiseError::Unavailable("no leader is known".to_owned()))
+        } else {
+            let applied_index = self.state.lock().unwrap().index;
+            Ok(VersionRaised { from: VERSION, to: VERSION, applied_index })
         };
         async move { raised }.boxed()
     }
@@ -385,9 +384,10 @@ impl Cluster for Memory {
     }
 
     fn ready(&self) -> Result<(), String> {
-        match self.has_no_leader.load(Ordering::Relaxed) {
-            false => Ok(()),
-            true => Err("no leader was heard of".to_owned()),
+        if self.has_no_leader.load(Ordering::Relaxed) {
+            Err("no leader was heard of".to_owned())
+        } else {
+            Ok(())
         }
     }
 }

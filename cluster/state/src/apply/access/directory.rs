@@ -246,9 +246,10 @@ fn set_member(
         keys::directory_index(provider, DirectoryIndex::Members, group, user),
         keys::directory_index(provider, DirectoryIndex::Groups, user, group),
     ] {
-        match is_member {
-            true => work.rows.put(Space::DirectoryIndex, key, Vec::new())?,
-            false => work.rows.delete(Space::DirectoryIndex, key)?,
+        if is_member {
+            work.rows.put(Space::DirectoryIndex, key, Vec::new())?
+        } else {
+            work.rows.delete(Space::DirectoryIndex, key)?
         }
     }
     Ok(())

@@ -83,9 +83,10 @@ pub(in crate::apply) fn write_requests(
     requests: &DocumentRequests,
 ) -> Decided<()> {
     let key = keys::document_requests(org, app);
-    match requests.pending.is_empty() {
-        true => Ok(work.rows.delete(Space::Peer, key)?),
-        false => Ok(work.rows.put_record(Space::Peer, key, requests)?),
+    if requests.pending.is_empty() {
+        Ok(work.rows.delete(Space::Peer, key)?)
+    } else {
+        Ok(work.rows.put_record(Space::Peer, key, requests)?)
     }
 }
 

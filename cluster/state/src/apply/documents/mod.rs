@@ -234,9 +234,10 @@ impl<'d> OpenDocument<'d> {
         hashes: &[Hash32],
         divergence: Divergence,
     ) -> Decided<Option<u64>> {
-        let is_empty = match self.record.deleted {
-            true => self.version < POLICIES_FROM,
-            false => self.record.heads.is_empty(),
+        let is_empty = if self.record.deleted {
+            self.version < POLICIES_FROM
+        } else {
+            self.record.heads.is_empty()
         };
         if is_empty || !self.index_snapshot(work, event_id)? {
             return Ok(None);

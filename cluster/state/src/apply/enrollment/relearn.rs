@@ -82,9 +82,10 @@ fn certify(
     if let Some(mut known) = query::certificate(&work.rows, org, app, node_id)? {
         let is_own = known.subject == *subject;
         if known.issued_at >= signed.issued_at {
-            return match is_own {
-                true => Ok(Outcome::Certificate(Box::new(known))),
-                false => reject(Message::NodeIdTaken { node: echo(node_id.as_str()) }),
+            return if is_own {
+                Ok(Outcome::Certificate(Box::new(known)))
+            } else {
+                reject(Message::NodeIdTaken { node: echo(node_id.as_str()) })
             };
         }
         if !is_own && known.revoked_at.is_none() {

@@ -78,9 +78,10 @@ impl Providers {
         for NodeCrls { node, problem, crls } in join_all(nodes).await {
             findings.extend(problem.map(|problem| {
                 let text = format!("the revocation lists on node {node} are unknown: {problem}");
-                match provider.described.definition.imported_crls.is_empty() {
-                    true => Finding::warning(text),
-                    false => Finding::failed(text),
+                if provider.described.definition.imported_crls.is_empty() {
+                    Finding::warning(text)
+                } else {
+                    Finding::failed(text)
                 }
             }));
             let problems = crls.iter().filter(|crl| !crl.ok);

@@ -154,9 +154,10 @@ impl Verifier {
     }
 
     async fn usable_checker(&self) -> Result<Arc<Checker>, Error> {
-        let newer = match self.checker.must_fetch(unix_ms()) {
-            true => self.newer_checker(Trigger::NoMetadata).await?,
-            false => None,
+        let newer = if self.checker.must_fetch(unix_ms()) {
+            self.newer_checker(Trigger::NoMetadata).await?
+        } else {
+            None
         };
         Ok(newer.unwrap_or_else(|| self.checker.clone()))
     }

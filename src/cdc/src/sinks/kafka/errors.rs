@@ -137,11 +137,10 @@ impl Listener {
     pub(super) fn failure(&self, action: &str) -> Failure {
         let latest = self.latest.borrow();
         if !latest.response.is_empty() && !latest.has_no_broker {
-            let remedy = match latest.response.contains(IN_SYNC_REPLICAS) {
-                true => {
-                    " (NOT_ENOUGH_REPLICAS); start the missing brokers, or lower the topic's min.insync.replicas"
-                }
-                false => "",
+            let remedy = if latest.response.contains(IN_SYNC_REPLICAS) {
+                " (NOT_ENOUGH_REPLICAS); start the missing brokers, or lower the topic's min.insync.replicas"
+            } else {
+                ""
             };
             return Failure::down(format!("could not produce to {}{remedy}", latest.response));
         }

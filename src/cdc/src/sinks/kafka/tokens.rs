@@ -216,9 +216,10 @@ async fn request(
     let seconds = body["expires_in"].as_u64().or_else(|| body["expires_in"].as_str()?.parse().ok());
     let seconds = seconds.or_else(|| claimed_lifetime(token)).filter(|seconds| *seconds > 0);
     let lifetime = seconds.map_or(DEFAULT_LIFETIME, Duration::from_secs).min(LIFETIME_MAX);
-    match token.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ') {
-        true => Ok((Zeroizing::new(token.to_owned()), lifetime)),
-        false => Err("its token has characters that SASL can't carry".to_owned()),
+    if token.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ') {
+        Ok((Zeroizing::new(token.to_owned()), lifetime))
+    } else {
+        Err("its token has characters that SASL can't carry".to_owned())
     }
 }
 

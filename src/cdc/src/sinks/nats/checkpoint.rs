@@ -99,9 +99,10 @@ impl Tracker {
     /// events again, but drop the recent ones as duplicates, which would leave an old event as the newest.
     pub(super) fn message_id(&self, event: &Delivery) -> String {
         let Checkpoint { round, replay_until, .. } = &self.state().checkpoint;
-        match replay_until.is_some_and(|until| event.observed_at <= until) {
-            true => format!("{}-{round}", event.event_id),
-            false => event.event_id.to_string(),
+        if replay_until.is_some_and(|until| event.observed_at <= until) {
+            format!("{}-{round}", event.event_id)
+        } else {
+            event.event_id.to_string()
         }
     }
 

@@ -163,9 +163,10 @@ impl Connection {
 
     /// Fails unless the client is connected.
     pub(super) fn require_connected(&self, target: &Target) -> Result<(), Failure> {
-        match self.is_connected() {
-            true => Ok(()),
-            false => Err(Failure::down(format!("not connected to {}", redact_url(&target.url)))),
+        if self.is_connected() {
+            Ok(())
+        } else {
+            Err(Failure::down(format!("not connected to {}", redact_url(&target.url))))
         }
     }
 

@@ -32,9 +32,10 @@ impl ConnectionString {
             Some((_, rest)) => string.read_url(rest)?,
             None => string.read_pairs(text)?,
         }
-        match string.parameters.iter().any(|(_, value)| value.contains('\0')) {
-            true => Err(server_url::invalid("must not contain the character U+0000")),
-            false => Ok(string),
+        if string.parameters.iter().any(|(_, value)| value.contains('\0')) {
+            Err(server_url::invalid("must not contain the character U+0000"))
+        } else {
+            Ok(string)
         }
     }
 

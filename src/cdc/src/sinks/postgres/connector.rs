@@ -158,11 +158,12 @@ impl Connector {
             return Ok(link);
         }
         // A standby is never used, even if it is the only server: its lag would look like lost data.
-        match is_read_only(&link.client).await.map_err(|error| error_message(&error))? {
-            true => Err("the server is read-only (a standby, or default_transaction_read_only is \
+        if is_read_only(&link.client).await.map_err(|error| error_message(&error))? {
+            Err("the server is read-only (a standby, or default_transaction_read_only is \
                          on); list the primary among the URL's hosts"
-                .to_owned()),
-            false => Ok(link),
+                .to_owned())
+        } else {
+            Ok(link)
         }
     }
 

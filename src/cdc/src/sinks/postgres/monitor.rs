@@ -239,9 +239,10 @@ impl Monitor {
         };
         sql.commit().await?;
         self.accept(intact.checkpoint, &[]);
-        match intact.has_foreign_rows {
-            true => Ok(self.foreign_rows(sql).await?.warnings(&sql.schema)),
-            false => Ok(Vec::new()),
+        if intact.has_foreign_rows {
+            Ok(self.foreign_rows(sql).await?.warnings(&sql.schema))
+        } else {
+            Ok(Vec::new())
         }
     }
 

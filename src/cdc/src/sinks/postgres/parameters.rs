@@ -132,9 +132,10 @@ impl Host {
 
 impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.name.contains(':') {
-            true => write!(f, "[{}]:{}", self.name, self.port)?,
-            false => write!(f, "{}:{}", self.name, self.port)?,
+        if self.name.contains(':') {
+            write!(f, "[{}]:{}", self.name, self.port)?
+        } else {
+            write!(f, "{}:{}", self.name, self.port)?
         }
         self.address.map_or(Ok(()), |address| write!(f, " ({address})"))
     }
@@ -214,11 +215,12 @@ fn check_parameter(string: &ConnectionString, name: &str) -> Result<(), Invalid>
     let Some(rule) = rule(name) else {
         // An unknown name may be the rest of a password that contains `&` or a space.
         let is_safe = OTHER_DRIVERS.contains(&name) || string.names().all(|n| n != "password");
-        return Err(match is_safe && !name.contains('@') {
-            true => server_url::invalid(&format!(
+        return Err(if is_safe && !name.contains('@') {
+            server_url::invalid(&format!(
                 "has the parameter {name:?}, which psql doesn't accept either; remove it"
-            )),
-            false => server_url::malformed("has a parameter that psql doesn't accept either"),
+            ))
+        } else {
+            server_url::malformed("has a parameter that psql doesn't accept either")
         });
     };
     let Some(value) = string.get(name) else { return Ok(()) };

@@ -87,9 +87,10 @@ impl Verifier {
                 && matches!(issuer.name_constraints(), Ok(None))
                 && is_signed_by(&issuer, self.algorithms.all, message.as_ref(), &signature.data)
         };
-        match bundle.any(|issuer| parse(issuer).is_ok_and(has_signed)) {
-            true => verify_period(&certificate, now),
-            false => Err(CertificateError::UnknownIssuer.into()),
+        if bundle.any(|issuer| parse(issuer).is_ok_and(has_signed)) {
+            verify_period(&certificate, now)
+        } else {
+            Err(CertificateError::UnknownIssuer.into())
         }
     }
 
@@ -135,9 +136,10 @@ impl ServerCertVerifier for Verifier {
         }
         let scheme = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
         let algorithms = scheme.map(|(_, algorithms)| *algorithms).unwrap_or_default();
-        match is_signed_by(&parse(presented)?, algorithms, message, signed.signature()) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
+        if is_signed_by(&parse(presented)?, algorithms, message, signed.signature()) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
         }
     }
 

@@ -32,9 +32,10 @@ pub(super) struct Endpoint {
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.host.contains(':') {
-            true => write!(f, "[{}]:{}", self.host, self.port),
-            false => write!(f, "{}:{}", self.host, self.port),
+        if self.host.contains(':') {
+            write!(f, "[{}]:{}", self.host, self.port)
+        } else {
+            write!(f, "{}:{}", self.host, self.port)
         }
     }
 }
@@ -150,9 +151,12 @@ pub(super) fn without_password(text: &str, credentials: &mut Option<SinkCredenti
 
 /// Rewrites `user@` as `user:@`, which [`without_password`] can't mistake for a password.
 pub(super) fn mark_user(text: &str, user: &str) -> String {
-    rewrite_logins(text, |login| match !login.contains(':') && server_url::decoded(login) == user {
-        true => format!("{login}:"),
-        false => login.to_owned(),
+    rewrite_logins(text, |login| {
+        if !login.contains(':') && server_url::decoded(login) == user {
+            format!("{login}:")
+        } else {
+            login.to_owned()
+        }
     })
 }
 

@@ -85,12 +85,13 @@ impl Kind for RedisSink {
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
         // Without a password, the client would silently connect as the default user.
         let has_user = Address::parse(&self.url)?.user(credentials).is_some();
-        match has_user && credentials.password.is_none() {
-            true => Err(Invalid::of(
+        if has_user && credentials.password.is_none() {
+            Err(Invalid::of(
                 "password",
                 "is required when a user is specified; a nopass user accepts any password",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

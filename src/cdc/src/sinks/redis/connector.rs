@@ -104,9 +104,10 @@ impl Connector {
 
     fn node(&self, endpoint: &Endpoint, login: RedisConnectionInfo) -> RedisResult<ConnectionInfo> {
         let Endpoint { host, port } = endpoint.clone();
-        let address = match self.address.is_tls {
-            true => ConnectionAddr::TcpTls { host, port, insecure: false, tls_params: None },
-            false => ConnectionAddr::Tcp(host, port),
+        let address = if self.address.is_tls {
+            ConnectionAddr::TcpTls { host, port, insecure: false, tls_params: None }
+        } else {
+            ConnectionAddr::Tcp(host, port)
         };
         Ok(address.into_connection_info()?.set_redis_settings(login).set_tcp_settings(tcp()))
     }

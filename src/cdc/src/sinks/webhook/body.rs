@@ -24,9 +24,12 @@ impl Body {
     pub(super) fn of(settings: &WebhookSink, org: &OrgId, events: &[Delivery]) -> Self {
         let format = settings.format.unwrap_or_default();
         let is_structured = format == WebhookFormat::Cloudevents;
-        let object = |event: &Delivery| match is_structured {
-            true => cloudevents::structured(org, event).into(),
-            false => event.body.clone(),
+        let object = |event: &Delivery| {
+            if is_structured {
+                cloudevents::structured(org, event).into()
+            } else {
+                event.body.clone()
+            }
         };
         if let ([event], None) = (events, settings.batch_max) {
             let mut headers = match format {

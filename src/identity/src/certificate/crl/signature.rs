@@ -36,12 +36,13 @@ impl SignedContent {
     /// Prepares for content of `length` bytes. `algorithm` is the content of an `AlgorithmIdentifier`.
     pub(super) fn new(algorithm: &[u8], length: u64) -> Result<Self, String> {
         if algorithm == alg_id::ED25519.as_ref() {
-            return match length <= ED25519_BYTES_MAX {
-                true => Ok(Self::Ed25519(Vec::new())),
-                false => Err(format!(
+            return if length <= ED25519_BYTES_MAX {
+                Ok(Self::Ed25519(Vec::new()))
+            } else {
+                Err(format!(
                     "a CRL signed with Ed25519 may have at most {} MiB",
                     ED25519_BYTES_MAX >> 20
-                )),
+                ))
             };
         }
         let known = [

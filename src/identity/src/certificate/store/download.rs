@@ -177,9 +177,10 @@ impl Downloader {
             }
             let list =
                 parser.finish(&head, &signers, downloader.store.new_blob()?, Some(own_url))?;
-            match list.dated(()).is_ahead_of(started_at_ms + elapsed_ms(started)) {
-                true => Err(FUTURE_DATED.to_owned()),
-                false => Ok(Some(list)),
+            if list.dated(()).is_ahead_of(started_at_ms + elapsed_ms(started)) {
+                Err(FUTURE_DATED.to_owned())
+            } else {
+                Ok(Some(list))
             }
         });
         let progress = |bytes| {

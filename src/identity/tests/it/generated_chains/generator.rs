@@ -314,10 +314,11 @@ impl Generator {
     fn scope(&mut self, subject: &Subject, issuer: &Subject, is_partitioned: bool) -> Der {
         let [users, cas, indirect, attributes] = [1, 2, 4, 5].map(|field| primitive(field, [0xff]));
         let (own, other) = if subject.role == Role::Leaf { (users, cas) } else { (cas, users) };
-        let restriction = match self.one_in(10) {
-            true => self.pick(&[&other, &primitive(3, REASONS[0]), &indirect, &attributes]).clone(),
+        let restriction = if self.one_in(10) {
+            self.pick(&[&other, &primitive(3, REASONS[0]), &indirect, &attributes]).clone()
+        } else {
             // OpenSSL also looks up the root in its own CRL.
-            false => only_if(issuer.role != Role::Root && self.random.bool(), own),
+            only_if(issuer.role != Role::Root && self.random.bool(), own)
         };
         let number = if self.one_in(12) { 2 } else { 1 };
         let fields = [only_if(is_partitioned, self.partition(number)), restriction].concat();

@@ -37,9 +37,10 @@ impl Replica {
             }
             State::Materialized(_) => {
                 let has_all = self.heads().iter().all(|head| base.contains(head));
-                return Ok(match has_all && is_plain_continuation(heads, &changes) {
-                    true => Branch::Continuation(changes),
-                    false => Branch::NeedsHistory((base, changes)),
+                return Ok(if has_all && is_plain_continuation(heads, &changes) {
+                    Branch::Continuation(changes)
+                } else {
+                    Branch::NeedsHistory((base, changes))
                 });
             }
         };

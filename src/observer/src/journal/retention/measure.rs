@@ -146,10 +146,11 @@ impl IndexScan {
     /// old as the next one that has an arrival.
     pub(super) fn expired_through(&self) -> u64 {
         let record = &self.measured.record;
-        match record.last_modified < self.cutoff {
-            true => record.document_sequence,
+        if record.last_modified < self.cutoff {
+            record.document_sequence
+        } else {
             // A restored change keeps its arrival, so an expired row can follow an unexpired one.
-            false => self.last_expired.min(self.first_unexpired.saturating_sub(1)),
+            self.last_expired.min(self.first_unexpired.saturating_sub(1))
         }
     }
 
@@ -179,9 +180,10 @@ impl IndexScan {
                 index.oldest_at = Some(index.oldest_at.map_or(at, |oldest| oldest.min(at)));
                 if row.sequence > floor {
                     index.oldest_above_floor_at = index.oldest_above_floor_at.min(at);
-                    match at < self.cutoff {
-                        true => self.last_expired = self.last_expired.max(row.sequence),
-                        false => self.first_unexpired = self.first_unexpired.min(row.sequence),
+                    if at < self.cutoff {
+                        self.last_expired = self.last_expired.max(row.sequence);
+                    } else {
+                        self.first_unexpired = self.first_unexpired.min(row.sequence);
                     }
                 }
             }
@@ -204,9 +206,10 @@ pub(super) async fn complete<J: Journal>(
             while budget > 0
                 && let Some(mut scan) = pending.pop_front()
             {
-                match scan.advance(view, &mut budget)? {
-                    true => done.push(scan),
-                    false => pending.push_front(scan),
+                if scan.advance(view, &mut budget)? {
+                    done.push(scan)
+                } else {
+                    pending.push_front(scan)
                 }
             }
             Ok((pending, done))

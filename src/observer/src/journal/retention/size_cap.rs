@@ -33,9 +33,10 @@ impl DocumentSize {
         }
         let wanted = (scale(events, self.bytes - cap, self.bytes) + 1).min(events / 2);
         // A small rest would never be worth a trim, and a saved base is only split by the last one.
-        match wanted + 2 * EVENTS_KEPT / SAVING_DIVISOR > self.trimmable_events {
-            true => self.trimmable_events,
-            false => wanted,
+        if wanted + 2 * EVENTS_KEPT / SAVING_DIVISOR > self.trimmable_events {
+            self.trimmable_events
+        } else {
+            wanted
         }
     }
 

@@ -120,9 +120,10 @@ fn next_step(
         } else {
             floor.min(record.base_sequence + HISTORY_ROWS_MAX as u64)
         };
-        return match has_checkpoint {
-            true => fold_events(view, target, &record, floor).map(Step::Replace),
-            false => Ok(Step::Checkpoint),
+        return if has_checkpoint {
+            fold_events(view, target, &record, floor).map(Step::Replace)
+        } else {
+            Ok(Step::Checkpoint)
         };
     }
     // With any floor, replacements move the rows of their changes. So a document that is replaced too often to be

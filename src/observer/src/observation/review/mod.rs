@@ -178,9 +178,10 @@ impl<J: Journal> Observation<J> {
         let is_ignored = self.reviews.is_ignored(document);
         let is_busy = self.replicas.uncommitted_ticket(document).is_some();
         let Some(head) = self.store.head(document)? else {
-            match is_busy {
-                true => self.reviews.schedule(document, now_ms + BUSY_DELAY_MS),
-                false => drop(self.reviews.watched.remove(document)),
+            if is_busy {
+                self.reviews.schedule(document, now_ms + BUSY_DELAY_MS)
+            } else {
+                drop(self.reviews.watched.remove(document))
             }
             self.reviews.maybe_marked.remove(document);
             return Ok(());

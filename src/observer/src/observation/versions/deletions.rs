@@ -133,14 +133,16 @@ impl<J: Journal> Observation<J> {
             .new_tombstone(document, hash)?
             .filter(|id| !is_covered && !replica.has_event(id))
         else {
-            return match replica.is_deleted() {
-                true => self.move_holder(origin, replica, Position::Current, &[]),
-                false => Ok(()),
+            return if replica.is_deleted() {
+                self.move_holder(origin, replica, Position::Current, &[])
+            } else {
+                Ok(())
             };
         };
-        let arrived_at = match replica.newest_ticket <= self.output.committed() {
-            true => self.store.head(document)?.map_or(0, |head| head.last_modified),
-            false => unix_ms(),
+        let arrived_at = if replica.newest_ticket <= self.output.committed() {
+            self.store.head(document)?.map_or(0, |head| head.last_modified)
+        } else {
+            unix_ms()
         };
         let has_content = !replica.is_deleted() && !replica.is_new();
         if has_content && deleted_at < arrived_at && self.store.journal.version() >= POLICIES_FROM {
@@ -292,9 +294,10 @@ impl<J: Journal> Observation<J> {
         (hash, deletion): (Hash32, Deletion),
         deleted_by: Option<String>,
     ) {
-        let event = match self.store.journal.version() >= POLICIES_FROM {
-            true => NewEvent::of_deletion(hash, &deletion, deleted_by),
-            false => event::of_tombstone(hash, deleted_by.unwrap_or_default()),
+        let event = if self.store.journal.version() >= POLICIES_FROM {
+            NewEvent::of_deletion(hash, &deletion, deleted_by)
+        } else {
+            event::of_tombstone(hash, deleted_by.unwrap_or_default())
         };
         // Without a tombstone, the devices still have the document, and what they have announced is still to come.
         if deletion.reason == DeletionReason::Tombstone
@@ -421,9 +424,10 @@ impl<J: Journal> Observation<J> {
         document: &DocumentKey,
         replica: &Replica,
     ) -> Result<Duration, ReadError> {
-        match replica.newest_ticket <= self.output.committed() {
-            true => self.store.deleted_for(document),
-            false => Ok(Duration::ZERO),
+        if replica.newest_ticket <= self.output.committed() {
+            self.store.deleted_for(document)
+        } else {
+            Ok(Duration::ZERO)
         }
     }
 }

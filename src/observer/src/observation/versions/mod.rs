@@ -156,19 +156,18 @@ impl<J: Journal> Observation<J> {
         if (is_holder || is_displaced) && !is_merge && !self.is_confirmed(origin, heads) {
             return None;
         }
-        Some(match is_alternative {
-            true => {
-                let heads = event::sorted(heads);
-                let versions = &replica.versions;
-                let mut alternatives = versions.alternatives.iter();
-                // Repeating a report adds no evidence, unless an operator has linked the holders to the device since.
-                let is_repeated = versions.holders.is_empty()
-                    && alternatives.any(|one| one.heads == heads && one.holders.contains(&device));
-                !is_repeated
-                    && self.rivals(origin, replica).is_empty()
-                    && !replica.unverifiable.contains(&heads)
-            }
-            false => is_holder || is_merge || is_displaced,
+        Some(if is_alternative {
+            let heads = event::sorted(heads);
+            let versions = &replica.versions;
+            let mut alternatives = versions.alternatives.iter();
+            // Repeating a report adds no evidence, unless an operator has linked the holders to the device since.
+            let is_repeated = versions.holders.is_empty()
+                && alternatives.any(|one| one.heads == heads && one.holders.contains(&device));
+            !is_repeated
+                && self.rivals(origin, replica).is_empty()
+                && !replica.unverifiable.contains(&heads)
+        } else {
+            is_holder || is_merge || is_displaced
         })
     }
 
@@ -211,9 +210,10 @@ impl<J: Journal> Observation<J> {
                 });
             }
         }
-        match is_same_history {
-            true => self.process_same_history(origin, replica, version)?,
-            false => self.process_other_history(origin, replica, version)?,
+        if is_same_history {
+            self.process_same_history(origin, replica, version)?
+        } else {
+            self.process_other_history(origin, replica, version)?
         }
         match self.undecided.get(origin.link, origin.document) {
             Some(_) => Ok(()),
@@ -389,9 +389,10 @@ impl<J: Journal> Observation<J> {
 
     /// Returns what the reporting device held before its report.
     fn position(&mut self, origin: Origin<'_>, replica: &Replica) -> Position {
-        match replica.versions.holders.contains(&origin.device) {
-            true => Position::Current,
-            false => self.device_versions.of(origin.document, origin.device).position,
+        if replica.versions.holders.contains(&origin.device) {
+            Position::Current
+        } else {
+            self.device_versions.of(origin.document, origin.device).position
         }
     }
 }

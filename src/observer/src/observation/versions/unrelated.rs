@@ -48,10 +48,10 @@ impl<J: Journal> Observation<J> {
             && heads.iter().all(|head| !replica.holds(head))
             && replica.versions.alternatives.iter().all(|one| one.heads != event::sorted(&heads));
         // A write on top of the current version is later than it, even if the writer's clock went back.
-        report.order = match version.contains(replica) && heads.len() == 1 {
-            true => Some(Ordering::Greater),
-            false => by_field
-                .or_else(|| (current == version.content_text()).then_some(Ordering::Greater)),
+        report.order = if version.contains(replica) && heads.len() == 1 {
+            Some(Ordering::Greater)
+        } else {
+            by_field.or_else(|| (current == version.content_text()).then_some(Ordering::Greater))
         };
         report.is_reset = self.is_reset(origin, report.order.filter(|_| is_new));
         if is_outdated || is_revert && self.is_known_older(origin, report) {
@@ -167,10 +167,11 @@ impl<J: Journal> Observation<J> {
         // An absent writer brings no evidence, and its newest version mustn't be held back.
         let is_diverging = decision == Decision::Diverge
             || decision == Decision::ReplaceAndDiverge && report.writer != Writer::Absent;
-        let may_be_lagging = match report.is_reset {
+        let may_be_lagging = if report.is_reset {
             // A relay that catches up passes on the versions that the gateway missed, which looks the same at first.
-            true => self.device_versions.reset_for(document, device, now) < DECISION_DELAY,
-            false => report.is_relayed(),
+            self.device_versions.reset_for(document, device, now) < DECISION_DELAY
+        } else {
+            report.is_relayed()
         };
         if !may_wait || !is_diverging || !may_be_lagging {
             return false;

@@ -280,12 +280,11 @@ impl World {
         let link = *link;
         let key = doc.key().to_owned();
         let state = sync.entry(key.clone()).insert_entry(State::new()).into_mut();
-        let message = match doc.has_history() {
-            true => {
-                let payload = document.generate_sync_message(state).unwrap().encode().into();
-                DocumentMessage::Sync { key, payload, is_listed }
-            }
-            false => DocumentMessage::Snapshot { key, payload: document.save().into(), is_listed },
+        let message = if doc.has_history() {
+            let payload = document.generate_sync_message(state).unwrap().encode().into();
+            DocumentMessage::Sync { key, payload, is_listed }
+        } else {
+            DocumentMessage::Snapshot { key, payload: document.save().into(), is_listed }
         };
         let replies = self.deliver(link, message);
         self.exchange(at, replies);

@@ -211,9 +211,10 @@ impl Model {
 
     /// Rule 3: a policy deletes a document only after its lifetime, for which only observed time counts.
     pub(super) fn check_expiry(&self, doc: Doc, is_unheld: bool) -> Verdict {
-        let (subject, age) = match is_unheld {
-            true => (Doc::Cell, self.known.contact),
-            false => (Doc::Beacon, self.known.beacon),
+        let (subject, age) = if is_unheld {
+            (Doc::Cell, self.known.contact)
+        } else {
+            (Doc::Beacon, self.known.beacon)
         };
         let is_allowed = doc == subject && self.known.policies != Policies::None;
         require(is_allowed && age.observed_ms >= LIFETIME_MS, 3, || {

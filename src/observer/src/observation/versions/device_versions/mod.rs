@@ -134,9 +134,10 @@ impl DeviceVersions {
                 .for_each(|one| one.device = new);
             let has_new = tracked.device_versions.iter().any(|one| one.device == new);
             for holding in tracked.device_versions.iter_mut().filter(|one| one.device == old) {
-                match has_new {
-                    true => holding.position = Position::Unknown,
-                    false => holding.device = new,
+                if has_new {
+                    holding.position = Position::Unknown;
+                } else {
+                    holding.device = new;
                 }
             }
         }
