@@ -101,6 +101,6 @@ impl PersistedAck {
     /// Whether a node whose current state is `now` has lost this vote or ack. The log may be shorter in a later
     /// term, because that term's leader may have truncated entries that were never committed.
     pub(crate) fn is_lost_by(&self, now: &PersistedAck) -> bool {
-        now.term < self.term || now.term == self.term && now.acknowledged < self.acknowledged
+        now.term < self.term || (now.term == self.term && now.acknowledged < self.acknowledged)
     }
 }

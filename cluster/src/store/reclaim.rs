@@ -80,7 +80,7 @@ impl Store {
         let Garbage { released_bytes, sequence, .. } = *garbage;
         let has_settled =
             std::mem::replace(&mut garbage.seen_bytes, released_bytes) == released_bytes;
-        if !has_settled || !is_full && released_bytes < RELEASED_BYTES_MIN {
+        if !has_settled || (!is_full && released_bytes < RELEASED_BYTES_MIN) {
             return None;
         }
         garbage.released_bytes = 0;

@@ -97,7 +97,7 @@ impl<M: Message> Outbox<M> {
                 self.back_off(Some(failure));
                 let is_rejected = failure.class == FailureClass::Rejected;
                 let is_own = is_rejected
-                    || failure.class == FailureClass::Transient && !failure.is_rate_limit();
+                    || (failure.class == FailureClass::Transient && !failure.is_rate_limit());
                 match part {
                     Some((number, part)) if is_own => {
                         let failures = self.evidence.record_failure((number, start), 0, false);
@@ -123,7 +123,7 @@ impl<M: Message> Outbox<M> {
             failures >= if is_rejected { REJECTIONS_MIN } else { DEFAULT_ATTEMPTS_MAX };
         // A request that failed in another way may have been processed, and its parts would be duplicates.
         let splits = is_implicated
-            || is_suspect && is_rejected && self.parts.len() + 2 <= UNPROVEN_PARTS_MAX;
+            || (is_suspect && is_rejected && self.parts.len() + 2 <= UNPROVEN_PARTS_MAX);
         if let Some(halves) = splits.then(|| part.split()).flatten() {
             self.parts.extend((self.next_number..).zip(halves));
             self.next_number += 2;

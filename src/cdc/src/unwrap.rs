@@ -30,7 +30,7 @@ pub(crate) fn for_sink(
     stored: &JournaledEvent,
 ) -> Cow<'_, JournaledEvent> {
     let has_versions = stored.event.provenance.as_ref().is_some_and(|from| from.versions.is_some());
-    if unwrap_value != Some(true) || stored.event.wrapping.is_none() && !has_versions {
+    if unwrap_value != Some(true) || (stored.event.wrapping.is_none() && !has_versions) {
         return Cow::Borrowed(stored);
     }
     let mut unwrapped = stored.clone();

@@ -112,7 +112,8 @@ pub(crate) async fn sink(context: &Context, org: &str, decode: &Decode) -> Resul
     if decode.merge {
         decoding.records = decoding.records || old.records;
         decoding.decrypt = decoding.decrypt || old.decrypt;
-    } else if !decode.off && (old.records && !decoding.records || old.decrypt && !decoding.decrypt)
+    } else if !decode.off
+        && ((old.records && !decoding.records) || (old.decrypt && !decoding.decrypt))
     {
         eprintln!("warning: this turns off the option that it omits; to keep it, add --merge");
     }

@@ -108,7 +108,7 @@ impl LoadedDocument<'_> {
                 if let Some(last) = events.back_mut().filter(|_| !is_past_window) {
                     last.superseded_at = next.arrival.map(|arrival| arrival.at);
                 }
-                if next.sequence < newest || newest < base_end && !is_connected {
+                if next.sequence < newest || (newest < base_end && !is_connected) {
                     events.iter_mut().for_each(|event| event.superseded_at = None);
                     next.arrival.take_if(|_| next.sequence < newest);
                 }

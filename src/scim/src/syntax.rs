@@ -95,7 +95,7 @@ impl Operator {
     pub fn holds_for(self, ordering: Ordering) -> bool {
         match self {
             Self::Equal => ordering.is_eq(),
-            Self::Ordered(wanted, or_equal) => ordering == wanted || or_equal && ordering.is_eq(),
+            Self::Ordered(wanted, or_equal) => ordering == wanted || (or_equal && ordering.is_eq()),
             Self::Contains | Self::StartsWith | Self::EndsWith => false,
         }
     }

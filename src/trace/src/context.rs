@@ -27,7 +27,7 @@ impl TraceContext {
         let span_id = field(16)?;
         let flags = field(2)?;
         // Later versions may append fields.
-        let is_complete = rest.is_empty() || version > 0 && rest.starts_with(b"-");
+        let is_complete = rest.is_empty() || (version > 0 && rest.starts_with(b"-"));
         (is_complete && version != 0xff && trace_id != 0 && span_id != 0).then_some(Self {
             trace_id: trace_id.into(),
             span_id: u64::try_from(span_id).ok()?.into(),

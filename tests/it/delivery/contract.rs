@@ -263,7 +263,7 @@ async fn a_poison_event_blocks_only_its_document(fixture: &Fixture, sinks: &Sink
     for ((ids, _), reason) in sinks.iter().zip(reasons) {
         for (sink, (payload, _)) in ids.iter().zip(PAYLOADS) {
             // After 30 s, the next state is tried too, and rejected for the poison in its `before`.
-            let is_expected = |count: &Value| count == 1 || count == 2 && payload == "state";
+            let is_expected = |count: &Value| count == 1 || (count == 2 && payload == "state");
             let status = fixture.wait_state(sink, "refusing").await;
             assert!(text(&status, "reason").contains(reason), "{status}");
             assert!(

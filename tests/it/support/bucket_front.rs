@@ -123,7 +123,7 @@ async fn serve(
             .into_response()
     };
     let query = uri.query().unwrap_or_default();
-    let creates = query.starts_with("uploads") || method == Method::PUT && query.is_empty();
+    let creates = query.starts_with("uploads") || (method == Method::PUT && query.is_empty());
     let has = |name: &str, value: &str| headers.get(name).is_some_and(|found| found == value);
     let response = match rules {
         _ if query.starts_with("delete") => {

@@ -97,7 +97,7 @@ impl Confirmation<'_> {
             // of the promotion only after its disk is confirmed.
             let is_enough = confirmed_by.len() + 1 >= quorum;
             if silent.is_empty()
-                || !is_copy && is_enough && started.elapsed() >= UNRESPONSIVE_TIMEOUT
+                || (!is_copy && is_enough && started.elapsed() >= UNRESPONSIVE_TIMEOUT)
             {
                 break;
             }

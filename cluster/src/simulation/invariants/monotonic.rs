@@ -53,7 +53,8 @@ impl Invariant for Monotonic {
             });
             if vote_went_back
                 || vote_changed
-                || same_start && (before.committed > now.committed || before.applied > now.applied)
+                || (same_start
+                    && (before.committed > now.committed || before.applied > now.applied))
             {
                 return Err(format!(
                     "node {} regressed from {before:?} to {now:?}",

@@ -65,7 +65,7 @@ impl Files {
         let next = self.live.front().map(|next| next.header.predecessor);
         let position =
             next.map(|predecessor| predecessor.filter(|position| position.number == header.number));
-        if position == Some(None) || position.is_some() && self.starts_log() {
+        if position == Some(None) || (position.is_some() && self.starts_log()) {
             // The segment was purged or truncated away.
             return Ok(false);
         }

@@ -45,7 +45,7 @@ impl Segment {
     pub(super) fn is_full(&self, bytes: u64) -> bool {
         let end = u64::from(self.records.end);
         let has_entries = !self.records.starts.is_empty();
-        end > SEGMENT_BYTES || has_entries && end + bytes > SEGMENT_BYTES
+        end > SEGMENT_BYTES || (has_entries && end + bytes > SEGMENT_BYTES)
     }
 
     /// Whether every entry before the segment is purged.

@@ -267,7 +267,7 @@ fn append_document(
         return count_document(work, batch, &app_id, [!existed, !existed, false]);
     }
     let is_erased = batch.erasures.len() > erasures;
-    if is_erased || before.is_diverged && !after.is_diverged {
+    if is_erased || (before.is_diverged && !after.is_diverged) {
         lifecycle::finish_request(work, (org, &app_id), &document, is_erased)?;
     }
     let is_deletion = lifecycle::record(work, (org, &app_id), &document, (before, after))?;

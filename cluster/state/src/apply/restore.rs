@@ -289,7 +289,7 @@ impl Restoration {
             };
             is_held = !backup.is_released
                 || state.awaits_log
-                || is_guarded && !reopened_rotations(overlay, &state)?.is_empty();
+                || (is_guarded && !reopened_rotations(overlay, &state)?.is_empty());
         }
         state.floor = raised_to(state.floor, self.floor()).unwrap_or(u64::MAX);
         overlay.put_record(Space::Cluster, keys::OwnedRow::RestoreState.key(None), &state)?;

@@ -70,7 +70,7 @@ pub struct TokenUsage {
 impl TokenUsage {
     /// Whether the token was used or revoked since it was in the state `earlier`.
     pub fn is_ahead_of(self, earlier: Self) -> bool {
-        self.uses > earlier.uses || self.revoked && !earlier.revoked
+        self.uses > earlier.uses || (self.revoked && !earlier.revoked)
     }
 }
 

@@ -208,7 +208,7 @@ fn may_remove_documents(from: &[CollectionPolicy], to: &[CollectionPolicy]) -> b
                 && (old.ignore || !new.ignore)
                 && (old.soft_delete || !new.soft_delete)
                 && new.expire_after_ms.is_none_or(is_later)
-                && (!new.expire_unheld || old.expire_unheld && absence(old) <= absence(new))
+                && (!new.expire_unheld || (old.expire_unheld && absence(old) <= absence(new)))
         })
     };
     !to.iter().enumerate().take(last + 1).all(is_covered)

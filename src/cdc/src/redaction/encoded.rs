@@ -62,7 +62,7 @@ impl Redactor {
     pub(super) fn is_opaque(&self, node: &Node<'_>, position: Position) -> bool {
         match &node.children {
             Children::Object(members) if position.is_root() => {
-                is_broken_wrapper(members) || self.fields.hides(position) && is_encrypted(node)
+                is_broken_wrapper(members) || (self.fields.hides(position) && is_encrypted(node))
             }
             Children::None if self.fields.hides(position) => node.string().is_some_and(|text| {
                 let may_contain = |text: &str| opens(text) && self.fields.may_be_in(position, text);
@@ -82,7 +82,7 @@ impl Redactor {
         test: Test<'_>,
     ) -> bool {
         test(node, position)
-            || self.fields.hides(position)
+            || (self.fields.hides(position)
                 && match &node.children {
                     Children::None => false,
                     Children::Array(items) => {
@@ -91,7 +91,7 @@ impl Redactor {
                     Children::Object(members) => members
                         .iter()
                         .any(|member| self.any_in(member, position, counts_matches, test)),
-                }
+                })
     }
 
     fn any_in(

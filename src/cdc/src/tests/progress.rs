@@ -154,8 +154,8 @@ async fn deliver(
         );
         // Only later traffic tells an event that causes a timeout from an outage.
         let needs_traffic = took.is_some()
-            || sink.payload == Some(Payload::State)
-                && matches!(picky.on_content, Fault::Hangs | Fault::Disconnects);
+            || (sink.payload == Some(Payload::State)
+                && matches!(picky.on_content, Fault::Hangs | Fault::Disconnects));
         if needs_traffic && started.elapsed().as_secs() % 10 == 0 {
             journal.append(&documents(&["later"]));
         }

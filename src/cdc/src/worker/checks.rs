@@ -108,7 +108,7 @@ impl<J: Journal> Worker<J> {
         let org = &self.sink.org_id;
         let sink = &self.sink.sink_id;
         if SinkOptions::of(&self.sink.sink_type).confirm_repairs
-            || may_be_cleanup && self.journal.version() >= COVERAGE_FROM
+            || (may_be_cleanup && self.journal.version() >= COVERAGE_FROM)
         {
             return self
                 .await_confirmation(PendingRepair::new(

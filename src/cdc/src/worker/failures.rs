@@ -89,8 +89,8 @@ impl<J: Journal> Worker<J> {
         let strikes = self.evidence.strikes(shared);
         let is_final = self.evidence.is_bad(shared)
             || self.sink.attempts_max.is_some_and(|attempts_max| strikes >= attempts_max)
-            || delivery.is_retried_letter()
-                && self.dead_letters.queue.is_automatic(delivery.sequence);
+            || (delivery.is_retried_letter()
+                && self.dead_letters.queue.is_automatic(delivery.sequence));
         if is_final && self.can_dead_letter(delivery) {
             self.dead_letter((shared, strikes + 1), delivery, failure);
             return None;
@@ -246,13 +246,13 @@ impl<J: Journal> Worker<J> {
         // A dead letter is retried on its own schedule anyway.
         let returns = delivery.is_retried_letter()
             && (failure.class == FailureClass::Rejected
-                || !failure.is_rate_limit()
-                    && self.dead_letters.queue.is_automatic(delivery.sequence));
+                || (!failure.is_rate_limit()
+                    && self.dead_letters.queue.is_automatic(delivery.sequence)));
         let is_bad = is_suspect && self.evidence.is_bad(lane);
         returns
             || match self.sink.attempts_max.filter(|_| !failure.is_rate_limit()) {
                 Some(attempts_max) => {
-                    failures >= attempts_max || is_bad && failure.class == FailureClass::Rejected
+                    failures >= attempts_max || (is_bad && failure.class == FailureClass::Rejected)
                 }
                 None => is_bad,
             }

@@ -317,7 +317,8 @@ impl<J: Journal> Worker<J> {
             let queue = &mut self.dead_letters.queue;
             let Some(delivery) = self.pending.pop_front() else { return };
             let sequence = delivery.sequence;
-            if is_backfill || !self.progress.is_acknowledged(sequence) && !queue.contains(sequence)
+            if is_backfill
+                || (!self.progress.is_acknowledged(sequence) && !queue.contains(sequence))
             {
                 if !is_backfill {
                     self.progress.take(sequence, delivery.observed_at);

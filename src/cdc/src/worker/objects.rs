@@ -21,7 +21,8 @@ const RETRIES_PER_PROBE: u32 = 4;
 impl<J: Journal> Worker<J> {
     /// Whether the lanes can take an event of this size.
     pub(super) fn has_room(&self, bytes: usize) -> bool {
-        self.lanes.has_room(bytes) || self.lanes.has_room_in_object(bytes) && self.may_accumulate()
+        self.lanes.has_room(bytes)
+            || (self.lanes.has_room_in_object(bytes) && self.may_accumulate())
     }
 
     fn may_accumulate(&self) -> bool {

@@ -159,7 +159,7 @@ impl AccessLog {
             *batch = None;
             // While serving requests, continue immediately only if there is a backlog. Otherwise every read would
             // cause a write.
-            if is_empty || !is_full && !min_age.is_zero() {
+            if is_empty || (!is_full && !min_age.is_zero()) {
                 return Ok(());
             }
         }

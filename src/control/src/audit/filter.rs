@@ -44,14 +44,14 @@ impl Filter {
         let Search { app, actor, actions, target, result, request_id, text, from, until, .. } =
             &self.search;
         let is_rejected = !matches!(entry.result.as_str(), "done" | "decided");
-        let has_action = actions.is_empty() && self.names.is_empty()
+        let has_action = (actions.is_empty() && self.names.is_empty())
             || actions.contains(&entry.effective_action())
             || audit_name(entry).is_some_and(|name| self.names.contains(&name));
         let is_candidate = has_action
             && app.as_ref().is_none_or(|app| formation_of(&entry.target) == Some(app))
-            && result
-                .as_ref()
-                .is_none_or(|result| *result == entry.result || result == "refused" && is_rejected)
+            && result.as_ref().is_none_or(|result| {
+                *result == entry.result || (result == "refused" && is_rejected)
+            })
             && from.is_none_or(|from| entry.time >= from)
             && until.is_none_or(|until| entry.time < until)
             && request_id.as_ref().is_none_or(|id| *id == entry.actor.request_id)
@@ -61,7 +61,7 @@ impl Filter {
                     .chain([entry.actor.principal.as_str()])
                     .any(|name| name.to_lowercase().contains(part))
             });
-        if !is_candidate || target.is_none() && text.is_none() {
+        if !is_candidate || (target.is_none() && text.is_none()) {
             return Ok(is_candidate);
         }
         let targets = targets(reader, entry)?;
@@ -92,7 +92,7 @@ fn formation_of(target: &str) -> Option<&str> {
     let kind = parts.next()?;
     let app = parts.nth(1)?;
     // A sink ID appears in the same position and may look like a formation ID.
-    (kind == "formation" || kind != "sink" && parts.next().is_some()).then_some(app)
+    (kind == "formation" || (kind != "sink" && parts.next().is_some())).then_some(app)
 }
 
 /// Returns whether a target is `parent` or is nested under it. A colon precedes a document's ID, and the note

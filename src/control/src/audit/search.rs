@@ -154,7 +154,7 @@ impl Searches<'_> {
             let AuditPage { chain, left, .. } = AuditPage::begin(reader, chain, &filter.search)?;
             let has_times = filter.search.from.or(filter.search.until).is_some();
             let is_ordered = !has_times || last_imported(reader, chain.as_ref())?.is_none();
-            if left.is_empty() || is_ordered && filter.is_only_a_range() {
+            if left.is_empty() || (is_ordered && filter.is_only_a_range()) {
                 // A chain's numbers have no gaps.
                 return Ok(AuditCount {
                     matches: left.end.saturating_sub(left.start),

@@ -307,7 +307,7 @@ async fn finish(mut session: Session, mut scan: Scan) -> Result<(Session, Scan),
         let step =
             move |source: &mut Source<'_>, deadline| Ok((scan.step(source, deadline)?, scan));
         (session, (is_done, scan)) = session.step(step).await?;
-        if is_done || scan.may_pause() && began.elapsed() >= PAGE_TIME_MAX {
+        if is_done || (scan.may_pause() && began.elapsed() >= PAGE_TIME_MAX) {
             return Ok((session, scan));
         }
         if began.elapsed() >= SCAN_TIME_MAX {

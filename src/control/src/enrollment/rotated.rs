@@ -60,12 +60,12 @@ impl Enrollment {
             self.store.read_local().await?.reader(),
             formation,
             &certificate.subject,
-        )? || enrolled.formation_secret.is_some()
-            && previous_genesis(&self.store, &self.authority.keyring, formation).await?.is_some_and(
-                |previous| {
+        )? || (enrolled.formation_secret.is_some()
+            && previous_genesis(&self.store, &self.authority.keyring, formation)
+                .await?
+                .is_some_and(|previous| {
                     is_named_after_key(certificate) || has_derived_key(certificate, &previous)
-                },
-            )
+                }))
         {
             enrolled.formation_secret = None;
         }

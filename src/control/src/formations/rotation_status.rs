@@ -116,7 +116,7 @@ fn certified(
         let was_issued =
             certificate.grounds == AdmissionBasis::Operator || certificate.serial == rotation.index;
         device.renews =
-            renewal_suffices && !(is_named_after_key(&certificate) || was_issued && is_renewed);
+            renewal_suffices && !(is_named_after_key(&certificate) || (was_issued && is_renewed));
         // Only a connection shows that the device has the secret: the response to its renewal may have been lost.
         device.moved =
             is_renewed && has_current_secret(reader, scope, rotation, &certificate.subject)?;

@@ -52,7 +52,8 @@ impl Tracker {
             let covers = |one: &&&NotifiedProblem| {
                 (&one.org_id, &one.kind) == (&problem.org_id, &problem.kind)
                     && (one.subject == problem.subject
-                        || one.subject.ends_with('/') && problem.subject.starts_with(&one.subject))
+                        || (one.subject.ends_with('/')
+                            && problem.subject.starts_with(&one.subject)))
             };
             endings.iter().find(covers).and_then(|one| one.ending.clone())
         };
@@ -102,8 +103,8 @@ impl Tracker {
         let had_overflow = notifier.open.iter().find(|problem| problem.kind == OVERFLOW_KIND);
         // The summary is resolved together with the listed problems that disappeared with it.
         let is_full = open.len() + self.appeared.len() > NOTIFIED_PROBLEMS_MAX
-            || open.len() >= NOTIFIED_PROBLEMS_MAX && !self.disappeared.is_empty();
-        if lasting.next().is_some() || had_overflow.is_some() && is_full {
+            || (open.len() >= NOTIFIED_PROBLEMS_MAX && !self.disappeared.is_empty());
+        if lasting.next().is_some() || (had_overflow.is_some() && is_full) {
             open.push(had_overflow.cloned().unwrap_or_else(|| overflow(now)));
         }
         if notifier.pending.is_some() {

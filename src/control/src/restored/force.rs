@@ -18,7 +18,7 @@ pub async fn force_release(restore: &Restore, call: &Call) -> Result<Reply<()>, 
     let state = restore_state(snapshot.reader())?;
     let is_blocked = is_held(reader)?
         && (state.awaits_log
-            || state.checks_rotations && !reopened_rotations(reader, &state)?.is_empty());
+            || (state.checks_rotations && !reopened_rotations(reader, &state)?.is_empty()));
     drop(snapshot);
     if is_blocked {
         // The key is for the release, which would otherwise look like a retry of this.

@@ -117,8 +117,9 @@ fn matches_host(host: &str, base: &str) -> Option<bool> {
     let is_valid = host.split('.').all(|label| !label.is_empty() && label.bytes().all(is_plain));
     let host = host.to_ascii_lowercase();
     let base = base.to_ascii_lowercase();
-    is_valid
-        .then(|| base.is_empty() || host == base || base.starts_with('.') && host.ends_with(&base))
+    is_valid.then(|| {
+        base.is_empty() || host == base || (base.starts_with('.') && host.ends_with(&base))
+    })
 }
 
 fn starts_with(name: &Name, base: &Name) -> Option<bool> {

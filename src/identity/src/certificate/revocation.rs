@@ -167,7 +167,7 @@ impl Sources {
             // Offline root CAs often publish no revocation information for their intermediates.
             let needs_status =
                 is_holder || named_responder.is_some() || !crl::urls_of(certificate).is_empty();
-            let is_local = is_holder || needs_status && !self.responders.is_empty();
+            let is_local = is_holder || (needs_status && !self.responders.is_empty());
             let responder = self.ocsp_url.clone().filter(|_| is_local).or(named_responder);
             let remembered = store.revoked_as_of(certificate, issuer);
             let mut search = Search {
@@ -287,9 +287,9 @@ impl Sources {
         for _ in 0..2 {
             let source = self.downloader.refresh(url, Some(issuer), now_ms);
             let is_optional = search.good_as_of_ms.is_some()
-                || !search.needs_status && is_of_issuer(&source).is_none();
-            if !is_named && is_of_issuer(&source) == Some(false)
-                || is_optional && source.error.is_some()
+                || (!search.needs_status && is_of_issuer(&source).is_none());
+            if (!is_named && is_of_issuer(&source) == Some(false))
+                || (is_optional && source.error.is_some())
             {
                 break;
             }
@@ -298,7 +298,7 @@ impl Sources {
         let source = store.source(url);
         let is_current =
             source.list.as_ref().map(|list| search.consult(list)).transpose()?.flatten();
-        if search.is_permanently_revoked() || is_current == Some(true) && source.error.is_none() {
+        if search.is_permanently_revoked() || (is_current == Some(true) && source.error.is_none()) {
             return Ok(true);
         }
         if !is_named && !is_of_issuer(&source).unwrap_or(search.needs_status) {
@@ -335,7 +335,7 @@ impl Sources {
             ));
         }
         let is_outage = search.errors.iter().all(|error| error.is_outage);
-        if search.good_as_of_ms.is_some() || !search.needs_status && is_outage {
+        if search.good_as_of_ms.is_some() || (!search.needs_status && is_outage) {
             return Ok(());
         }
         let errors: Vec<_> = search.errors.iter().map(|error| error.text.as_str()).collect();

@@ -90,7 +90,7 @@ impl<'a> Row<'a> {
     /// Whether the operation can affect the state although it has successors.
     pub(super) fn outlasts_successors(&self) -> bool {
         matches!(self.action, ACTION_INCREMENT | ACTION_MARK)
-            || self.action == ACTION_PUT && self.value.0 & 0xf == TYPE_COUNTER
+            || (self.action == ACTION_PUT && self.value.0 & 0xf == TYPE_COUNTER)
     }
 
     /// Returns the size of the strings and bytes that decoding copies.

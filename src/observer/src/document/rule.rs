@@ -91,7 +91,7 @@ impl Report {
             Writer::Absent if self.is_relayed() => self.gap == Gap::Certain,
             _ => self.position == Position::Superseded && self.is_held_by_connected,
         };
-        !self.is_write || !self.is_source && (!self.is_live || is_contradicted)
+        !self.is_write || (!self.is_source && (!self.is_live || is_contradicted))
     }
 
     /// Whether a holder of the current version may not give it up for the reported one.
@@ -123,7 +123,9 @@ pub(crate) fn decide(report: Report) -> Decision {
         Some(Ordering::Greater) => Decision::Replace,
         Some(Ordering::Less) if report.is_reset => Decision::Diverge,
         Some(Ordering::Less) => Decision::Ignore,
-        _ if !report.is_held || report.is_write && report.role == Role::Writer => Decision::Replace,
+        _ if !report.is_held || (report.is_write && report.role == Role::Writer) => {
+            Decision::Replace
+        }
         _ if report.may_be_old() => Decision::Diverge,
         _ if report.is_contested() => Decision::ReplaceAndDiverge,
         _ => Decision::Replace,

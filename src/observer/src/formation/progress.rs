@@ -83,7 +83,7 @@ impl Progress {
             .map_or((0, true), |(count, at)| (count, at.elapsed() >= PROGRESS_INTERVAL));
         // A leader may fail at any time, and its successor must at least know whether anything was outstanding.
         let has_flipped = (outstanding == 0) != (reported == 0);
-        if has_flipped || is_due && (outstanding != reported || is_checking) {
+        if has_flipped || (is_due && (outstanding != reported || is_checking)) {
             self.reported = Some((outstanding, Instant::now()));
             is_urgent = true;
             if outstanding != reported && reported.max(outstanding) >= LOGGED_LAG_MIN {

@@ -213,7 +213,7 @@ fn what_the_connected_devices_agree_on_is_shown_or_reported_unless_it_is_older()
                 // An old version that the gateway has never seen looks like a write, which makes the others known copies.
                 let seen = |version: Option<u64>| fleet.first_event(&version?.to_string());
                 let is_older = |agreed: Option<u64>| {
-                    agreed <= current || seen(agreed).is_some() && seen(agreed) < seen(current)
+                    agreed <= current || (seen(agreed).is_some() && seen(agreed) < seen(current))
                 };
                 assert!(agreed.is_none_or(is_older) || is_reported);
                 assert!(!is_reported || agreed != Some(current));

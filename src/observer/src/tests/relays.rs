@@ -366,7 +366,7 @@ fn without_a_version_field_the_writers_state_is_shown_or_the_document_is_diverge
         for version in 40..43 {
             write(&mut fleet, version);
             fleet.settle();
-            assert!(shown(&fleet).0 == Some(version) || shown(&fleet).1 && version < 42);
+            assert!(shown(&fleet).0 == Some(version) || (shown(&fleet).1 && version < 42));
         }
         write(&mut fleet, 43);
         assert_eq!(shown(&fleet), (Some(43), false));

@@ -108,7 +108,7 @@ impl<'d> OpenDocument<'d> {
         deps: &[Hash32],
         bytes: Vec<u8>,
     ) -> Decided<Option<u64>> {
-        if self.record.deleted || !self.surely_new(deps) && self.has_change(work, &hash)? {
+        if self.record.deleted || (!self.surely_new(deps) && self.has_change(work, &hash)?) {
             return Ok(None);
         }
         for dep in deps {

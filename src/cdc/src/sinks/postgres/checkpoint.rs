@@ -237,8 +237,10 @@ impl Witnesses {
             else {
                 continue;
             };
-            if found.is_some() || is_replaced || is_emptied && is_live(&witness.app, &witness.key) {
-                let may_be_cleanup = may_be_cleanup || found.is_none() && !is_replaced && rows > 0;
+            if found.is_some() || is_replaced || (is_emptied && is_live(&witness.app, &witness.key))
+            {
+                let may_be_cleanup =
+                    may_be_cleanup || (found.is_none() && !is_replaced && rows > 0);
                 return Ok(Some(Incomplete { table: "documents", events_through, may_be_cleanup }));
             }
             *slot = None;

@@ -104,7 +104,7 @@ fn a_question_that_no_document_can_answer_is_a_warning_however_it_is_paged() {
             assert_eq!(found.len(), expected.iter().len(), "{query} {page:?}: {found:?}");
             // A scan that was interrupted may only know that nothing matched.
             let is_exact =
-                |text| found[0].contains(text) || page.1 < 9 && found[0].contains("that can be ");
+                |text| found[0].contains(text) || (page.1 < 9 && found[0].contains("that can be "));
             assert!(expected.is_none_or(is_exact), "{query}: {found:?}");
         }
     }

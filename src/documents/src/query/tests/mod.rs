@@ -97,7 +97,7 @@ impl Formation {
             Source::new(&self.rows, (&org, &app), &mut self.cache).expect("valid rows");
         for step in 1.. {
             if scan.step(&mut source, Instant::now()).expect("valid rows")
-                || scan.may_pause() && step >= steps
+                || (scan.may_pause() && step >= steps)
             {
                 break;
             }

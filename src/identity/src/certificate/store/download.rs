@@ -202,7 +202,7 @@ impl Downloader {
             let is_same = head.signed_bytes >= COMPARED_BYTES_MIN
                 && head.signed_bytes == list.header.signed_bytes;
             head.this_update_ms > list.header.this_update_ms
-                || head.this_update_ms == list.header.this_update_ms && !is_same
+                || (head.this_update_ms == list.header.this_update_ms && !is_same)
         });
         is_new.unwrap_or(false)
     }

@@ -179,7 +179,7 @@ impl Generator {
         let usages = bit_string(usages.trailing_zeros() as u8, &[usages]);
         let is_for_clients = !self.has_defect(Focus::Structure);
         let purposes = sequence([oid(SERVER_AUTH), only_if(is_for_clients, oid(CLIENT_AUTH))]);
-        let has_purposes = role == Role::Leaf || role == Role::Intermediate && !self.one_in(5);
+        let has_purposes = role == Role::Leaf || (role == Role::Intermediate && !self.one_in(5));
         vec![
             only_if(has_basic, self.extension(BASIC_CONSTRAINTS, basic)),
             only_if(!self.one_in(5), self.extension(KEY_USAGE, usages)),

@@ -305,7 +305,8 @@ impl<J: Journal> Observation<J> {
         for alternative in &mut next.alternatives {
             for holder in std::mem::take(&mut alternative.holders) {
                 if self.links.is_connected(&holder)
-                    || self.devices.was_heard(&holder, since) && !self.store.is_revoked(&holder)?
+                    || (self.devices.was_heard(&holder, since)
+                        && !self.store.is_revoked(&holder)?)
                 {
                     alternative.holders.push(holder);
                 }

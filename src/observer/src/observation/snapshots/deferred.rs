@@ -51,7 +51,8 @@ impl DeferredSnapshots {
         let slot = (document.clone(), link);
         if let Some(older) = self.waiting.remove(&slot) {
             self.charge.subtract(older.len());
-        } else if payload.len() < LARGE_BYTES || now >= self.deferred_until && self.order.is_empty()
+        } else if payload.len() < LARGE_BYTES
+            || (now >= self.deferred_until && self.order.is_empty())
         {
             return Some(payload);
         } else {

@@ -330,7 +330,7 @@ impl Exchange {
     /// Whether a confirmation must summarize the gateway's changes, instead of parking the device.
     fn needs_summary(&self, announcement: &Announcement) -> bool {
         // Devices that respond in batches (peat-mesh rc.53 and later) replace a channel that doesn't confirm.
-        announcement.carried_changes || announcement.is_listed && self.is_rechecked
+        announcement.carried_changes || (announcement.is_listed && self.is_rechecked)
     }
 
     /// Updates the shared heads from the device's announcement.
@@ -375,7 +375,8 @@ impl Exchange {
         if let Some(have) = summary {
             return Some(message(self.shared.clone(), Vec::new(), vec![have]));
         }
-        if announcement.is_reset() && (confirmed_at.is_some() || is_rechecked && previous.is_none())
+        if announcement.is_reset()
+            && (confirmed_at.is_some() || (is_rechecked && previous.is_none()))
         {
             // The device is parked. Counting this as a confirmation keeps its echo from triggering one.
             return None;

@@ -214,7 +214,7 @@ impl<J: Journal> Observation<J> {
         // Unless the gateway made the deletion, the device will get the tombstone, and a reply could cross it.
         let has_tombstone =
             replica.is_deleted() && replica.deletion().is_none_or(|one| one.tombstone.is_some());
-        if has_tombstone && !is_wanted || self.undecided.get(link, document).is_some() {
+        if (has_tombstone && !is_wanted) || self.undecided.get(link, document).is_some() {
             return Ok(true);
         }
         let announcement = Announcement {

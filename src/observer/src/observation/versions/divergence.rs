@@ -102,7 +102,7 @@ impl<J: Journal> Observation<J> {
         }
         next.alternatives.retain(|alternative| !alternative.holders.is_empty());
         next.alternatives.drain(..next.alternatives.len().saturating_sub(ALTERNATIVES_MAX));
-        if next == replica.versions || next.alternatives.is_empty() && !replica.is_diverged() {
+        if next == replica.versions || (next.alternatives.is_empty() && !replica.is_diverged()) {
             return Ok(());
         }
         self.enqueue_versions((link, document), replica, next.clone(), &next, hashes)

@@ -192,11 +192,11 @@ impl<J: Journal> Observation<J> {
             return self.diverge(origin, replica, &version);
         }
         let is_same_history = replica.is_new()
-            || version.roots().all(|root| replica.holds(&root))
-                && (version.contains(replica) || !self.is_only_holder(origin, replica));
+            || (version.roots().all(|root| replica.holds(&root))
+                && (version.contains(replica) || !self.is_only_holder(origin, replica)));
         // A branch that has lost may precede an erasure.
         let is_merged = !replica.is_erased
-            && (version.heads().len() > 1 || is_same_history && !version.contains(replica));
+            && (version.heads().len() > 1 || (is_same_history && !version.contains(replica)));
         let mut branches = Vec::new();
         for head in version.heads().into_iter().filter(|_| is_merged) {
             if branches.len() < ALTERNATIVES_MAX

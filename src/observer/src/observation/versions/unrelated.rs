@@ -54,7 +54,7 @@ impl<J: Journal> Observation<J> {
             by_field.or_else(|| (current == version.content_text()).then_some(Ordering::Greater))
         };
         report.is_reset = self.is_reset(origin, report.order.filter(|_| is_new));
-        if is_outdated || is_revert && self.is_known_older(origin, report) {
+        if is_outdated || (is_revert && self.is_known_older(origin, report)) {
             report.order.get_or_insert(Ordering::Less);
         }
         if is_new && version.contains(replica) {
@@ -166,7 +166,7 @@ impl<J: Journal> Observation<J> {
         let may_wait = origin.transport == Transport::Snapshot && origin.waited.is_none();
         // An absent writer brings no evidence, and its newest version mustn't be held back.
         let is_diverging = decision == Decision::Diverge
-            || decision == Decision::ReplaceAndDiverge && report.writer != Writer::Absent;
+            || (decision == Decision::ReplaceAndDiverge && report.writer != Writer::Absent);
         let may_be_lagging = if report.is_reset {
             // A relay that catches up passes on the versions that the gateway missed, which looks the same at first.
             self.device_versions.reset_for(document, device, now) < DECISION_DELAY

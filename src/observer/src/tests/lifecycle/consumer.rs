@@ -97,7 +97,7 @@ impl Consumer {
             replayed == shown && (shown.is_none() || self.redacted.contains(&doc) == self.redacts);
         let shows_gap = match state {
             None => self.excluded.contains(&doc),
-            Some(state) => state == "excluded" || state != "delivered" && warns,
+            Some(state) => state == "excluded" || (state != "delivered" && warns),
         };
         require(is_current || shows_gap || self.ahead.contains(&doc), 4, || {
             format!(

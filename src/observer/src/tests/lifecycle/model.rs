@@ -129,8 +129,8 @@ impl Model {
         // The limits of the guarantee: a successor that the gateway never had, if it arrives like a new write, and a
         // branch of a history that a device has continued since.
         let is_excused =
-            doc != Doc::Fix && serial > erasure.shown && self.relayed_live.contains(&serial)
-                || doc.has_history() && serial != erasure.shown && self.revived.contains(&doc);
+            (doc != Doc::Fix && serial > erasure.shown && self.relayed_live.contains(&serial))
+                || (doc.has_history() && serial != erasure.shown && self.revived.contains(&doc));
         require(erasure.is_waived || serial > erasure.through || is_excused, 1, || {
             format!("{place} has write {serial} of {doc:?}, which was erased")
         })?;

@@ -85,7 +85,7 @@ impl World {
             && rotation.started_at < query::origin(&*view).unwrap().unwrap().restored_at;
         let lacks_log = self.model.lacks_log;
         require(
-            !lacks_log || told.contains("erased") && (!is_open || told.contains("acme/alpha")),
+            !lacks_log || (told.contains("erased") && (!is_open || told.contains("acme/alpha"))),
             6,
             || format!("the checklist omits what the cluster may lack: {told}"),
         )?;
