@@ -153,7 +153,8 @@ pub(crate) fn drops_row(space: Space, row: &Option<Vec<u8>>) -> bool {
 pub(crate) fn unhash(
     hash: &mut StateHash,
     view: &dyn Reader,
-    (space, key): (Space, &[u8]),
+    space: Space,
+    key: &[u8],
     now: &Option<Vec<u8>>,
 ) {
     let before = view.get(space, key).expect("a view can be read");

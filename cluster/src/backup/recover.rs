@@ -101,7 +101,7 @@ pub fn recover(
     let mut seen = Progress::default();
     // The survivor holds the directory lock until the switch is complete.
     let old = Some(survivor.identity.node_id);
-    build_directory(&directory, RestoreOperation::Recover, (facts, None), old, |add| {
+    build_directory(&directory, RestoreOperation::Recover, facts, None, old, |add| {
         survivor.rows(keep, &mut |family, key, value| {
             seen.rows += 1;
             if seen.rows % REPORT_ROWS == 0 {

@@ -101,7 +101,7 @@ pub(super) fn from_file(
         backup: Some(*backup),
     };
     let mut seen = Progress { rows: 0, rows_total: inspection.rows };
-    build_directory(directory, operation, (facts, inspection.command_version), old_node, |add| {
+    build_directory(directory, operation, facts, inspection.command_version, old_node, |add| {
         let opened = File::open(file).map_err(StoreError::file("open", file))?;
         let reader = SnapshotReader::read(unwrapped(BufReader::new(opened))?)?;
         reader.each_row(|family, _, key, value| {
@@ -118,7 +118,8 @@ pub(super) fn from_file(
 pub(super) fn build_directory(
     directory: &Directory,
     operation: RestoreOperation,
-    (facts, version): (Facts, Option<u16>),
+    facts: Facts,
+    version: Option<u16>,
     old_node: Option<u64>,
     fill: impl FnOnce(&mut AddRow<'_>) -> Result<(), StoreError>,
 ) -> Result<NewCluster, SnapshotError> {

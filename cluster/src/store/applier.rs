@@ -99,7 +99,7 @@ impl Applier {
         for (space, key, value) in rows {
             #[cfg(any(test, feature = "mutants"))]
             if crate::bugs::drops_row(space, &value) {
-                crate::bugs::unhash(&mut position.hash, &view, (space, &key), &value);
+                crate::bugs::unhash(&mut position.hash, &view, space, &key, &value);
                 continue;
             }
             let column = match space.family() {

@@ -140,7 +140,7 @@ impl Switch {
                     self.counts.frames.fetch_add(1, Ordering::Relaxed);
                     self.counts.bytes.fetch_add(length as u64, Ordering::Relaxed);
                     for to in receivers(frame, from, host_count) {
-                        self.scan(&search, frame, (from, to), &mut traffic[from][to].stream);
+                        self.scan(&search, frame, from, to, &mut traffic[from][to].stream);
                         let times = self.arrival_times(
                             &links[from][to],
                             length,
@@ -228,7 +228,7 @@ impl Switch {
         }
     }
 
-    fn scan(&self, search: &Search, frame: &[u8], (from, to): (usize, usize), stream: &mut Stream) {
+    fn scan(&self, search: &Search, frame: &[u8], from: usize, to: usize, stream: &mut Stream) {
         if from < self.nodes && to < self.nodes {
             self.counts.searched.fetch_add(frame.len() as u64, Ordering::Relaxed);
             let found = search.stream(stream, frame);

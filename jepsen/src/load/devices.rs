@@ -59,7 +59,7 @@ pub fn add(
                 scope.spawn(move || {
                     let client =
                         Client::new(Cluster::address(number % node_count), "", REQUEST_TIMEOUT);
-                    enroll(client, &name, seed, (id, token), recorder);
+                    enroll(client, &name, seed, id, token, recorder);
                 });
             }
         });
@@ -70,7 +70,8 @@ fn enroll(
     mut client: Client,
     name: &str,
     seed: [u64; 4],
-    (id, token): (&str, &str),
+    id: &str,
+    token: &str,
     recorder: &Recorder,
 ) {
     let invocation = Enrollment {
@@ -81,7 +82,7 @@ fn enroll(
     };
     recorder.record(name, Kind::Invoke, Payload::Enroll(invocation.clone()));
     let path = format!("/orgs/{ORG}/formations/{FORMATION}/enroll");
-    let body = request((ORG, FORMATION), name, seed, Some(token));
+    let body = request(ORG, FORMATION, name, seed, Some(token));
     let outcome = send_once(
         &mut client,
         &Request { method: "POST", path: &path, headers: &[], body: Some(&body) },
@@ -94,7 +95,8 @@ fn enroll(
 /// Returns a device's enrollment request: its key, and its signature over the formation and the
 /// timestamp.
 pub(super) fn request(
-    (org, app): (&str, &str),
+    org: &str,
+    app: &str,
     name: &str,
     seed: [u64; 4],
     token: Option<&str>,

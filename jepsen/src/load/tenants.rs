@@ -101,7 +101,7 @@ impl TenantWriter {
         self.client.switch_to(Cluster::address(random_node(self.node_count, &mut self.random)));
         let path = format!("/orgs/{tenant}");
         let body = json!({ "org_id": tenant, "display_name": tenant });
-        if self.send_once(&tenant, "", ("POST", "/orgs", Some(&body))).is_none() {
+        if self.send_once(&tenant, "", "POST", "/orgs", Some(&body)).is_none() {
             std::thread::sleep(TENANT_LIFETIME);
             return;
         }
@@ -110,18 +110,18 @@ impl TenantWriter {
             let body = json!({ "sink_type": { "File": { "name": format!("{tenant}-{name}") } } });
             let entity = format!("sink {name}");
             let sinks = format!("{path}/sinks");
-            if let Some(created) = self.send_once(&tenant, &entity, ("POST", &sinks, Some(&body))) {
+            if let Some(created) = self.send_once(&tenant, &entity, "POST", &sinks, Some(&body)) {
                 let id = created["sink_id"].as_str().unwrap_or_default();
                 self.publish(&tenant, &entity, &format!("{sinks}/{id}"));
             }
         }
         let body = json!({ "app_id": "field" });
         let formations = format!("{path}/formations");
-        if self.send_once(&tenant, "formation", ("POST", &formations, Some(&body))).is_some() {
+        if self.send_once(&tenant, "formation", "POST", &formations, Some(&body)).is_some() {
             self.publish(&tenant, "formation", &format!("{formations}/field"));
         }
         std::thread::sleep(TENANT_LIFETIME / 2);
-        self.send_once(&tenant, "", ("DELETE", &path, None));
+        self.send_once(&tenant, "", "DELETE", &path, None);
         // Readers continue for a while, because a partial deletion would show now.
         std::thread::sleep(TENANT_LIFETIME / 2);
         self.records.lock().unwrap_or_else(PoisonError::into_inner).clear();
@@ -137,7 +137,9 @@ impl TenantWriter {
         &mut self,
         tenant: &str,
         entity: &str,
-        (method, path, body): (&str, &str, Option<&Value>),
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
     ) -> Option<Value> {
         self.sent += 1;
         let request = format!("tenants-{}", self.sent);

@@ -72,7 +72,7 @@ impl Picture<'_> {
         self.out.push_str(&format!("<text class=\"row\" x=\"0\" y=\"{y:.1}\">{text}</text>"));
     }
 
-    fn bar(&mut self, class: &str, (from, to): (f64, f64), label: &str, more: &str) {
+    fn bar(&mut self, class: &str, from: f64, to: f64, label: &str, more: &str) {
         let x = self.x(from);
         let y = self.y;
         let width = (self.x(to) - x).max(2.0);
@@ -98,7 +98,7 @@ impl Picture<'_> {
         let ends = phases.iter().skip(1).map(|(_, at)| *at).chain([self.figures.length_s]);
         for ((name, from), to) in phases.iter().zip(ends) {
             if to > *from {
-                self.bar("phase", (*from, to), &escape(name), name);
+                self.bar("phase", *from, to, &escape(name), name);
             }
         }
         self.y += FAULT_ROW + 6.0;
@@ -126,7 +126,7 @@ impl Picture<'_> {
             }
             self.y = top + row as f64 * FAULT_ROW;
             let more = format!("{}: {}", fault.class, fault.detail);
-            self.bar("fault", (fault.began_s, fault.ended_s), &fault.class, &more);
+            self.bar("fault", fault.began_s, fault.ended_s, &fault.class, &more);
         }
         self.y = top + rows.len().max(1) as f64 * FAULT_ROW + 6.0;
     }
@@ -141,7 +141,7 @@ impl Picture<'_> {
             let color = led.name.trim_start_matches('n').parse::<usize>().unwrap_or(0) % 5;
             let to = led.to_s.min(next).max(led.from_s);
             let more = format!("{} was leader in term {}", led.name, led.term);
-            self.bar(&format!("leader l{color}"), (led.from_s, to), &led.name, &more);
+            self.bar(&format!("leader l{color}"), led.from_s, to, &led.name, &more);
         }
         self.y += FAULT_ROW + GAP / 2.0;
     }

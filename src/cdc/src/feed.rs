@@ -110,7 +110,7 @@ pub(crate) async fn run<J: Journal>(
     let mut meter = Meter { memory: journal.memory(), has_large_events: None };
     loop {
         if let Some(contents) = contents.take() {
-            let Some(through) = catch_up(&source, contents, after, (&batches, &mut meter)).await
+            let Some(through) = catch_up(&source, contents, after, &batches, &mut meter).await
             else {
                 return;
             };
@@ -128,7 +128,7 @@ pub(crate) async fn run<J: Journal>(
         let seen = changes.borrow_and_update().journal;
         backfills.advance(&journal, &source).await;
         let end = backfills.due_at().unwrap_or(u64::MAX);
-        match read(&journal, &source, (after, end), &mut replay).await {
+        match read(&journal, &source, after, end, &mut replay).await {
             Ok(Some(batch)) if batch.through == after && !batch.lacks_images => {}
             Ok(Some(batch)) => {
                 after = batch.through;
@@ -201,7 +201,8 @@ async fn catch_up(
     source: &Arc<Source>,
     mut contents: Contents,
     mut after: u64,
-    (batches, meter): (&mpsc::Sender<ChargedBatch>, &mut Meter<'_>),
+    batches: &mpsc::Sender<ChargedBatch>,
+    meter: &mut Meter<'_>,
 ) -> Option<u64> {
     while after < contents.through {
         let slot = batches.reserve().await.ok()?;
@@ -249,7 +250,8 @@ fn has_events<J: Journal>(journal: &J, sink: &Sink, after: u64) -> bool {
 async fn read<J: Journal>(
     journal: &Arc<J>,
     source: &Arc<Source>,
-    (after, end): (u64, u64),
+    after: u64,
+    end: u64,
     replay: &mut Option<Replay>,
 ) -> Result<Option<Batch>, BlockingReadError> {
     // Every feed wakes when any organization's journal grows.

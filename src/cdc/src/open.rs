@@ -55,7 +55,7 @@ pub(crate) async fn for_delivery<J: Journal>(
     cursor: &Cursor,
 ) -> Result<Opened, OpenError> {
     let lineage = journal.supports_repairs().then(|| journal.lineage(&sink.org_id)).transpose()?;
-    open(journal, node, (sink, true), cursor, lineage).await
+    open(journal, node, sink, true, cursor, lineage).await
 }
 
 /// Opens a sink beside its worker. Only the worker's destination reports losses.
@@ -65,13 +65,14 @@ pub(crate) async fn for_verification<J: Journal>(
     sink: &Sink,
 ) -> Result<Opened, OpenError> {
     let cursor = Cursor { checkpoint: None, ..journal.cursor(&sink.org_id, &sink.sink_id)? };
-    open(journal, node, (sink, false), &cursor, None).await
+    open(journal, node, sink, false, &cursor, None).await
 }
 
 async fn open<J: Journal>(
     journal: &Arc<J>,
     node: &NodeSettings,
-    (sink, is_for_worker): (&Sink, bool),
+    sink: &Sink,
+    is_for_worker: bool,
     cursor: &Cursor,
     lineage: Option<String>,
 ) -> Result<Opened, OpenError> {

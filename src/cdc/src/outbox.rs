@@ -100,8 +100,8 @@ impl<M: Message> Outbox<M> {
                     || (failure.class == FailureClass::Transient && !failure.is_rate_limit());
                 match part {
                     Some((number, part)) if is_own => {
-                        let failures = self.evidence.record_failure((number, start), 0, false);
-                        self.judge((number, part), is_rejected, failures);
+                        let failures = self.evidence.record_failure(number, start, 0, false);
+                        self.judge(number, part, is_rejected, failures);
                     }
                     Some(part) => self.parts.push_front(part),
                     None => {
@@ -117,7 +117,7 @@ impl<M: Message> Outbox<M> {
     }
 
     /// Splits, drops or requeues a part that may have caused its failure.
-    fn judge(&mut self, (number, part): (usize, M), is_rejected: bool, failures: u32) {
+    fn judge(&mut self, number: usize, part: M, is_rejected: bool, failures: u32) {
         let is_implicated = self.evidence.strikes(number) > 0;
         let is_suspect =
             failures >= if is_rejected { REJECTIONS_MIN } else { DEFAULT_ATTEMPTS_MAX };

@@ -77,7 +77,7 @@ pub fn gap_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, ReadE
     let mut counts = BTreeMap::<&str, usize>::new();
     let mut total = 0;
     coverage::scan(view, &any_kind, &Backfill::default(), &mut |app, key, head| {
-        let Some(record) = for_document(&record, &sink.filter, (app, &key), head) else {
+        let Some(record) = for_document(&record, &sink.filter, app, &key, head) else {
             return Ok(true);
         };
         let gap = coverage::gap(view, (sink, &record), (app, &key), head)?;
@@ -113,7 +113,8 @@ pub fn gap_warnings(view: &dyn Reader, sink: &Sink) -> Result<Vec<String>, ReadE
 fn for_document<'c>(
     record: &'c Coverage,
     filter: &SinkFilter,
-    (app, key): (&AppId, &DocumentKey),
+    app: &AppId,
+    key: &DocumentKey,
     head: &Document,
 ) -> Option<Cow<'c, Coverage>> {
     if filter.kinds.is_none() {

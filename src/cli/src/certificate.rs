@@ -188,8 +188,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             // These devices can't renew a certificate.
             grant.valid_for.get_or_insert(0);
             let mut issued = Vec::new();
-            let result =
-                certify(&context, (org, app), (nodes, connected), &grant, &mut issued).await;
+            let result = certify(&context, org, app, nodes, connected, &grant, &mut issued).await;
             // Print these even after a failure, so that the operator sees which certificates were issued.
             context.print_rows(COLUMNS, &issued)?;
             return result;
@@ -230,8 +229,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 /// Certifies devices by node name, and then the connected ones. Adds each certificate to `issued`.
 async fn certify(
     context: &Context,
-    (org, app): (&str, &str),
-    (nodes, connected): (Vec<String>, bool),
+    org: &str,
+    app: &str,
+    nodes: Vec<String>,
+    connected: bool,
     grant: &Grant,
     issued: &mut Vec<Value>,
 ) -> Result<(), Failure> {

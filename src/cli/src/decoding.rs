@@ -118,7 +118,7 @@ pub(crate) async fn sink(context: &Context, org: &str, decode: &Decode) -> Resul
         eprintln!("warning: this turns off the option that it omits; to keep it, add --merge");
     }
     let sink = context.client.call(requests::specs::get_sink(org, &decode.sink)).await?;
-    let warnings = decoding_warnings(&sink.spec, (old, decoding));
+    let warnings = decoding_warnings(&sink.spec, old, decoding);
     decode.warnings.print_and_confirm(&warnings)?;
     context
         .show(requests::set_sink_decoding(org, &decode.sink, &decoding), DECODING_COLUMNS)
@@ -127,13 +127,14 @@ pub(crate) async fn sink(context: &Context, org: &str, decode: &Decode) -> Resul
         return Ok(());
     }
     let reason = "the destination keeps each document in its old form until the document changes";
-    offer_backfill(context, (org, &decode.sink), reason, None).await
+    offer_backfill(context, org, &decode.sink, reason, None).await
 }
 
 /// Describes what a change of a sink's decoding may expose.
 pub(crate) fn decoding_warnings(
     sink: &SinkSpec,
-    (old, new): (SinkDecoding, SinkDecoding),
+    old: SinkDecoding,
+    new: SinkDecoding,
 ) -> Vec<String> {
     let redact = sink.redact.iter().flat_map(|redact| redact.drop.iter().chain(&redact.hash));
     let kept = sink.options.iter().flat_map(|options| &options.keep_fields);

@@ -283,10 +283,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             let status =
                 client.call(requests::resolve_document(org, &app, &document, &body)).await?;
-            context.record(
-                STATUS_COLUMNS,
-                &json!(wait(&context, (org, &app, &document), status).await?),
-            )
+            context
+                .record(STATUS_COLUMNS, &json!(wait(&context, org, &app, &document, status).await?))
         }
         Verb::Erase { target, unknown, yes } => {
             let (app, document) = target.ids()?;
@@ -298,7 +296,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             query.unknown = unknown.then_some(true);
             let status =
                 client.call(requests::erase_document(org, &app, &document).query(&query)).await?;
-            let status = wait(&context, (org, &app, &document), status).await?;
+            let status = wait(&context, org, &app, &document, status).await?;
             // Before cluster version 10, only the leader's observer carries out an erasure.
             if status.erasing && status.erased_at.is_none() {
                 return Err(Failure::new(
@@ -350,7 +348,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 /// Waits until the leader has carried out a request, and says so if it takes longer.
 async fn wait(
     context: &Context,
-    (org, app, document): (&str, &str, &str),
+    org: &str,
+    app: &str,
+    document: &str,
     mut status: DocumentStatus,
 ) -> Result<DocumentStatus, Failure> {
     let deadline = Instant::now() + WAIT_TIMEOUT;

@@ -149,11 +149,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .into_json()
         }
         Verb::Reopen { device } => {
-            let public_key = context.requested_key((org, app), &device).await?;
+            let public_key = context.requested_key(org, app, &device).await?;
             client.send(requests::reopen_enrollment(org, app, public_key)).await?.into_json()
         }
         Verb::Deny { device, reason } => {
-            let public_key = context.requested_key((org, app), &device).await?;
+            let public_key = context.requested_key(org, app, &device).await?;
             let request = requests::deny_enrollment(org, app, public_key, &DenialBody { reason });
             client.send(request).await?.into_json()
         }

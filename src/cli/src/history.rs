@@ -50,7 +50,8 @@ pub(crate) async fn show(context: &Context, org: &str) -> Result<(), Failure> {
 pub(crate) async fn set_retention(
     context: &Context,
     org: &str,
-    (mut retention, merges): (HistoryRetentionBody, bool),
+    mut retention: HistoryRetentionBody,
+    merges: bool,
     if_match: Option<u64>,
     is_confirmed: bool,
 ) -> Result<(), Failure> {

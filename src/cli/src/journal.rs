@@ -74,7 +74,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let mut after = match (after, &formation) {
         (Some(after), _) => after,
-        (None, Some(formation)) => start_of_latest(&context, (org, formation), lines).await?,
+        (None, Some(formation)) => start_of_latest(&context, org, formation, lines).await?,
         (None, None) => newest(&context, org).await?.saturating_sub(lines),
     };
     while !output::is_closed() {
@@ -118,7 +118,8 @@ fn is_from(event: &Value, formation: &str) -> bool {
 /// Returns the sequence number after which a formation's latest `lines` events start.
 async fn start_of_latest(
     context: &Context,
-    (org, formation): (&str, &str),
+    org: &str,
+    formation: &str,
     lines: u64,
 ) -> Result<u64, Error> {
     let end = newest(context, org).await?;

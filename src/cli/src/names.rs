@@ -246,7 +246,8 @@ impl Context {
     /// Returns the key of the enrollment request with this key or node ID.
     pub(crate) async fn requested_key(
         &self,
-        (org, formation): (&str, &str),
+        org: &str,
+        formation: &str,
         text: &str,
     ) -> Result<String, Failure> {
         if let Some(key) = hexadecimal(text).ok().filter(|key| key.len() == KEY_DIGITS) {

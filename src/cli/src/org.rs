@@ -177,7 +177,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             return history::set_retention(
                 &context,
                 &org,
-                (limits.required()?, merge),
+                limits.required()?,
+                merge,
                 if_match,
                 yes,
             )

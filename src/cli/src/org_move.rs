@@ -92,7 +92,7 @@ pub(super) async fn run(context: &Context, verb: Verb) -> Result<(), Failure> {
     let org = &context.org(Some(org.clone())).await?;
     let request = match verb {
         Verb::Start { file, overwrite, yes, .. } => {
-            return start(context, org, (&file, overwrite), yes).await;
+            return start(context, org, &file, overwrite, yes).await;
         }
         Verb::Status { .. } => requests::get_move(org),
         Verb::HandOver { receipt, replace, yes, .. } => {
@@ -123,7 +123,8 @@ pub(super) async fn run(context: &Context, verb: Verb) -> Result<(), Failure> {
 async fn start(
     context: &Context,
     org: &str,
-    (file, overwrite): (&Path, bool),
+    file: &Path,
+    overwrite: bool,
     is_confirmed: bool,
 ) -> Result<(), Failure> {
     // Checked first, so that a wrong file name doesn't stop the organization.

@@ -78,7 +78,7 @@ impl Disconnections {
                         eject,
                         subject: key,
                     };
-                    revoked((reader, index), &formation, command)?
+                    revoked(reader, index, &formation, command)?
                 }
             };
             if !sees_names {
@@ -150,7 +150,8 @@ fn excluded(
 
 /// Returns the connected devices that a revocation covers, by applying it to a scratch copy of the state.
 fn revoked(
-    (reader, index): (&dyn Reader, u64),
+    reader: &dyn Reader,
+    index: u64,
     formation: &Formation,
     command: RevokeCertificate,
 ) -> Result<Vec<AffectedDevice>, Error> {

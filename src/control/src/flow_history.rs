@@ -60,7 +60,7 @@ struct OrganizationSeries {
 
 impl Tier {
     /// Adds what happened between two samples to the interval that starts at `at`.
-    fn add(&mut self, at: u64, elapsed_ms: u64, (then, before): (u64, &Flows), now: &Flows) {
+    fn add(&mut self, at: u64, elapsed_ms: u64, then: u64, before: &Flows, now: &Flows) {
         *self.observed_ms.entry(at).or_default() += elapsed_ms;
         for (org, (created_at, flow)) in now {
             let earlier = before.get(org).filter(|(created, _)| created == created_at);
@@ -140,7 +140,7 @@ fn record(tiers: &mut Tiers, (then, before): (u64, &Flows), (time, now): (u64, &
         if tier.observed_ms.keys().next_back() != Some(&at) {
             tier.retain(at.saturating_sub(range_ms), at);
         }
-        tier.add(at, elapsed_ms, (then, before), now);
+        tier.add(at, elapsed_ms, then, before, now);
     }
 }
 

@@ -92,7 +92,7 @@ impl<'p> Past<'p> {
         let mut proceeds = Ok(true);
         query::scan_past_versions(self.reader, self.formation, key, start, &mut |kept| {
             let PastVersion { from, until: superseded_at, document_sequence, .. } = kept;
-            proceeds = self.scan_replayed(head, (document_sequence + 1, end), until, visit);
+            proceeds = self.scan_replayed(head, document_sequence + 1, end, until, visit);
             end = document_sequence;
             // The first row only says that the document didn't exist yet.
             if matches!(proceeds, Ok(true)) && from != 0 && from <= until {
@@ -101,7 +101,7 @@ impl<'p> Past<'p> {
             matches!(proceeds, Ok(true))
         })?;
         if proceeds? {
-            self.scan_replayed(head, (1, end), until, visit)?;
+            self.scan_replayed(head, 1, end, until, visit)?;
         }
         Ok(())
     }
@@ -110,7 +110,8 @@ impl<'p> Past<'p> {
     fn scan_replayed(
         &self,
         head: Head<'_>,
-        (start, mut end): (u64, u64),
+        start: u64,
+        mut end: u64,
         until: u64,
         visit: &mut dyn FnMut(Position, Version) -> bool,
     ) -> Result<bool, Error> {

@@ -70,7 +70,7 @@ impl LoadedDocument<'_> {
             if let Some(first) =
                 self.event_of(&state, through)?.filter(|first| window.includes(first))
             {
-                let replayed = self.replay_from((&timeline, state, Some(first)), window)?;
+                let replayed = self.replay_from(&timeline, state, Some(first), window)?;
                 return Ok(Replayed { next_end: replayed.next_end.max(through), ..replayed });
             }
         }
@@ -80,12 +80,14 @@ impl LoadedDocument<'_> {
         if first.as_ref().is_some_and(|first| !window.includes(first)) {
             return Ok(Replayed::default());
         }
-        self.replay_from((&timeline, state, first), window)
+        self.replay_from(&timeline, state, first, window)
     }
 
     fn replay_from(
         &self,
-        (timeline, mut state, first): (&Timeline<'_>, Document, Option<Event>),
+        timeline: &Timeline<'_>,
+        mut state: Document,
+        first: Option<Event>,
         window: Window,
     ) -> Result<Replayed, Error> {
         let mut replayed = Replayed::default();

@@ -16,5 +16,5 @@ pub fn routed_link(
 ) -> io::Result<ShapedLink> {
     let device = SocketAddr::from((Ipv4Addr::LOCALHOST, crate::ports::try_free()?));
     let outer = bind(if shape.has_nat { (Ipv4Addr::LOCALHOST, 0).into() } else { device })?;
-    Ok(ShapedLink::between(shape, (device, Box::new(bind_inner)), outer))
+    Ok(ShapedLink::between(shape, device, Box::new(bind_inner), outer))
 }

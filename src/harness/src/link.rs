@@ -137,13 +137,14 @@ impl ShapedLink {
             )
         })?;
         let bind_inner = Box::new(|_| std::net::UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)));
-        Ok(Self::between(shape, (device, bind_inner), outer))
+        Ok(Self::between(shape, device, bind_inner, outer))
     }
 
     /// Starts a link with both of its sides given.
     pub(crate) fn between(
         shape: Shape,
-        (device, bind_inner): (SocketAddr, BindInner),
+        device: SocketAddr,
+        bind_inner: BindInner,
         outer: Arc<UdpSocket>,
     ) -> Self {
         let link = Self(Arc::new_cyclic(|this| {

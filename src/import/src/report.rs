@@ -163,7 +163,8 @@ impl Report {
     /// Records that `count` records of an organization are obsolete or left out for the same reason.
     pub(crate) fn skip_all(
         &mut self,
-        (org, table): (&str, Table),
+        org: &str,
+        table: Table,
         count: usize,
         outcome: Outcome,
         reason: &str,

@@ -66,7 +66,8 @@ impl<'c> Transfer<'c> {
             for table in Table::ALL {
                 let count = rest.clone().filter(|item| item.subject.table == table).count();
                 report.skip_all(
-                    (&org, table),
+                    &org,
+                    table,
                     count,
                     Outcome::LeftOut,
                     "the organization was left out",
@@ -82,7 +83,7 @@ impl<'c> Transfer<'c> {
                     "formation {} was left out",
                     formation.subject.id.as_deref().unwrap_or_default()
                 );
-                report.skip_all((&org, Table::Tokens), tokens.len(), Outcome::LeftOut, &reason);
+                report.skip_all(&org, Table::Tokens, tokens.len(), Outcome::LeftOut, &reason);
                 continue;
             }
             for tokens in tokens.chunks(RESOURCES_MAX) {

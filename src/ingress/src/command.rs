@@ -155,7 +155,7 @@ pub(crate) async fn run(
             Box::pin(requests.request_without_key(&call, org, app, &node)).await?.index
         }
         Kind::RevokePeer | Kind::RevokeCertificate => {
-            Box::pin(revoke(service, &call, (org, app), kind, &payload)).await?
+            Box::pin(revoke(service, &call, org, app, kind, &payload)).await?
         }
     })
 }
@@ -163,7 +163,8 @@ pub(crate) async fn run(
 async fn revoke(
     service: &Service,
     call: &Call,
-    (org, app): (&str, &str),
+    org: &str,
+    app: &str,
     kind: Kind,
     payload: &Payload,
 ) -> Result<u64, Error> {

@@ -33,7 +33,7 @@ pub(crate) fn encode(
             continue;
         }
         match visibility.hidden(id) {
-            None => encode_values(document, edits, (id, edited), is_wrapped, output)?,
+            None => encode_values(document, edits, id, edited, is_wrapped, output)?,
             Some(hidden) if !reported.insert(hidden) => {}
             // The whole object is reported, because paths into it don't exist for a consumer.
             Some(hidden) => match path(document, hidden) {
@@ -56,7 +56,8 @@ pub(crate) fn encode(
 fn encode_values(
     document: &Document,
     edits: &Edits<'_>,
-    (id, edited): (&OpId, &ObjectEdits),
+    id: &OpId,
+    edited: &ObjectEdits,
     is_wrapped: bool,
     output: &mut Output,
 ) -> Result<(), ApplyError> {

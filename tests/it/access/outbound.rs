@@ -38,7 +38,8 @@ impl Platform {
     /// Sends a request, and checks the status and that the body contains `words`.
     async fn expect(
         &self,
-        (token, request): (&str, &str),
+        token: &str,
+        request: &str,
         body: Value,
         status: u16,
         words: &str,
@@ -80,14 +81,14 @@ fn tenants_reach_neither_the_gateways_machine_nor_each_others_topics_by_default(
         let (socket, port) = udp_listener();
         let peers = |host: &str| json!({ "static_peers": [format!("unit@{host}:{port}")] });
         for host in ["127.0.0.1", "LocalHost.", "[::ffff:127.0.0.1]", "0.0.0.0"] {
-            platform.expect((&operator, FIELD), peers(host), 403, "sink:reach-inside").await;
+            platform.expect(&operator, FIELD, peers(host), 403, "sink:reach-inside").await;
         }
         // Only the resolver understands this notation.
-        platform.expect((&operator, FIELD), peers("127.1"), 200, "").await;
+        platform.expect(&operator, FIELD, peers("127.1"), 200, "").await;
         platform.wait_not_dialed().await;
         assert!(!has_received(&socket));
-        platform.expect((ADMIN_TOKEN, FIELD), peers("127.0.0.1"), 200, "").await;
-        platform.expect((&operator, FIELD), peers("127.0.0.1"), 200, "").await;
+        platform.expect(ADMIN_TOKEN, FIELD, peers("127.0.0.1"), 200, "").await;
+        platform.expect(&operator, FIELD, peers("127.0.0.1"), 200, "").await;
         wait_for("the gateway to dial", TIMEOUT, || async {
             has_received(&socket).then_some(()).ok_or("nothing")
         })
@@ -99,25 +100,23 @@ fn tenants_reach_neither_the_gateways_machine_nor_each_others_topics_by_default(
         for sink in [kafka("changes"), kafka("peat.{app_id}"), redis.clone()] {
             admin.create("/orgs/zenith/sinks", &sink).await;
         }
-        let own = platform.expect((&integrator, SINKS), kafka("acme.{app_id}"), 201, "").await;
+        let own = platform.expect(&integrator, SINKS, kafka("acme.{app_id}"), 201, "").await;
         let update = format!("PATCH /orgs/acme/sinks/{}", text(&own.json()["sink_id"]));
         let alias = json!({ "topic": "changes", "brokers": format!("localhost:{broker}") });
         let taken = ["changes", "{app_id}", "peat.field", "zenith.unused"].map(kafka);
         for sink in taken.into_iter().chain([json!({ "sink_type": { "Kafka": alias } }), redis]) {
             for request in [SINKS, "POST /orgs/acme/sinks/test", &update] {
-                platform
-                    .expect((&integrator, request), sink.clone(), 403, "destination_taken")
-                    .await;
+                platform.expect(&integrator, request, sink.clone(), 403, "destination_taken").await;
             }
         }
         let elsewhere =
             json!({ "topic": "changes", "brokers": format!("127.0.0.1:{}", ports::free()) });
         platform
-            .expect((&integrator, SINKS), json!({ "sink_type": { "Kafka": elsewhere } }), 201, "")
+            .expect(&integrator, SINKS, json!({ "sink_type": { "Kafka": elsewhere } }), 201, "")
             .await;
         // Once the platform has shared a topic, the organization can save it again.
-        platform.expect((ADMIN_TOKEN, &update), kafka("changes"), 200, "").await;
-        platform.expect((&integrator, &update), kafka("changes"), 200, "").await;
+        platform.expect(ADMIN_TOKEN, &update, kafka("changes"), 200, "").await;
+        platform.expect(&integrator, &update, kafka("changes"), 200, "").await;
     });
 }
 
@@ -156,7 +155,7 @@ fn list_covers_providers_every_kind_of_sink_test_events_and_static_peers() {
             saved.push(text(&admin.create("/orgs/acme/sinks", &sink).await["sink_id"]));
         }
         admin.create("/orgs/acme/idps", &provider_at("localhost", port)).await;
-        platform.expect((ADMIN_TOKEN, FIELD), peers("saved"), 200, "").await;
+        platform.expect(ADMIN_TOKEN, FIELD, peers("saved"), 200, "").await;
 
         platform.0.nodes[0].kill();
         while has_received(&socket) || unlisted.accept().is_ok() {}
@@ -167,7 +166,7 @@ fn list_covers_providers_every_kind_of_sink_test_events_and_static_peers() {
         platform.0.wait_ready().await;
 
         let denied = async |request: &str, body: Value, status: u16| {
-            platform.expect((ADMIN_TOKEN, request), body, status, SETTING).await;
+            platform.expect(ADMIN_TOKEN, request, body, status, SETTING).await;
         };
         for sink in saved {
             denied(&format!("POST /orgs/acme/sinks/{sink}/test"), json!({}), 200).await;
@@ -201,7 +200,7 @@ async fn listed_webhook_gets_events(platform: &Platform) {
     let sink = platform.0.any().create("/orgs/zenith/sinks", &sink).await;
     receiver.trust(&text(&sink["signing_secret"]));
     let request = format!("POST /orgs/zenith/sinks/{}/test", text(&sink["sink_id"]));
-    platform.expect((ADMIN_TOKEN, &request), json!({}), 200, r#""delivered":true"#).await;
+    platform.expect(ADMIN_TOKEN, &request, json!({}), 200, r#""delivered":true"#).await;
 }
 
 /// Both organizations may reach the broker by name, but only `zenith` at the address that it advertises.

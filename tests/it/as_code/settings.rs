@@ -53,7 +53,7 @@ impl Model {
     }
 
     /// Collects the fields in a schema. `name` is that of the field or type that has the schema.
-    fn fields(&self, schema: &Value, (name, pointer): (&str, &str), found: &mut Vec<Field>) {
+    fn fields(&self, schema: &Value, name: &str, pointer: &str, found: &mut Vec<Field>) {
         if row("skip", name).is_some() || schema["type"] == "null" {
             return;
         }
@@ -67,23 +67,19 @@ impl Model {
                 // An enum that later releases may extend lists its known values first.
                 let schema = schema["anyOf"].get(0).unwrap_or(schema);
                 let name = if schema["enum"].is_array() { name } else { target };
-                return self.fields(schema, (name, pointer), found);
+                return self.fields(schema, name, pointer, found);
             }
             (_, Some(choices), _) => {
-                return choices.iter().for_each(|one| self.fields(one, (name, pointer), found));
+                return choices.iter().for_each(|one| self.fields(one, name, pointer, found));
             }
             (.., Some(properties)) => {
                 for (key, one) in properties {
-                    self.fields(
-                        one,
-                        (&format!("{name}.{key}"), &format!("{pointer}/{key}")),
-                        found,
-                    );
+                    self.fields(one, &format!("{name}.{key}"), &format!("{pointer}/{key}"), found);
                 }
                 return;
             }
             _ if schema["items"].is_object() => {
-                return self.fields(&schema["items"], (name, &format!("{pointer}/0")), found);
+                return self.fields(&schema["items"], name, &format!("{pointer}/0"), found);
             }
             _ => {}
         }
@@ -256,7 +252,8 @@ fn every_setting_that_the_api_can_write_survives_an_export() {
                 let mut fields = Vec::new();
                 model.fields(
                     &item[method]["requestBody"]["content"]["application/json"]["schema"],
-                    ("", ""),
+                    "",
+                    "",
                     &mut fields,
                 );
                 // A provider's settings are fields of its request, but have a schema for each kind.
@@ -265,7 +262,8 @@ fn every_setting_that_the_api_can_write_survives_an_export() {
                 {
                     model.fields(
                         &json!({ "$ref": format!("{kind}Settings") }),
-                        ("", ""),
+                        "",
+                        "",
                         &mut fields,
                     );
                 }

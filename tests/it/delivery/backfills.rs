@@ -236,7 +236,7 @@ fn a_deleted_formation_leaves_the_sinks_on_request_or_before_its_successor() {
             let [device] = start_devices(&fixture, "north").await;
             for key in [key, "units:same"] {
                 write(&device, key, &json!({ "n": 1 }));
-                wait_content(&fixture, ("north", key), &json!({ "n": 1 })).await;
+                wait_content(&fixture, "north", key, &json!({ "n": 1 })).await;
             }
         };
         let table = async || {

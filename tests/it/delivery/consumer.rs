@@ -98,7 +98,7 @@ pub(super) fn write(device: &MeshNode, key: &str, content: &Value) {
 }
 
 /// Waits until the document API returns this content, which is null for a deleted document.
-pub(super) async fn wait_content(fixture: &Fixture, (app, key): (&str, &str), content: &Value) {
+pub(super) async fn wait_content(fixture: &Fixture, app: &str, key: &str, content: &Value) {
     let path = format!("/orgs/acme/formations/{app}/documents/{key}");
     wait_for(&format!("{path} to be {content}"), TIMEOUT, || async {
         let document = fixture.any.get_json(&path).await?;

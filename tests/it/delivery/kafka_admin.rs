@@ -32,7 +32,8 @@ pub(super) enum Operation {
 pub(super) async fn create_topic(
     kafka: &Server,
     topic: &str,
-    (partitions, replicas): (i32, i16),
+    partitions: i32,
+    replicas: i16,
     settings: &[&str],
 ) {
     let count = i32::try_from(settings.len()).expect("few settings").to_be_bytes();
@@ -46,7 +47,7 @@ pub(super) async fn create_topic(
         return;
     }
     for partition in 0..partitions {
-        wait_for_partition(kafka, (topic, partition), NO_ERROR).await;
+        wait_for_partition(kafka, topic, partition, NO_ERROR).await;
     }
 }
 
@@ -63,7 +64,7 @@ pub(super) async fn add_partitions(kafka: &Server, topic: &str, total: i32) {
     ];
     request(kafka, (37, 1), &body.concat(), 10 + topic.len()).await;
     for partition in 0..total {
-        wait_for_partition(kafka, (topic, partition), NO_ERROR).await;
+        wait_for_partition(kafka, topic, partition, NO_ERROR).await;
     }
 }
 
@@ -71,11 +72,11 @@ pub(super) async fn add_partitions(kafka: &Server, topic: &str, total: i32) {
 pub(super) async fn delete_topic(kafka: &Server, topic: &str) {
     let body = [&ONE[..], &string(topic), &REQUEST_TIMEOUT_MS];
     request(kafka, (20, 2), &body.concat(), 10 + topic.len()).await;
-    wait_for_partition(kafka, (topic, 0), UNKNOWN_TOPIC_OR_PARTITION).await;
+    wait_for_partition(kafka, topic, 0, UNKNOWN_TOPIC_OR_PARTITION).await;
 }
 
 /// Repeats ListOffsets for a partition's end until the broker responds with `code`.
-async fn wait_for_partition(kafka: &Server, (topic, partition): (&str, i32), code: i16) {
+async fn wait_for_partition(kafka: &Server, topic: &str, partition: i32, code: i16) {
     let query = [&partition.to_be_bytes()[..], &(-1_i64).to_be_bytes()].concat();
     let body = [&(-1_i32).to_be_bytes()[..], &[0], &ONE, &string(topic), &ONE, &query];
     request_until(kafka, (2, 2), &body.concat(), (18 + topic.len(), code)).await;

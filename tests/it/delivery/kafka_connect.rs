@@ -79,7 +79,7 @@ fn kafka_connect_unwraps_snapshots_creates_updates_and_deletes_with_debeziums_tr
         let text = Change::PutText { key: "notes:old".to_owned(), text: EXACT.to_owned() };
         device.write(&text).expect("a local write");
         let exact = serde_json::from_str(EXACT).expect("JSON");
-        wait_content(&fixture, ("north", "notes:old"), &exact).await;
+        wait_content(&fixture, "north", "notes:old", &exact).await;
         let options = "--payload state --envelope debezium --from-snapshot";
         let sink = sink_to(&fixture, kafka.port, "changes", options);
         wait_for("the snapshot", TIMEOUT, || {
@@ -89,7 +89,7 @@ fn kafka_connect_unwraps_snapshots_creates_updates_and_deletes_with_debeziums_tr
         .await;
         for content in [json!({ "n": 1 }), json!({ "n": 2 }), Value::Null] {
             write(&device, "notes:new", &content);
-            wait_content(&fixture, ("north", "notes:new"), &content).await;
+            wait_content(&fixture, "north", "notes:new", &content).await;
         }
         wait_delivered(&fixture, &sink).await;
         fixture.sink(&format!("test {sink}")).json();
@@ -136,7 +136,7 @@ fn too_few_replicas_are_reported_as_such_until_the_broker_returns() {
             first.second_port, second.port
         );
         let mut second = second.started(&settings).await.expect("a broker");
-        create_topic(&first, "changes", (1, 2), &["min.insync.replicas=2"]).await;
+        create_topic(&first, "changes", 1, 2, &["min.insync.replicas=2"]).await;
         let sink = sink_to(&fixture, first.port, "changes", "");
         fixture.write(3, 1);
         fixture.wait_cursor(&sink, 3, 0).await;

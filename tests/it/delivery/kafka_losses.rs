@@ -31,8 +31,11 @@ async fn write_round(fixture: &Fixture, sinks: &[&String], round: u64) {
 /// Waits for a sink's `count`th repair, and asserts that the topic then has the events of all rounds.
 async fn assert_repaired(
     fixture: &Fixture,
-    (kafka, topic, sink): (&Server, &str, &str),
-    (count, reason): (usize, &str),
+    kafka: &Server,
+    topic: &str,
+    sink: &str,
+    count: usize,
+    reason: &str,
     rounds: u64,
 ) {
     fixture.until(sink, "status", |status| repairs(status).len() >= count).await;
@@ -57,7 +60,7 @@ fn kafka_sinks_repair_recreated_and_restored_topics_even_if_other_records_hide_t
         let started = Server::prepare(Kind::Kafka).started("auto.create.topics.enable=false");
         let Some(mut kafka) = started.await else { return };
         for topic in ["own.field", "shared"] {
-            create_topic(&kafka, topic, (1, 1), &[]).await;
+            create_topic(&kafka, topic, 1, 1, &[]).await;
         }
         let own = sink_to(&fixture, kafka.port, "own.{app_id}", "");
         let shared = sink_to(&fixture, kafka.port, "shared", "");
@@ -76,17 +79,17 @@ fn kafka_sinks_repair_recreated_and_restored_topics_even_if_other_records_hide_t
         for topic in ["own.field", "shared"] {
             delete_topic(&kafka, topic).await;
         }
-        create_topic(&kafka, "shared", (1, 1), &[]).await;
+        create_topic(&kafka, "shared", 1, 1, &[]).await;
         produce(&kafka, "shared", &others.repeat(2));
         fixture.cluster.start_all();
         fixture.cluster.wait_ready().await;
-        assert_repaired(&fixture, (&kafka, "shared", &shared), (1, "other records"), 3).await;
+        assert_repaired(&fixture, &kafka, "shared", &shared, 1, "other records", 3).await;
         let is_warned =
             |status: &Value| status["warnings"].to_string().contains("no longer exists");
         fixture.until(&own, "status", is_warned).await;
-        create_topic(&kafka, "own.field", (1, 1), &[]).await;
+        create_topic(&kafka, "own.field", 1, 1, &[]).await;
         write_round(&fixture, &sinks, 4).await;
-        assert_repaired(&fixture, (&kafka, "own.field", &own), (1, "went back"), 4).await;
+        assert_repaired(&fixture, &kafka, "own.field", &own, 1, "went back", 4).await;
 
         for partition in ["own.field-0", "shared-0"] {
             copy_directory(&kafka, &format!("data/{partition}"), partition);
@@ -101,8 +104,8 @@ fn kafka_sinks_repair_recreated_and_restored_topics_even_if_other_records_hide_t
         produce(&kafka, "shared", &others);
         fixture.sink(&format!("resume {shared}")).json();
         write_round(&fixture, &sinks, 6).await;
-        assert_repaired(&fixture, (&kafka, "own.field", &own), (2, "went back"), 6).await;
-        assert_repaired(&fixture, (&kafka, "shared", &shared), (2, "other records"), 6).await;
+        assert_repaired(&fixture, &kafka, "own.field", &own, 2, "went back", 6).await;
+        assert_repaired(&fixture, &kafka, "shared", &shared, 2, "other records", 6).await;
 
         // The topic of a deleted formation isn't missed.
         delete_topic(&kafka, "own.field").await;
@@ -137,7 +140,7 @@ fn a_late_duplicate_never_stays_the_last_value_of_its_key() {
     run_in_bursts(1, async |mut fixture| {
         let Some(kafka) = Server::prepare(Kind::Kafka).started("").await else { return };
         for (topic, partitions) in [("late", 2), ("twins", 1), ("expected", 1)] {
-            create_topic(&kafka, topic, (partitions, 1), &[]).await;
+            create_topic(&kafka, topic, partitions, 1, &[]).await;
         }
         let [late, expected, twin, other_twin] = ["late", "expected", "twins", "twins"]
             .map(|topic| sink_to(&fixture, kafka.port, topic, "--payload state"));

@@ -34,7 +34,7 @@ async fn options_shape_the_records(fixture: &Fixture, kafka: &Server) {
         assert!(error.contains(named), "{options}: {error}");
     }
     for topic in ["by.units", "by.sites"] {
-        create_topic(kafka, topic, (1, 1), &[]).await;
+        create_topic(kafka, topic, 1, 1, &[]).await;
     }
     let options = "--payload state --envelope debezium --omit-schema --omit-before --compression zstd \
                    --request-bytes-max 16KiB --property linger.ms=1 --attempts-max 1";
@@ -69,7 +69,7 @@ async fn options_shape_the_records(fixture: &Fixture, kafka: &Server) {
 }
 
 async fn records_in_former_partitions_are_found(fixture: &Fixture, kafka: &Server) {
-    create_topic(kafka, "table", (1, 1), &["cleanup.policy=compact"]).await;
+    create_topic(kafka, "table", 1, 1, &["cleanup.policy=compact"]).await;
     let sink = &sink_to(fixture, kafka.port, "table", "--payload state --collection sensors");
     fixture.write(10, 1);
     fixture.wait_cursor(sink, 15, 0).await;

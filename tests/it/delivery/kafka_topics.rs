@@ -51,7 +51,7 @@ fn login(fixture: &Fixture, password: &str) -> String {
 async fn write_all(fixture: &Fixture, device: &MeshNode, key: &str, versions: &[Value]) {
     for content in versions {
         write(device, key, content);
-        wait_content(fixture, ("north", &key.replace('/', "%2F")), content).await;
+        wait_content(fixture, "north", &key.replace('/', "%2F"), content).await;
     }
 }
 
@@ -75,8 +75,8 @@ async fn state_is_a_table_that_can_be_verified(
     kafka: &Server,
     north: &MeshNode,
 ) {
-    create_topic(kafka, "state", (1, 1), &["cleanup.policy=compact"]).await;
-    create_topic(kafka, "debezium", (3, 1), &[]).await;
+    create_topic(kafka, "state", 1, 1, &["cleanup.policy=compact"]).await;
+    create_topic(kafka, "debezium", 3, 1, &[]).await;
     let plain = sink_to(fixture, kafka.port, "state", "--payload state");
     let debezium = sink_to(fixture, kafka.port, "debezium", "--payload state --envelope debezium");
     write_all(fixture, north, "notes:a/b", &[json!({ "text": "ab".repeat(1000) })]).await;
@@ -114,7 +114,7 @@ async fn each_codec_is_used(fixture: &Fixture, kafka: &Server) {
     let options = ["--compression none", "--compression gzip", "--compression snappy", ""];
     let mut sinks = Vec::new();
     for (codec, option) in options.iter().enumerate() {
-        create_topic(kafka, &format!("codec{codec}"), (1, 1), &[]).await;
+        create_topic(kafka, &format!("codec{codec}"), 1, 1, &[]).await;
         sinks.push(sink_to(fixture, kafka.port, &format!("codec{codec}"), option));
     }
     for (codec, sink) in sinks.iter().enumerate() {
@@ -128,7 +128,7 @@ async fn each_codec_is_used(fixture: &Fixture, kafka: &Server) {
 
 async fn patches_in_a_compacted_topic_cause_a_warning(fixture: &Fixture, broker: &Broker) {
     let kafka = &broker.kafka;
-    create_topic(kafka, "compacted", (1, 1), &["cleanup.policy=compact,delete"]).await;
+    create_topic(kafka, "compacted", 1, 1, &["cleanup.policy=compact,delete"]).await;
     allow(kafka, "compacted", Operation::Write).await;
     let sink = sink_to(fixture, kafka.port, "compacted", "");
     let is_warned = |status: &Value| status["warnings"].to_string().contains("is compacted");
@@ -163,7 +163,7 @@ async fn offsets_that_stay_unread_cause_a_warning(fixture: &Fixture, broker: &Br
     let kafka = &broker.kafka;
     let user = format!("--sasl PLAIN {}", login(fixture, "right"));
     let warned_sink = async |topic: &str, (port, options): (u16, &str), others, cause: &str| {
-        create_topic(kafka, topic, (1, 1), &[]).await;
+        create_topic(kafka, topic, 1, 1, &[]).await;
         allow(kafka, topic, Operation::Write).await;
         let sink = sink_to(fixture, port, topic, &format!("--payload state {options}"));
         wait_delivered(fixture, &sink).await;
@@ -215,7 +215,7 @@ async fn unusable_topics_stall_no_other_formation(
 ) {
     let kafka = &broker.kafka;
     for topic in ["missing.field", "denied.field", "denied.north"] {
-        create_topic(kafka, topic, (1, 1), &[]).await;
+        create_topic(kafka, topic, 1, 1, &[]).await;
     }
     allow(kafka, "denied.field", Operation::Write).await;
     allow(kafka, "denied.north", Operation::Describe).await;
@@ -243,7 +243,7 @@ async fn unusable_topics_stall_no_other_formation(
         let stored = records(kafka, topic).concat();
         assert!((0..20).all(|number| stored.contains(&format!("sensors:{number}|"))), "{topic}");
     }
-    create_topic(kafka, "missing.north", (1, 1), &[]).await;
+    create_topic(kafka, "missing.north", 1, 1, &[]).await;
     allow(kafka, "denied.north", Operation::Write).await;
     for (sink, _) in &sinks {
         // Redriving spares the test the wait for the automatic retry.
@@ -258,7 +258,7 @@ async fn unusable_topics_stall_no_other_formation(
 }
 
 async fn a_small_message_limit_does_not_slow_a_backlog(fixture: &Fixture, kafka: &Server) {
-    create_topic(kafka, "small", (1, 1), &["max.message.bytes=20000"]).await;
+    create_topic(kafka, "small", 1, 1, &["max.message.bytes=20000"]).await;
     let sink = sink_to(fixture, kafka.port, "small", "");
     wait_delivered(fixture, &sink).await;
     let head = fixture.sink(&format!("cursor {sink}")).json()["head"].as_u64().expect("a number");

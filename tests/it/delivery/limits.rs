@@ -71,7 +71,7 @@ fn a_sink_is_switched_off_after_five_days_and_loses_no_document() {
         }
         assert!(fixture.any.read("/orgs/acme/audit").await.to_string().contains("halt_sink"));
         fixture.field.put("sensors:0", 2);
-        wait_content(&fixture, (FORMATION, "sensors:0"), &json!({ "value": 2 })).await;
+        wait_content(&fixture, FORMATION, "sensors:0", &json!({ "value": 2 })).await;
 
         for (sink, receiver) in sinks.iter().zip([&down, &rejecting]) {
             receiver.fail(None);

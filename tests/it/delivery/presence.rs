@@ -54,7 +54,7 @@ fn brokers_and_cloudevents_carry_the_same_presence_events_and_verify_ignores_the
             .await
         };
         write(&device, "orders:1", &content);
-        wait_content(&fixture, ("north", "orders:1"), &content).await;
+        wait_content(&fixture, "north", "orders:1", &content).await;
         until("connected").await;
         device.stop().await;
         let expected = until("disconnected").await;

@@ -48,7 +48,7 @@ async fn write_version(fixture: &Fixture, device: &MeshNode, version: u64) {
         }
     }
     for key in KEYS {
-        wait_content(fixture, ("north", key), &content).await;
+        wait_content(fixture, "north", key, &content).await;
     }
 }
 
@@ -110,9 +110,9 @@ fn redacted_values_reach_neither_files_nor_postgres_with_any_payload_or_start() 
         })
         .await;
         write(&device, "orders:deleted", &content(5));
-        wait_content(&fixture, ("north", "orders:deleted"), &content(5)).await;
+        wait_content(&fixture, "north", "orders:deleted", &content(5)).await;
         write(&device, "orders:deleted", &Value::Null);
-        wait_content(&fixture, ("north", "orders:deleted"), &Value::Null).await;
+        wait_content(&fixture, "north", "orders:deleted", &Value::Null).await;
         for (sink, _) in &sinks {
             wait_delivered(&fixture, sink).await;
         }

@@ -221,14 +221,14 @@ async fn write_every_kind_of_event(fixture: &Fixture, [a, b]: &[MeshNode; 2]) {
     ] {
         for key in ["orders:1", "tracks:1"] {
             write(a, key, &content);
-            wait_content(fixture, ("north", key), &content).await;
+            wait_content(fixture, "north", key, &content).await;
         }
     }
     // The second device's concurrent writes lose: one becomes a conflict, the other a diverged version.
     for key in ["orders:contested", "cells:contested"] {
         for value in ["first", "second", "winner"] {
             write(a, key, &json!({ "v": value }));
-            wait_content(fixture, ("north", key), &json!({ "v": value })).await;
+            wait_content(fixture, "north", key, &json!({ "v": value })).await;
         }
         write(b, key, &json!({ "v": "loser" }));
     }

@@ -59,7 +59,7 @@ async fn write_version(fixture: &Fixture, device: &MeshNode, version: usize) {
         }
     }
     for key in KEYS {
-        wait_content(fixture, ("north", key), &json_of(&content(key, version))).await;
+        wait_content(fixture, "north", key, &json_of(&content(key, version))).await;
     }
 }
 
@@ -265,7 +265,7 @@ fn the_last_after_of_each_key_equals_the_document_api_after_crashes_and_compacti
                 _ => {}
             }
             for (app, key, content) in &written {
-                wait_content(&fixture, (app, key), content).await;
+                wait_content(&fixture, app, key, content).await;
             }
         }
         for sink in &sinks {

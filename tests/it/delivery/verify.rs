@@ -39,7 +39,7 @@ async fn create_sinks(fixture: &Fixture, server: &Server) -> Vec<String> {
 
 async fn put(fixture: &Fixture, device: &MeshNode, key: &str, content: Value) {
     write(device, key, &content);
-    wait_content(fixture, ("north", key), &content).await;
+    wait_content(fixture, "north", key, &content).await;
 }
 
 async fn write_all(fixture: &Fixture, device: &MeshNode, version: u64) {

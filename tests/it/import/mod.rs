@@ -94,7 +94,7 @@ async fn token(api: &Api, label: &str) -> Value {
 }
 
 /// Asserts that a formation signs with the authority of the old store's genesis.
-async fn assert_authority(api: &Api, (org, app): (&str, &str), old: (&str, &str)) {
+async fn assert_authority(api: &Api, org: &str, app: &str, old: (&str, &str)) {
     let body = json!({"node_id": "probe", "tier": "Endpoint", "public_key": Device::new("probe").public_key()});
     let issued = api.create(&format!("/orgs/{org}/formations/{app}/certificates"), &body).await;
     let authority = hex::encode(store::genesis(old.0, old.1).authority_public_key());

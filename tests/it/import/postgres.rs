@@ -83,7 +83,7 @@ fn a_postgres_database_is_imported_by_a_read_only_user_with_every_key_provider()
         drop((vault, kms));
         let api = cluster.any();
         for app in ["plain", "local", "field", "kms"] {
-            assert_authority(&api, ("acme", app), ("acme", app)).await;
+            assert_authority(&api, "acme", app, ("acme", app)).await;
         }
         assert_eq!(api.read("/orgs/acme").await["display_name"], "Åcme 'quoted'");
         assert_eq!(

@@ -132,8 +132,8 @@ fn a_redb_file_is_imported_with_a_report_of_everything_that_was_changed_or_left_
         assert_finding(&saved, "changed organization system", "its ID is now operations");
         let earlier = cluster.directory().join("report.json");
         finish(import(&["--dry-run", "--report", text(&earlier)])).failed(LEFT_OUT);
-        assert_authority(&api, ("acme-2", "field"), ("ACME", "field")).await;
-        assert_authority(&api, ("acme", "main"), ("acme", "peat")).await;
+        assert_authority(&api, "acme-2", "field", ("ACME", "field")).await;
+        assert_authority(&api, "acme", "main", ("acme", "peat")).await;
         assert!(fs::read(&file).expect("the file") == original, "the old store is unchanged");
         assert_eq!(fs::read_dir(&directory).expect("a directory").count(), 1);
     });
@@ -197,7 +197,7 @@ async fn check_resources(api: &Api) {
         ];
         assert_eq!(pick(&formation, fields), json!([policy, shares, 86_400_000]));
         assert_eq!(formation["enrollment"]["adopts_certificates"], true);
-        assert_authority(api, ("acme", app), ("acme", app)).await;
+        assert_authority(api, "acme", app, ("acme", app)).await;
     }
     let fields = ["/uses", "/max_uses", "/created_at", "/tier"];
     assert_eq!(pick(&token(api, "one left").await, fields), json!([2, 3, THEN + 1, "Endpoint"]));

@@ -155,7 +155,7 @@ pub(crate) fn build(
     directory.check_cluster(version)?;
     directory.write_format(version)?;
     let identity = NodeIdentity { node_id, cluster_id: Some(cluster_id) };
-    write_meta(&database, identity, (term, index), &hash)?;
+    write_meta(&database, identity, term, index, &hash)?;
     let flushed = database.db.flush_wal(true);
     flushed.map_err(StoreError::database("sync the new database"))?;
     let mark = SyncedMark { log_end: index + 1, vote: Some(vote(term, node_id)) };
@@ -203,7 +203,8 @@ fn finish_rows(
 fn write_meta(
     database: &Database,
     identity: NodeIdentity,
-    (term, index): (u64, u64),
+    term: u64,
+    index: u64,
     hash: &StateHash,
 ) -> Result<(), StoreError> {
     let node_id = identity.node_id;

@@ -47,7 +47,8 @@ impl Subject {
     /// Captures a request's action and target; `None` if it has no entry.
     pub(super) fn of(
         overlay: &Overlay<'_>,
-        (command, request): (&Command, &Request<'_>),
+        command: &Command,
+        request: &Request<'_>,
         origin: Option<&Origin>,
         reason: Option<String>,
     ) -> Result<Option<Subject>, ReadError> {
@@ -61,7 +62,7 @@ impl Subject {
             Some(org) => query::has_organization(overlay, org)?,
             None => false,
         };
-        let details = Draft::of(overlay, (command, name), origin, reason)?;
+        let details = Draft::of(overlay, command, name, origin, reason)?;
         Ok(Some(Subject { action, org, existed, target: request.target.text(overlay)?, details }))
     }
 }

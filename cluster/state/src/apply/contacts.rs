@@ -16,7 +16,8 @@ type Device<'d> = (&'d OrgId, &'d AppId, &'d PublicKey);
 pub(super) fn record_connection(
     work: &mut ApplyContext<'_>,
     device: Device<'_>,
-    (before, after): (Option<&Peer>, &Peer),
+    before: Option<&Peer>,
+    after: &Peer,
 ) -> Decided<()> {
     let previous = before.filter(|peer| peer.link.is_some()).map(|peer| peer.last_seen);
     let Some(from) = after.link.map(|link| link.since).max(previous) else { return Ok(()) };
@@ -34,7 +35,8 @@ pub(super) fn record_connection(
 pub(super) fn record_traffic(
     work: &mut ApplyContext<'_>,
     device: Device<'_>,
-    (before, after): (&LinkReport, &LinkReport),
+    before: &LinkReport,
+    after: &LinkReport,
 ) -> Decided<()> {
     if after.received_bytes <= before.received_bytes {
         return Ok(());

@@ -25,7 +25,7 @@ pub(super) fn create(
     }
     let mut coverage =
         Coverage { filter: filter.clone(), filter_after: start, ..Coverage::default() };
-    coverage.skip(SkipReason::StartedLater, (0, start), work.entry.now);
+    coverage.skip(SkipReason::StartedLater, 0, start, work.entry.now);
     write(work, (org, sink), &coverage)
 }
 
@@ -62,7 +62,7 @@ pub(super) fn record_move(
     }
     let mut coverage = query::coverage(&work.rows, sink)?;
     coverage.rewind(to);
-    coverage.skip(SkipReason::Seek, (from, to), work.entry.now);
+    coverage.skip(SkipReason::Seek, from, to, work.entry.now);
     coverage.repair = None;
     forget_discards(work, sink, &|_, _, sequence| sequence > to)?;
     write(work, (&sink.org_id, &sink.sink_id), &coverage)

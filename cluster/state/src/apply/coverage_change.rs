@@ -65,7 +65,7 @@ fn decide_repair(
     }
     let mut coverage = query::coverage(&work.rows, sink)?;
     let after = if let RepairFrom::After(sequence) = from { sequence } else { 0 };
-    coverage.skip(SkipReason::Lost, (after, cursor.highest()), work.entry.now);
+    coverage.skip(SkipReason::Lost, after, cursor.highest(), work.entry.now);
     coverage.repair = None;
     cursor.round = Some(work.entry.index);
     cursor.checkpoint = checkpoint;

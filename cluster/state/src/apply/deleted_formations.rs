@@ -71,7 +71,8 @@ pub(super) fn replace(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> 
 /// journal's quota, because they are small and must not be lost.
 pub(super) fn send_deletions(
     work: &mut ApplyContext<'_>,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     range: KeyRange,
     rows_max: u64,
 ) -> Decided<Option<Vec<u8>>> {
@@ -87,7 +88,7 @@ pub(super) fn send_deletions(
     }
     let deleted =
         work.rows.delete_range(Space::EventIndex, &range, &|so_far| so_far.rows < rows_max)?;
-    append_deletions(work, (org, app), DeletionReason::FormationDeleted, &leftovers)?;
+    append_deletions(work, org, app, DeletionReason::FormationDeleted, &leftovers)?;
     Ok(deleted.last_key.filter(|_| deleted.rows == rows_max))
 }
 
@@ -104,7 +105,7 @@ pub(super) fn erase(
     let sequence = query::counters(&work.rows, org)?.journal_last + 1;
     if let Some(last) = work.rows.record(Space::EventIndex, &key)? {
         work.rows.delete(Space::EventIndex, key)?;
-        append_deletions(work, (org, app), DeletionReason::Erased, &[(document.clone(), last)])?;
+        append_deletions(work, org, app, DeletionReason::Erased, &[(document.clone(), last)])?;
     }
     let app_id = app.clone();
     let document = document.clone();
@@ -114,7 +115,8 @@ pub(super) fn erase(
 /// Journals a deletion of each document, after the document sequence that comes with it.
 fn append_deletions(
     work: &mut ApplyContext<'_>,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     reason: DeletionReason,
     leftovers: &[(DocumentKey, u64)],
 ) -> Decided<()> {

@@ -118,7 +118,7 @@ fn advance(
     {
         let range = resume(keys::leftover_range(org, app), after);
         deletion.sends_after =
-            deleted_formations::send_deletions(work, (org, app), range, budget.rows.max(1))?;
+            deleted_formations::send_deletions(work, org, app, range, budget.rows.max(1))?;
     }
     all.retain(|one| one.rows.is_some() || one.sends_after.is_some());
     let key = OwnedRow::Deletions.key(Some(org));

@@ -32,7 +32,8 @@ pub(super) fn check_known(
 pub(super) fn replace(
     work: &mut ApplyContext<'_>,
     formation: Formation<'_>,
-    (old, new): (PublicKey, PublicKey),
+    old: PublicKey,
+    new: PublicKey,
     change: KeyChange,
 ) -> Decided<()> {
     if query::revocation(&work.rows, formation.0, formation.1, &old)?.is_none() {
@@ -45,7 +46,7 @@ pub(super) fn replace(
     match current_key(&work.rows, formation, &old)? {
         _ if old == new => reject(Message::DeviceReplacesItself),
         current if current == new => Ok(()),
-        current => link(work, formation, (current, new), change),
+        current => link(work, formation, current, new, change),
     }
 }
 
@@ -53,16 +54,17 @@ pub(super) fn replace(
 pub(super) fn record_reissue(
     work: &mut ApplyContext<'_>,
     formation: Formation<'_>,
-    (old, new): (PublicKey, PublicKey),
+    old: PublicKey,
+    new: PublicKey,
 ) -> Decided<()> {
     if current_key(&work.rows, formation, &new)? != new {
         return Ok(());
     }
     match current_key(&work.rows, formation, &old)? {
         current if current == new => Ok(()),
-        current if current == old => link(work, formation, (old, new), KeyChange::Reissued),
+        current if current == old => link(work, formation, old, new, KeyChange::Reissued),
         // The certificate is that of a device that has been replaced, and stays so.
-        current => link(work, formation, (new, current), KeyChange::Replaced),
+        current => link(work, formation, new, current, KeyChange::Replaced),
     }
 }
 
@@ -70,7 +72,8 @@ pub(super) fn record_reissue(
 fn link(
     work: &mut ApplyContext<'_>,
     formation @ (org, app): Formation<'_>,
-    (old, new): (PublicKey, PublicKey),
+    old: PublicKey,
+    new: PublicKey,
     change: KeyChange,
 ) -> Decided<()> {
     let mut former = former_keys(&work.rows, formation, &old)?.0;
@@ -106,7 +109,8 @@ fn link(
 pub(super) fn unlink(
     work: &mut ApplyContext<'_>,
     formation: Formation<'_>,
-    (key, current): (PublicKey, PublicKey),
+    key: PublicKey,
+    current: PublicKey,
 ) -> Decided<()> {
     let all = former_keys(&work.rows, formation, &current)?;
     if all.path(key).next().is_none_or(|former| former.change == KeyChange::Reissued) {

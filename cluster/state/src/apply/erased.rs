@@ -110,7 +110,8 @@ pub(super) fn remember(
 /// Whether a document is erased, and the observer may still send events that it made before it knew.
 pub(super) fn awaits_observer(
     work: &ApplyContext<'_>,
-    (owner, requests): (Owner<'_>, &DocumentRequests),
+    owner: Owner<'_>,
+    requests: &DocumentRequests,
     document: &DocumentKey,
 ) -> Decided<bool> {
     let Some((DocumentAction::Erase, index)) = requests.pending.get(document) else {

@@ -70,7 +70,7 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, command: TrimHistory) -> Decided
                 && remainder.is_some() == (sequence < base_sequence)
                 // Lowering the base's sequence would expose the rows of a replaced history.
                 && (remainder.is_none() || open.record.replaced_bytes.is_none())
-                && is_one_step(work, (&org_id, &app_id, &document), (base_sequence, sequence))?;
+                && is_one_step(work, &org_id, &app_id, &document, base_sequence, sequence)?;
             if !fits || heads.is_empty() || !open.has_changes(work, &heads)? {
                 return stale(&document);
             }
@@ -99,8 +99,11 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, command: TrimHistory) -> Decided
 /// Whether a trim from one document sequence to another deletes few enough rows. A restore leaves a gap without any.
 fn is_one_step(
     work: &ApplyContext<'_>,
-    (org, app, document): (&OrgId, &AppId, &DocumentKey),
-    (from, to): (u64, u64),
+    org: &OrgId,
+    app: &AppId,
+    document: &DocumentKey,
+    from: u64,
+    to: u64,
 ) -> Decided<bool> {
     if to.saturating_sub(from) <= HISTORY_ROWS_MAX as u64 {
         return Ok(true);

@@ -139,7 +139,7 @@ fn append_batches(
     }
     // An erasure is small and frees space, so not even a full journal delays it.
     let is_forced = version >= ERASURE_RECORDS_FROM && batch.runs.len() == erasures.len();
-    let outcome = write_row(work, &batch.organization, (batch.runs, batch.known), is_forced)?;
+    let outcome = write_row(work, &batch.organization, batch.runs, batch.known, is_forced)?;
     if !erasures.is_empty() {
         erasure::begin(work, org, erasures)?;
     }
@@ -160,7 +160,7 @@ fn append_document(
         let requests = query::document_requests(&work.rows, org, &app_id)?;
         batch.formations.insert(app_id.clone(), NamedFormation { requests, ..formation.into() });
     }
-    let events = without_outdated(work, batch, ((org, &app_id), &document), events)?;
+    let events = without_outdated(work, batch, (org, &app_id), &document, events)?;
     let mut runs: Vec<EventRun> = Vec::new();
     let mut open = OpenDocument::open(work, org, &app_id, &document)?;
     open.continue_predecessors(work)?;
@@ -236,9 +236,9 @@ fn append_document(
         let event = RunEvent { change_hash, patches, wrapping, images };
         if event.images.is_some()
             && reason != Some(DeletionReason::Erased)
-            && keeps_versions(work, batch, (org, &app_id), &document)?
+            && keeps_versions(work, batch, org, &app_id, &document)?
         {
-            past::keep(work, ((org, &app_id), &document), superseded, (kind, &event))?;
+            past::keep(work, (org, &app_id), &document, superseded, kind, &event)?;
         }
         match runs.last_mut() {
             Some(run) if run.kind == kind && run.actor == actor && run.provenance == provenance => {
@@ -278,11 +278,12 @@ fn append_document(
 fn without_outdated(
     work: &mut ApplyContext<'_>,
     batch: &mut Batch,
-    (owner, document): ((&OrgId, &AppId), &DocumentKey),
+    owner: (&OrgId, &AppId),
+    document: &DocumentKey,
     events: Vec<SequencedEvent>,
 ) -> Decided<Vec<SequencedEvent>> {
     let Some(named) = batch.formations.get_mut(owner.1) else { return Ok(events) };
-    if !erased::awaits_observer(work, (owner, &named.requests), document)? {
+    if !erased::awaits_observer(work, owner, &named.requests, document)? {
         return Ok(events);
     }
     let mut events = events.into_iter();
@@ -315,7 +316,8 @@ fn unstaged(
 fn keeps_versions(
     work: &ApplyContext<'_>,
     batch: &mut Batch,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
 ) -> Decided<bool> {
     let Some(named) = batch.formations.get_mut(app) else { return Ok(false) };
@@ -374,7 +376,8 @@ fn active_formation(work: &ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decide
 pub(super) fn write_row(
     work: &mut ApplyContext<'_>,
     organization: &Organization,
-    (runs, known): (Vec<EventRun>, u32),
+    runs: Vec<EventRun>,
+    known: u32,
     is_forced: bool,
 ) -> Decided {
     let org = &organization.org_id;

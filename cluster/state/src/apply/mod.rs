@@ -284,13 +284,13 @@ fn request(
     let Description { effect, proposer: Proposer::Client(described) } = describe(&command) else {
         unreachable!("a command without a fence is a client request")
     };
-    let subject = audit::Subject::of(overlay, (&command, &described), origin, reason)?;
+    let subject = audit::Subject::of(overlay, &command, &described, origin, reason)?;
     let revokes_in = (effect == Effect::EndsAccess).then(|| described.target.org.cloned());
     let rejected = match known {
         IdempotencyLookup::Rejected(message) => Some(message),
         _ if !query::is_initialized(overlay)? => Some(Message::NotInitialized),
         _ => match version::check(overlay, &command)? {
-            None => relocation::check_request(overlay, (&command, effect), &described)?,
+            None => relocation::check_request(overlay, &command, effect, &described)?,
             rejected => rejected,
         },
     };

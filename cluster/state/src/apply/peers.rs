@@ -30,11 +30,7 @@ pub(super) fn remember(work: &mut ApplyContext<'_>, command: RecordPeers) -> Dec
         let before = query::peer(&work.rows, &org_id, &app_id, &peer.peer_id)?;
         met_new |= before.is_none();
         if let Some(device) = PublicKey::from_hex(&peer.peer_id).filter(|_| has_contacts) {
-            contacts::record_connection(
-                work,
-                (&org_id, &app_id, &device),
-                (before.as_ref(), &peer),
-            )?;
+            contacts::record_connection(work, (&org_id, &app_id, &device), before.as_ref(), &peer)?;
         }
         let key = keys::peer(&org_id, &app_id, &peer.peer_id);
         work.rows.put_record(Space::Peer, key, &peer)?;

@@ -30,12 +30,12 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangePresence) -> De
                 PresenceChange::Replace(old) => (old, KeyChange::Replaced),
                 PresenceChange::Rekey(old) => (old, KeyChange::Rekeyed),
                 PresenceChange::Unlink(former) => {
-                    device_keys::unlink(work, formation, (former, key))?;
+                    device_keys::unlink(work, formation, former, key)?;
                     continue;
                 }
                 _ => continue,
             };
-            device_keys::replace(work, formation, (old, key), change)?;
+            device_keys::replace(work, formation, old, key, change)?;
         }
         own = query::device_presence(&work.rows, formation, &key)?;
     }
@@ -111,7 +111,7 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportPresence) -> De
         if !runs.is_empty() {
             super::relocation::check_running(work, &org)?;
         }
-        journal::write_row(work, &organization, (runs, 0), false)?;
+        journal::write_row(work, &organization, runs, 0, false)?;
     }
     Ok(Outcome::Done)
 }

@@ -99,7 +99,8 @@ pub(super) fn confirm_stop(work: &mut ApplyContext<'_>, command: &ConfirmStop) -
 /// Returns the rejection of a client's request to a moving organization, whose effect the target would lack.
 pub(super) fn check_request(
     overlay: &Overlay<'_>,
-    (command, effect): (&Command, Effect),
+    command: &Command,
+    effect: Effect,
     request: &Request<'_>,
 ) -> Result<Option<Message>, ReadError> {
     let Some(org) = request.target.org else { return Ok(None) };

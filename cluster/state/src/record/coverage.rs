@@ -238,7 +238,7 @@ impl Coverage {
     pub fn unrecorded(filter: SinkFilter, cursor: &Cursor) -> Self {
         let through = cursor.highest();
         let mut coverage = Self { filter, filter_after: through, ..Self::default() };
-        coverage.skip(SkipReason::Unrecorded, (0, through), cursor.updated_at);
+        coverage.skip(SkipReason::Unrecorded, 0, through, cursor.updated_at);
         coverage
     }
 
@@ -267,7 +267,8 @@ impl Coverage {
     pub(crate) fn skip(
         &mut self,
         reason: SkipReason,
-        (after, through): (u64, u64),
+        after: u64,
+        through: u64,
         at: u64,
     ) -> Option<&mut Skip> {
         if after >= through {
@@ -318,7 +319,7 @@ impl Coverage {
             let old = std::mem::replace(&mut self.filter, filter.clone());
             let after = std::mem::replace(&mut self.filter_after, through);
             if old != SinkFilter::default()
-                && let Some(skip) = self.skip(SkipReason::Filtered, (after, through), at)
+                && let Some(skip) = self.skip(SkipReason::Filtered, after, through, at)
             {
                 skip.except = Some(old);
                 skip.is_accepted = false;
@@ -330,7 +331,7 @@ impl Coverage {
         {
             self.reformatted_through = head;
             self.skips.retain(|skip| skip.reason != SkipReason::Reformatted);
-            self.skip(SkipReason::Reformatted, (0, through), at);
+            self.skip(SkipReason::Reformatted, 0, through, at);
         }
         if self.destination.replace(destination).is_some_and(|old| old != destination) {
             self.skips.retain(|skip| skip.reason != SkipReason::Moved);
@@ -338,7 +339,7 @@ impl Coverage {
             let is_start =
                 |skip: &&Skip| skip.reason == SkipReason::StartedLater && skip.filled.is_empty();
             let after = self.skips.iter().find(is_start).map_or(0, |skip| skip.through);
-            if let Some(skip) = self.skip(SkipReason::Moved, (after, through), at) {
+            if let Some(skip) = self.skip(SkipReason::Moved, after, through, at) {
                 skip.is_accepted = is_move_harmless;
             }
         }
@@ -438,7 +439,7 @@ mod tests {
                     }
                     3 => {
                         model.write(key, false);
-                        model.coverage.skip(SkipReason::Seek, (model.head - 1, model.head), 0);
+                        model.coverage.skip(SkipReason::Seek, model.head - 1, model.head, 0);
                     }
                     4 => {
                         let after = random.u64(..=model.head);

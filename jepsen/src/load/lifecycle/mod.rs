@@ -228,5 +228,5 @@ impl Operator {
 
 /// Returns the request with which a round's lost device enrolls or renews.
 fn enrollment(round: u64, token: Option<&str>) -> Value {
-    devices::request((ORG, "keys"), &format!("lost-{round}"), [round, 1, 2, 3], token)
+    devices::request(ORG, "keys", &format!("lost-{round}"), [round, 1, 2, 3], token)
 }

@@ -144,7 +144,7 @@ impl Providers {
                 return Ok(Consulted::Displaced);
             }
             let displaced = old.displaced();
-            match self.consult(&provider, (&id, stored.record_version), old, &mut secret).await {
+            match self.consult(&provider, &id, stored.record_version, old, &mut secret).await {
                 Err(error)
                     if error.kind == Kind::Unauthenticated
                         && displaced.is_displaced
@@ -211,7 +211,8 @@ impl Providers {
     async fn consult(
         &self,
         provider: &CachedProvider,
-        (id, version): (&ScopedId, u64),
+        id: &ScopedId,
+        version: u64,
         secret: SessionSecret,
         rotated: &mut Option<SealedSecret>,
     ) -> Result<Option<VerifiedIdentity>, Error> {

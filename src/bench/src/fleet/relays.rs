@@ -63,7 +63,7 @@ pub(super) async fn measure(
     create_organization(&mut cluster, 0).await?;
     let mut devices = Vec::new();
     for number in 0..rings.formations {
-        devices.extend(start_ring(&mut cluster, (number, rings.devices), profile, relays).await?);
+        devices.extend(start_ring(&mut cluster, number, rings.devices, profile, relays).await?);
     }
     let links = if relays { 3 } else { 1 };
     let are_linked = || async {
@@ -103,7 +103,8 @@ pub(super) async fn measure(
 
 async fn start_ring(
     cluster: &mut Cluster,
-    (formation, count): (usize, usize),
+    formation: usize,
+    count: usize,
     profile: PeatMesh,
     relays: bool,
 ) -> anyhow::Result<Vec<MeshNode>> {

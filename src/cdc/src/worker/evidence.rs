@@ -116,7 +116,8 @@ impl Evidence {
     /// Records a failure of a lane's first events, and returns their number of consecutive failures.
     pub(crate) fn record_failure(
         &mut self,
-        (lane, start): (usize, Start),
+        lane: usize,
+        start: Start,
         through: u64,
         is_ambiguous: bool,
     ) -> u32 {

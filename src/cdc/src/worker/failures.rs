@@ -24,7 +24,8 @@ impl<J: Journal> Worker<J> {
     /// Decides whether a failed batch is retried, split or dead-lettered.
     pub(super) fn fail(
         &mut self,
-        (lane, start): (usize, Start),
+        lane: usize,
+        start: Start,
         batch: Vec<Delivery>,
         failure: &Failure,
     ) {
@@ -41,10 +42,10 @@ impl<J: Journal> Worker<J> {
                 self.lanes.requeue(lane, batch);
                 Some(Duration::ZERO)
             }
-            (FailureClass::Down, true) => self.fail_ambiguously((lane, start), batch, failure),
+            (FailureClass::Down, true) => self.fail_ambiguously(lane, start, batch, failure),
             _ => {
                 self.breaker.record_response(now);
-                self.fail_in_lane((lane, start), batch, failure)
+                self.fail_in_lane(lane, start, batch, failure)
             }
         };
         if let Some(retry_delay) = self.policy.requested_delay(failure).filter(|_| !is_local) {
@@ -73,7 +74,8 @@ impl<J: Journal> Worker<J> {
     /// outage, and each tries something else: a smaller batch, or another document.
     fn fail_ambiguously(
         &mut self,
-        (shared, start): (usize, Start),
+        shared: usize,
+        start: Start,
         batch: Vec<Delivery>,
         failure: &Failure,
     ) -> Option<Duration> {
@@ -85,7 +87,7 @@ impl<J: Journal> Worker<J> {
         };
         let was_isolated = self.lanes.is_isolated(shared);
         let is_repeated = self.evidence.is_suspect(shared);
-        self.evidence.record_failure((shared, start), delivery.sequence, true);
+        self.evidence.record_failure(shared, start, delivery.sequence, true);
         let strikes = self.evidence.strikes(shared);
         let is_final = self.evidence.is_bad(shared)
             || self.sink.attempts_max.is_some_and(|attempts_max| strikes >= attempts_max)
@@ -134,14 +136,15 @@ impl<J: Journal> Worker<J> {
     /// continues immediately.
     fn fail_in_lane(
         &mut self,
-        (mut lane, start): (usize, Start),
+        mut lane: usize,
+        start: Start,
         batch: Vec<Delivery>,
         failure: &Failure,
     ) -> Option<Duration> {
         let through = batch.iter().map(|delivery| delivery.sequence).max().unwrap_or(0);
         let first = batch.first().map(|delivery| (delivery.sequence, delivery.event_id));
         if self.lanes.repeats(lane).is_some() {
-            let failures = self.evidence.record_failure((lane, start), through, false);
+            let failures = self.evidence.record_failure(lane, start, through, false);
             self.lanes.park(lane, batch);
             let delay = self.hold(lane);
             self.log_retry(first, failure, failures, delay);
@@ -154,7 +157,7 @@ impl<J: Journal> Worker<J> {
         }
         // Only an event that failed alone has a record, and a smaller batch needs no longer backoff.
         let failures = match batch.len() {
-            1 => self.evidence.record_failure((lane, start), through, false),
+            1 => self.evidence.record_failure(lane, start, through, false),
             _ => 1,
         };
         let mut backoff = self.policy.transient;
@@ -164,7 +167,7 @@ impl<J: Journal> Worker<J> {
                 FailureClass::Transient => failures >= DEFAULT_ATTEMPTS_MAX,
                 FailureClass::Down | FailureClass::Gone => false,
             };
-            if self.is_final((lane, failures), delivery, failure, is_suspect) {
+            if self.is_final(lane, failures, delivery, failure, is_suspect) {
                 if self.can_dead_letter(delivery) {
                     self.dead_letter((lane, failures), delivery, failure);
                     return None;
@@ -235,7 +238,8 @@ impl<J: Journal> Worker<J> {
     /// Whether the worker should stop retrying an event that failed in a batch of its own.
     fn is_final(
         &self,
-        (lane, failures): (usize, u32),
+        lane: usize,
+        failures: u32,
         delivery: &Delivery,
         failure: &Failure,
         is_suspect: bool,

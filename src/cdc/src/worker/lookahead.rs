@@ -112,7 +112,8 @@ impl BackfillSearch {
     pub(super) fn next<J: Journal>(
         &mut self,
         journal: &J,
-        (source, record): (&Source, &Coverage),
+        source: &Source,
+        record: &Coverage,
         blocked: &HashSet<DocumentId>,
         acknowledged: u64,
     ) -> Result<Option<Delivery>, ReadError> {

@@ -390,17 +390,17 @@ impl<J: Journal> Worker<J> {
         match result {
             Ok(receipt) => {
                 self.metrics.duplicates.inc_by(receipt.duplicates);
-                self.succeed((lane, start), batch);
+                self.succeed(lane, start, batch);
             }
             Err(failure) => {
                 self.metrics.attempt(Some(failure.class));
                 self.metrics.retries.inc();
-                self.fail((lane, start), batch, &failure);
+                self.fail(lane, start, batch, &failure);
             }
         }
     }
 
-    fn succeed(&mut self, (lane, start): (usize, Start), mut batch: Vec<Delivery>) {
+    fn succeed(&mut self, lane: usize, start: Start, mut batch: Vec<Delivery>) {
         let now = Instant::now();
         self.metrics.attempt(None);
         self.metrics.delivered.inc_by(batch.len() as u64);

@@ -165,7 +165,7 @@ impl<J: Journal> Worker<J> {
             };
             if let Some((coverage, blocked)) = backfills.filter(|_| probe.is_none()) {
                 probe =
-                    search.backfills.next(journal, (&source, &coverage), &blocked, acknowledged)?;
+                    search.backfills.next(journal, &source, &coverage, &blocked, acknowledged)?;
             }
             Ok((probe, search))
         });

@@ -79,7 +79,9 @@ impl Action {
     fn with_target(
         self,
         formation: Option<&str>,
-        (node, sink_id, description): (Option<String>, Option<String>, Option<String>),
+        node: Option<String>,
+        sink_id: Option<String>,
+        description: Option<String>,
         limits: &Limits,
     ) -> Result<ApprovalAct, Failure> {
         if limits.body().is_some() && !matches!(self, Self::LimitHistory) {
@@ -147,11 +149,7 @@ pub(crate) async fn run(
                 None => None,
             };
             let body = ActApprovalBody {
-                act: act.with_target(
-                    formation.as_deref(),
-                    (node, sink_id, description),
-                    &limits,
-                )?,
+                act: act.with_target(formation.as_deref(), node, sink_id, description, &limits)?,
                 reason,
             };
             context.show(requests::request_approval(org, &body), COLUMNS).await

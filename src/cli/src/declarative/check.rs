@@ -72,7 +72,8 @@ pub(super) fn references(desired: &Desired, live: &Live, plan: &Plan<'_>) -> Vec
 /// The plan can't be applied; the message lists all problems.
 pub(super) async fn prepare(
     client: &Client,
-    (desired, live): (&Desired, &Live),
+    desired: &Desired,
+    live: &Live,
     plan: &mut Plan<'_>,
     confirmed: Confirmations,
 ) -> Result<Vec<SecretValues>, Failure> {
@@ -99,7 +100,7 @@ pub(super) async fn prepare(
     for change in &mut plan.changes {
         let mut own = guards(&session, change, confirmed);
         own.extend(
-            warnings::add_of_setting(change, (desired, live)).filter(|_| !confirmed.delete_history),
+            warnings::add_of_setting(change, desired, live).filter(|_| !confirmed.delete_history),
         );
         match SecretValues::read(change) {
             Ok(secrets) => {

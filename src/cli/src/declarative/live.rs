@@ -255,7 +255,7 @@ impl Live {
                     }
                     response => response?,
                 };
-                for setting in Setting::all_stored(declaration, (org, of), response.json()) {
+                for setting in Setting::all_stored(declaration, org, of, response.json()) {
                     self.add_setting(client, org, setting).await?;
                 }
             }

@@ -167,7 +167,7 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), Failure> {
     let ApplyArguments { prune, dry_run, update_secrets, confirmed, warnings, input } = arguments;
     let (client, desired, live, mut report) = input.read().await?;
     let mut plan = checked_plan(&desired, &live, Options { prune, update_secrets })?;
-    let prepared = check::prepare(&client, (&desired, &live), &mut plan, confirmed).await;
+    let prepared = check::prepare(&client, &desired, &live, &mut plan, confirmed).await;
     report.plan(&plan)?;
     let written = plan.changes.iter().filter_map(Change::declared);
     let count = written.flat_map(variables::warnings).count()

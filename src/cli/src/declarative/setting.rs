@@ -83,7 +83,8 @@ impl Setting {
     /// Returns the settings in the response of a declaration's route, without those that aren't set.
     pub(super) fn all_stored(
         declaration: &'static Declaration,
-        (org, of): (Option<&str>, Option<&str>),
+        org: Option<&str>,
+        of: Option<&str>,
         response: &Value,
     ) -> Vec<Self> {
         let found = match declaration.shape {

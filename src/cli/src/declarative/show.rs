@@ -14,15 +14,15 @@ pub(crate) async fn formation_settings(
     org: &str,
     app: &str,
 ) -> Result<(), Failure> {
-    print(context, org, (Owner::Formation, app)).await
+    print(context, org, Owner::Formation, app).await
 }
 
 /// Prints the settings of a sink that differ from their defaults.
 pub(crate) async fn sink_settings(context: &Context, org: &str, sink: &str) -> Result<(), Failure> {
-    print(context, org, (Owner::Sink, sink)).await
+    print(context, org, Owner::Sink, sink).await
 }
 
-async fn print(context: &Context, org: &str, (owner, id): (Owner, &str)) -> Result<(), Failure> {
+async fn print(context: &Context, org: &str, owner: Owner, id: &str) -> Result<(), Failure> {
     if context.format == Format::Json {
         return Ok(());
     }
@@ -40,7 +40,7 @@ async fn print(context: &Context, org: &str, (owner, id): (Owner, &str)) -> Resu
             Err(error) if exit_of(&error) == Exit::NotFound => continue,
             response => response?,
         };
-        for setting in Setting::all_stored(declaration, (Some(org), Some(id)), response.json()) {
+        for setting in Setting::all_stored(declaration, Some(org), Some(id), response.json()) {
             let row = |name: &str, value: &Value| json!({ "name": format!("{}.{name}", declaration.key), "value": value });
             rows.extend(setting.changed_values().iter().map(|(name, value)| row(name, value)));
         }

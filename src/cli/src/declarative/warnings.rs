@@ -32,7 +32,7 @@ pub(super) async fn add(client: &Client, change: &mut Change<'_>) -> Result<(), 
         }
         (Action::Update(..), _, Spec::Sink(sink)) => {
             let SinkUpdatePreview { warnings, backfill_reason, .. } =
-                preview(client, (org, &stored.id), &sink_patch(change, sink)).await?;
+                preview(client, org, &stored.id, &sink_patch(change, sink)).await?;
             change.warnings = warnings;
             change.backfill_reason = backfill_reason;
         }
@@ -54,7 +54,8 @@ pub(super) async fn add(client: &Client, change: &mut Change<'_>) -> Result<(), 
 /// Adds the warnings of a change to a setting. Returns a problem if the change deletes history that exists.
 pub(super) fn add_of_setting(
     change: &mut Change<'_>,
-    (desired, live): (&Desired, &Live),
+    desired: &Desired,
+    live: &Live,
 ) -> Option<String> {
     let Resource { org, spec: Spec::Setting(setting) } = change.resource() else { return None };
     let values = |resource: Option<&Resource>| match resource.map(|resource| &resource.spec) {
@@ -70,7 +71,7 @@ pub(super) fn add_of_setting(
         && let (Ok(from), Ok(to)) =
             (SinkDecoding::deserialize(&from), SinkDecoding::deserialize(&to))
     {
-        change.warnings = decoding_warnings(&sink.clone().with_credentials(None), (from, to));
+        change.warnings = decoding_warnings(&sink.clone().with_credentials(None), from, to);
     }
     let exists = org
         .as_ref()

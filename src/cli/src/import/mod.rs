@@ -72,10 +72,10 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let devices = devices::read(&arguments.file, &arguments.grant)?;
     let mut results = Results::open(arguments.results.as_deref(), org, formation)?;
-    let mut planner = Planner::fetch(&context.client, (org, formation), arguments.replace).await?;
+    let mut planner = Planner::fetch(&context.client, org, formation, arguments.replace).await?;
     let steps: Vec<(&Device, Action<'_>)> =
         devices.iter().map(|one| (one, planner.plan(one, results.get(&one.name)))).collect();
-    let warning = quota_warning(&context.client, (org, formation), planner.newcomers()).await;
+    let warning = quota_warning(&context.client, org, formation, planner.newcomers()).await;
     // An invalid row may mean that the columns are misaligned, so the valid rows aren't trusted either.
     if arguments.dry_run || steps.iter().any(|(_, action)| matches!(action, Action::Invalid(_))) {
         let rows = steps.iter().map(|(device, action)| (*device, preview(action)));
@@ -111,7 +111,8 @@ pub(crate) async fn run(
 /// against the quota, so the problem would otherwise appear only when the devices enroll.
 async fn quota_warning(
     client: &Client,
-    (org, formation): (&str, &str),
+    org: &str,
+    formation: &str,
     newcomers: usize,
 ) -> Option<String> {
     // The import itself doesn't need the usage.

@@ -53,7 +53,8 @@ impl Planner {
     /// A request failed.
     pub(super) async fn fetch(
         client: &Client,
-        (org, formation): (&str, &str),
+        org: &str,
+        formation: &str,
         replace: bool,
     ) -> Result<Self, Error> {
         let listed = client.list(requests::list_tokens(org, formation)).await?.decode()?;

@@ -66,7 +66,8 @@ pub(super) struct Backfill {
 /// Shows whether a sink has a document's latest change and, if not, why.
 pub(super) async fn explain(
     context: &Context,
-    (org, sink): (&str, &str),
+    org: &str,
+    sink: &str,
     formation: Option<String>,
     document: &str,
 ) -> Result<(), Failure> {
@@ -143,7 +144,8 @@ pub(super) async fn backfill(
 /// Offers a backfill after a change that needs one, or starts it if it was `requested`.
 pub(crate) async fn offer_backfill(
     context: &Context,
-    (org, sink): (&str, &str),
+    org: &str,
+    sink: &str,
     reason: &str,
     requested: Option<bool>,
 ) -> Result<(), Failure> {

@@ -270,7 +270,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Test { sink } => return delivery::test(&context, org, &sink).await,
         Verb::Verify { sink, repair } => return verify::run(&context, org, &sink, repair).await,
         Verb::Explain { sink, document, formation } => {
-            return coverage::explain(&context, (org, &sink), formation, &document).await;
+            return coverage::explain(&context, org, &sink, formation, &document).await;
         }
         Verb::Backfill(backfill) => return coverage::backfill(&context, org, backfill).await,
         Verb::Repair { sink, decline } => {

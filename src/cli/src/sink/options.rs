@@ -102,17 +102,19 @@ impl DestinationOptions {
             set_text(&mut s3.region, self.s3_region);
             set_choice(
                 &mut s3.sse,
-                ("--s3-sse", self.s3_sse),
+                "--s3-sse",
+                self.s3_sse,
                 &["AES256", "aws:kms", "aws:kms:dsse"],
             )?;
             set_text(&mut s3.kms_key_id, self.s3_kms_key_id);
         }
         set_choice(
             &mut options.partition_by,
-            ("--partition-by", self.partition_by),
+            "--partition-by",
+            self.partition_by,
             &["collection", "date"],
         )?;
-        set_choice(&mut options.route, ("--route", self.route), &["proxy", "direct"])?;
+        set_choice(&mut options.route, "--route", self.route, &["proxy", "direct"])?;
         options.aws_node_identity = self.aws_node_identity.unwrap_or(options.aws_node_identity);
 
         let file = options.file.get_or_insert_default();
@@ -176,7 +178,8 @@ fn set_pairs(
 /// Sets an option to the choice that its flag names, in any letter case. An empty text removes it.
 fn set_choice<T: DeserializeOwned>(
     option: &mut Option<T>,
-    (flag, text): (&str, Option<String>),
+    flag: &str,
+    text: Option<String>,
     choices: &[&str],
 ) -> Result<(), Failure> {
     let Some(text) = text.as_deref().map(trim) else { return Ok(()) };

@@ -37,7 +37,7 @@ pub(super) async fn run(context: &Context, org: &str, update: Update) -> Result<
         patch.keep_credentials = given.to_keep(&context.client, list).await?;
     }
     let found =
-        preview(&context.client, (org, &sink), &patch).await.map_err(explain_earlier_release)?;
+        preview(&context.client, org, &sink, &patch).await.map_err(explain_earlier_release)?;
     let sentences: Vec<String> =
         found.warnings.iter().map(|warning| format!("the update {warning}")).collect();
     warnings.print_and_confirm(&sentences)?;
@@ -52,7 +52,7 @@ pub(super) async fn run(context: &Context, org: &str, update: Update) -> Result<
     match found.backfill_reason {
         Some(reason) => {
             let requested = (backfill || warnings.is_unattended()).then_some(backfill);
-            coverage::offer_backfill(context, (org, &sink), &reason, requested).await
+            coverage::offer_backfill(context, org, &sink, &reason, requested).await
         }
         None => Ok(()),
     }
@@ -61,7 +61,8 @@ pub(super) async fn run(context: &Context, org: &str, update: Update) -> Result<
 /// Returns the consequences of an update. An earlier release reports none.
 pub(crate) async fn preview(
     client: &Client,
-    (org, sink): (&str, &str),
+    org: &str,
+    sink: &str,
     patch: &SinkSpec,
 ) -> Result<SinkUpdatePreview, Error> {
     match client

@@ -81,7 +81,7 @@ impl AuditForwarding {
             &mut credentials,
         )?;
         let sink_type = &destination.sink_type;
-        require_own((&self.store, &self.sink_settings), call, owner.as_ref(), sink_type).await?;
+        require_own(&self.store, &self.sink_settings, call, owner.as_ref(), sink_type).await?;
         if matches!(sink_type, SinkType::Postgres(_)) {
             let detail = "a Postgres sink can only store documents; forward to a file, webhook, NATS, Kafka or Redis";
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type", detail));

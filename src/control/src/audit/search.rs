@@ -163,7 +163,7 @@ impl Searches<'_> {
             }
             let start = left.end.saturating_sub(scanned_max).max(left.start);
             let mut matches = 0;
-            scan(reader, chain.as_ref(), (start..left.end, false), |entry| {
+            scan(reader, chain.as_ref(), start..left.end, false, |entry| {
                 matches += u64::from(filter.matches(reader, &entry)?);
                 Ok(true)
             })?;
@@ -282,7 +282,7 @@ impl AuditPage {
     ) -> Result<Self, Error> {
         let Range { start, end } = std::mem::take(&mut self.left);
         let mut scanned = 0;
-        scan(reader, self.chain.as_ref(), (start..end, newest_first), |entry| {
+        scan(reader, self.chain.as_ref(), start..end, newest_first, |entry| {
             scanned += 1;
             self.left = if newest_first { start..entry.number } else { entry.number + 1..end };
             self.entries.extend(is_wanted(&entry)?.then_some(entry));
@@ -301,7 +301,8 @@ fn last_imported(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<Option<u6
 fn scan(
     reader: &dyn Reader,
     chain: Option<&OrgId>,
-    (numbers, newest_first): (Range<u64>, bool),
+    numbers: Range<u64>,
+    newest_first: bool,
     mut visit: impl FnMut(AuditEntry) -> Result<bool, ReadError>,
 ) -> Result<(), ReadError> {
     let mut last = Ok(true);

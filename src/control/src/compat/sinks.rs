@@ -103,7 +103,7 @@ impl Sinks {
         expected_revision: Option<u64>,
         changes: SinkChanges,
     ) -> Result<Reply<WrittenSink>, Error> {
-        self.update_parsed(call, (org, sink), expected_revision, changes.into_request()).await
+        self.update_parsed(call, org, sink, expected_revision, changes.into_request()).await
     }
 
     pub async fn test_new(

@@ -96,7 +96,7 @@ impl Devices {
     ) -> Result<Reply<DeviceDetail>, Error> {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let key = key_of(&self.store, call, &FormationRef::parse(org, app)?, device).await?;
-        self.detail(call, (org, app), key, 0).await
+        self.detail(call, org, app, key, 0).await
     }
 
     /// Changes what is expected of all of a formation's devices.
@@ -121,7 +121,7 @@ impl Devices {
         authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
         let key = key_of(&self.store, call, &FormationRef::parse(org, app)?, device).await?;
         let index = self.propose(call, (org, app), Some(key), update).await?;
-        self.detail(call, (org, app), key, index).await
+        self.detail(call, org, app, key, index).await
     }
 
     async fn propose(
@@ -179,7 +179,8 @@ impl Devices {
     async fn detail(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        org: &str,
+        app: &str,
         key: PublicKey,
         index: u64,
     ) -> Result<Reply<DeviceDetail>, Error> {

@@ -366,7 +366,7 @@ fn plan(
     let own = query::certificate(reader, org, app, node)?.filter(|own| own.subject == *key);
     if let Some(own) = own.filter(|_| possession == Possession::Proven)
         && query::is_renewable(reader, &own, now)?
-        && !presents_other_terms(snapshot, (scope, formation), applicant, &own, now)
+        && !presents_other_terms(snapshot, scope, formation, applicant, &own, now)
     {
         let is_due = rotated::is_due(reader, &own, now)?;
         let own = Box::new(own);
@@ -425,7 +425,8 @@ fn plan(
 /// their first token when they renew, which must not undo an operator's decision.
 fn presents_other_terms(
     snapshot: &Snapshot,
-    (scope, formation): (&FormationRef, &Formation),
+    scope: &FormationRef,
+    formation: &Formation,
     applicant: &Applicant,
     own: &Certificate,
     now: u64,

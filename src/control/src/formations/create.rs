@@ -172,7 +172,7 @@ impl Formations {
         seal_domain: [u8; 16],
     ) -> Result<Command, Error> {
         let static_peers = new.static_peers.clone().unwrap_or_default();
-        self.authorize_static_peers(call, (org_id, app_id), &static_peers).await?;
+        self.authorize_static_peers(call, org_id, app_id, &static_peers).await?;
         let kind = SecretKind::Genesis;
         let version = GENESIS_VERSION;
         let bound = binding(seal_domain, org_id, kind, app_id.as_str(), version);

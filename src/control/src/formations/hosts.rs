@@ -46,7 +46,8 @@ fn preferred(mut addresses: Vec<IpAddr>) -> Vec<IpAddr> {
 /// the leader, so they include the hosts of the members' peer addresses.
 pub(super) fn reachable(
     bind: IpAddr,
-    (own_peer_address, other_peer_addresses): (&str, &[String]),
+    own_peer_address: &str,
+    other_peer_addresses: &[String],
     interfaces: impl FnOnce() -> Vec<IpAddr>,
 ) -> Vec<String> {
     let in_url = |ip: IpAddr| if ip.is_ipv6() { format!("[{ip}]") } else { ip.to_string() };
@@ -98,7 +99,7 @@ mod tests {
     fn hosts_cover_every_member_that_can_become_the_leader() {
         let hosts = |bind: &str, own, others: &[&str]| {
             let others: Vec<_> = others.iter().map(ToString::to_string).collect();
-            reachable(bind.parse().unwrap(), (own, &others), || ips(&["2001:db8::1"]))
+            reachable(bind.parse().unwrap(), own, &others, || ips(&["2001:db8::1"]))
         };
         assert_eq!(hosts("0.0.0.0", "", &[]), ["[2001:db8::1]"]);
         assert_eq!(hosts("::", "127.0.0.1:7401", &["localhost:7402"]), ["[2001:db8::1]"]);

@@ -174,7 +174,7 @@ impl Formations {
                 return Err(unsupported);
             }
         }
-        self.authorize_static_peers(call, (&org_id(org)?, &app_id(app)?), static_peers).await?;
+        self.authorize_static_peers(call, &org_id(org)?, &app_id(app)?, static_peers).await?;
         let mut command = UpdateFormation {
             org_id: org_id(org)?,
             app_id: app_id(app)?,

@@ -58,7 +58,7 @@ impl Formations {
         }
         let (own, others) = self.store.peer_addresses();
         let interfaces = || self.interfaces.addresses();
-        let hosts = hosts::reachable(configured.bind.ip(), (&own, &others), interfaces);
+        let hosts = hosts::reachable(configured.bind.ip(), &own, &others, interfaces);
         hosts.into_iter().map(|host| format!("{host}:{port}")).collect()
     }
 

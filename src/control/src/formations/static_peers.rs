@@ -18,7 +18,8 @@ impl Formations {
     pub(super) async fn authorize_static_peers(
         &self,
         call: &Call,
-        (org, app): (&OrgId, &AppId),
+        org: &OrgId,
+        app: &AppId,
         peers: &[String],
     ) -> Result<(), Error> {
         if peers.is_empty() {

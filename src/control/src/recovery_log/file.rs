@@ -35,7 +35,8 @@ pub(super) fn unavailable(cause: impl std::fmt::Display) -> Error {
 
 pub(super) async fn seal(
     content: &Content,
-    (keyring, seal_domain): (&Keyring, [u8; 16]),
+    keyring: &Keyring,
+    seal_domain: [u8; 16],
     key: &SigningKey,
 ) -> Result<Vec<u8>, Error> {
     let (header, stream_key) = Header::generate(keyring, seal_domain).await.map_err(unavailable)?;
@@ -96,7 +97,7 @@ mod tests {
             [1, 2].map(|byte| Keyring::local(Kek::from_bytes(&[byte; 32])));
         let [key, other_key] = [3, 4].map(|byte| SigningKey::from_bytes(&[byte; 32]));
         let content = Content { cluster_id: *b"readable-cluster", ..Content::default() };
-        let sealed = seal(&content, (&keyring, [5; 16]), &key).await.unwrap();
+        let sealed = seal(&content, &keyring, [5; 16], &key).await.unwrap();
         assert!(!sealed.windows(8).any(|window| window == b"readable"));
         assert_eq!(open(&sealed, &keyring, Some(&key)).await.unwrap(), Ok(content));
         assert!(open(&sealed, &other_keyring, Some(&key)).await.unwrap().is_err());

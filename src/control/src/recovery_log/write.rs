@@ -60,7 +60,7 @@ impl RecoveryLog {
             .signing_key()
             .await?
             .ok_or_else(|| file::unavailable("the cluster has no signing key yet"))?;
-        let sealed = file::seal(&content, (&self.checkpoints.keyring, seal_domain), &key).await?;
+        let sealed = file::seal(&content, &self.checkpoints.keyring, seal_domain, &key).await?;
         file::access(&destination, move |files| files.write(&name, &sealed)).await?;
         self.written = Some((content.records, content.written_at));
         Ok(())

@@ -63,7 +63,7 @@ impl Sinks {
         let mut value = Vec::new();
         for app in apps {
             if let Some(head) = query::document(reader, &org, &app, &key)? {
-                value.push(explain(reader, &sink, (&app, &key), &head)?);
+                value.push(explain(reader, &sink, &app, &key, &head)?);
             }
         }
         if value.is_empty() {
@@ -186,7 +186,8 @@ fn backfill_view(Backfill { index, scope, sent, .. }: Backfill) -> BackfillView 
 fn explain(
     reader: &dyn Reader,
     sink: &Sink,
-    (app, key): (&AppId, &DocumentKey),
+    app: &AppId,
+    key: &DocumentKey,
     head: &Document,
 ) -> Result<DeliveryExplanation, ReadError> {
     let Sink { org_id, sink_id, .. } = sink;
@@ -199,7 +200,7 @@ fn explain(
     // The number of dead letters per sink is bounded.
     let mut letters = query::dead_letters(reader, org_id, sink_id, None, usize::MAX)?.into_iter();
     let letter = letters.find(|letter| letter.app_id == *app && letter.document == *key);
-    let passes = passes_filter(reader, sink, (app, key), head)?;
+    let passes = passes_filter(reader, sink, app, key, head)?;
     let (state, explanation) = if passes == Some(false) {
         ("excluded", "excluded by the sink's filter".to_owned())
     } else if let Some(letter) = letter {
@@ -248,7 +249,8 @@ fn describe(Gap { reason, is_latest, .. }: Gap) -> (&'static str, String) {
 fn passes_filter(
     reader: &dyn Reader,
     sink: &Sink,
-    (app, key): (&AppId, &DocumentKey),
+    app: &AppId,
+    key: &DocumentKey,
     head: &Document,
 ) -> Result<Option<bool>, ReadError> {
     let passes = |kind: EventKind| sink.filter.matches(app, key, kind);

@@ -159,7 +159,7 @@ impl Sinks {
         let given = new.take_destination();
         let given = (&given, new.spec.options.take().unwrap_or_default());
         let settings = checked_settings(node, call, org.as_str(), given, &mut new.credentials)?;
-        ownership::require_own((&self.store, node), call, Some(org), &settings.sink_type).await?;
+        ownership::require_own(&self.store, node, call, Some(org), &settings.sink_type).await?;
         self.check_filter(call, org, None, new.filter.get_or_insert_default()).await?;
         check_basic_auth(
             self.store.cluster_version(),

@@ -24,7 +24,8 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Rejects a destination that belongs to another organization or to the platform. A platform administrator may share
 /// one, and an organization keeps those that it already writes to.
 pub(crate) async fn require_own(
-    (store, node): (&Store, &NodeSettings),
+    store: &Store,
+    node: &NodeSettings,
     call: &Call,
     org: Option<&OrgId>,
     settings: &SinkType,

@@ -32,13 +32,14 @@ impl Sinks {
         changes: SinkSpec,
     ) -> Result<Reply<WrittenSink>, Error> {
         let changes = SinkRequest::parse(changes, SpecUsage::Update)?;
-        self.update_parsed(call, (org, sink), expected_revision, changes).await
+        self.update_parsed(call, org, sink, expected_revision, changes).await
     }
 
     pub(crate) async fn update_parsed(
         &self,
         call: &Call,
-        (org, sink_text): (&str, &str),
+        org: &str,
+        sink_text: &str,
         expected_revision: Option<u64>,
         mut changes: SinkRequest,
     ) -> Result<Reply<WrittenSink>, Error> {
@@ -136,7 +137,7 @@ impl Sinks {
         };
         let node = &*self.sink_settings;
         let settings = checked_settings(node, call, org.as_str(), (&given, options), credentials)?;
-        require_own((&self.store, node), call, Some(org), &settings.sink_type).await?;
+        require_own(&self.store, node, call, Some(org), &settings.sink_type).await?;
         Ok(Some(settings))
     }
 

@@ -181,16 +181,16 @@ pub(super) fn notices(
             let Some(details) = records::compare(space, key, before, now)? else { continue };
             let (org, rest) = take_text(key).unwrap_or_default();
             let (id, _) = take_text(rest).unwrap_or_default();
-            add(&mut notices, space, (&org, &id), &details);
+            add(&mut notices, space, &org, &id, &details);
             if let Some(app) = records::formation_of_token(space, key, now)? {
-                add(&mut notices, Space::FormationToken, (&org, app.as_str()), &details);
+                add(&mut notices, Space::FormationToken, &org, app.as_str(), &details);
             }
         }
     }
     Ok(notices)
 }
 
-fn add(notices: &mut Vec<Notice>, space: Space, (org, id): (&str, &str), details: &ChangedPath) {
+fn add(notices: &mut Vec<Notice>, space: Space, org: &str, id: &str, details: &ChangedPath) {
     let Some((owner, mut patterns)) = paths_of(space) else { return };
     if space == Space::IngressHealth && org.is_empty() {
         // The connection's state has no path of its own.

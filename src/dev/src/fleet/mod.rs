@@ -110,7 +110,8 @@ impl Fleet {
     async fn start(
         configs: Vec<NodeConfig>,
         rate: u32,
-        (client, gateway): (Client, EndpointId),
+        client: Client,
+        gateway: EndpointId,
         sink: &mut SinkTail,
     ) -> io::Result<Self> {
         let mut started: Vec<Device> = Vec::new();

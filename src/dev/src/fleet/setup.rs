@@ -52,7 +52,7 @@ pub(crate) async fn run(demo: &mut Demo, rate: u32) -> Result<(), DevError> {
         }
         configs.push(config);
     }
-    let starting = Fleet::start(configs, rate, (demo.client.clone(), gateway), &mut demo.sink);
+    let starting = Fleet::start(configs, rate, demo.client.clone(), gateway, &mut demo.sink);
     let fleet = starting.await.map_err(failed)?;
     let fleet = demo.fleet.insert(fleet);
     let begin = Instant::now();

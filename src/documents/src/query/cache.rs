@@ -85,7 +85,8 @@ impl FormationCache {
         &mut self,
         reader: &dyn Reader,
         owner: Owner<'_>,
-        (key, head): (&DocumentKey, &Document),
+        key: &DocumentKey,
+        head: &Document,
     ) -> Result<Option<Arc<str>>, ReadError> {
         let event = (head.sequence, head.last_modified);
         let is_current = |entry: &&Entry| {
@@ -100,12 +101,12 @@ impl FormationCache {
             Some(Entry { state: Some(state), document_sequence, .. })
                 if document_sequence >= head.base_sequence =>
             {
-                advance(reader, owner, (key, head), (*state, document_sequence))?
+                advance(reader, owner, key, head, *state, document_sequence)?
             }
             _ => None,
         };
         let state = match advanced {
-            None => load(reader, owner, (key, head))?,
+            None => load(reader, owner, key, head)?,
             advanced => advanced,
         };
         let Some(state) = state else { return Ok(None) };
@@ -146,8 +147,10 @@ impl FormationCache {
 fn advance(
     reader: &dyn Reader,
     owner: Owner<'_>,
-    (key, head): (&DocumentKey, &Document),
-    (mut state, through): (Materialized, u64),
+    key: &DocumentKey,
+    head: &Document,
+    mut state: Materialized,
+    through: u64,
 ) -> Result<Option<State>, ReadError> {
     // Loading starts from the checkpoint, so it is then the shorter way.
     if head.checkpoint.is_some_and(|checkpoint| checkpoint.through > through) {
@@ -166,7 +169,8 @@ fn advance(
 fn load(
     reader: &dyn Reader,
     owner @ (org, app): Owner<'_>,
-    (key, head): (&DocumentKey, &Document),
+    key: &DocumentKey,
+    head: &Document,
 ) -> Result<Option<State>, ReadError> {
     let (base, through) = match (head.checkpoint, head.base_parts) {
         (Some(checkpoint), _) => {

@@ -41,7 +41,8 @@ impl<'r> ReadAhead<'r> {
     fn visit(
         &self,
         space: Space,
-        (start, end): (&[u8], &[u8]),
+        start: &[u8],
+        end: &[u8],
         visit: impl FnOnce(&[Row]),
     ) -> Result<bool, ReadError> {
         let Some(at) = SPACES.iter().position(|one| *one == space) else { return Ok(false) };
@@ -101,7 +102,7 @@ impl Reader for ReadAhead<'_> {
         let next = [key, &[0]].concat();
         let mut exists = false;
         let find = |rows: &[Row]| exists = rows.first().map(|(_, value)| see(value)).is_some();
-        if self.visit(space, (key, &next), find)? {
+        if self.visit(space, key, &next, find)? {
             Ok(exists)
         } else {
             self.view.look(space, key, see)
@@ -117,7 +118,7 @@ impl Reader for ReadAhead<'_> {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), ReadError> {
         let visit_all = |rows: &[Row]| _ = rows.iter().all(|(key, value)| visit(key, value));
-        if !reverse && self.visit(space, (start, end), visit_all)? {
+        if !reverse && self.visit(space, start, end, visit_all)? {
             Ok(())
         } else {
             self.view.scan(space, start, end, reverse, visit)

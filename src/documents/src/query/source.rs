@@ -101,7 +101,7 @@ impl<'s> Source<'s> {
             return Ok(Some(version));
         }
         let reader = if head.checkpoint.is_none() { &self.ahead } else { self.reader };
-        version.json = self.cache.json(reader, self.formation, (key, head))?;
+        version.json = self.cache.json(reader, self.formation, key, head)?;
         Ok(version.json.is_some().then_some(version))
     }
 

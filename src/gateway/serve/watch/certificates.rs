@@ -44,7 +44,7 @@ fn read(
     for Formation { org_id: org, app_id: app, .. } in query::active_formations(view)? {
         let settings = FormationSettings::from_stored(&formation_settings(view, &org, &app)?);
         let warning_ms = settings.certificate_warning_ms.unwrap_or(WARNING_MS_DEFAULT);
-        let due_at = |one: &Certificate| due_at((one.issued_at, one.expires_at), warning_ms);
+        let due_at = |one: &Certificate| due_at(one.issued_at, one.expires_at, warning_ms);
         let mut due = query::certificates_expiring(
             view,
             &org,

@@ -85,6 +85,6 @@ fn counted(count: usize, singular: &str, plural: &str) -> String {
 
 /// Returns when a credential is due for replacement: shortly before it expires, and not before three quarters of its
 /// life have passed, so that a short-lived one isn't a problem from the start.
-fn due_at((issued_at, expires_at): (u64, u64), warning_ms: u64) -> u64 {
+fn due_at(issued_at: u64, expires_at: u64, warning_ms: u64) -> u64 {
     expires_at - warning_ms.min(expires_at.saturating_sub(issued_at) / 4)
 }

@@ -108,7 +108,7 @@ fn read(
                 PresenceState::Retired => Some("retired"),
                 PresenceState::Connected => {
                     let since = device_link_report(view, &roster, device)?.excess_since;
-                    let excess = since.map(|since| excess_traffic((&app, device), since));
+                    let excess = since.map(|since| excess_traffic(&app, device, since));
                     found
                         .extend(excess.map(|one| one.about(subject()).of_tenant(&org, Some(&app))));
                     continue;
@@ -127,7 +127,7 @@ fn read(
                     .flatten()
                     .map(|one| one.expires_at)
                     .filter(|at| *at <= unix_ms());
-                describe(&mut problem, (&app, device), expired_at);
+                describe(&mut problem, &app, device, expired_at);
             }
             found.push(problem.about(subject()).of_tenant(&org, Some(&app)));
         }
@@ -140,7 +140,8 @@ fn read(
 
 fn describe(
     problem: &mut Problem,
-    (app, device): (&str, &Device),
+    app: &str,
+    device: &Device,
     certificate_expired_at: Option<u64>,
 ) {
     let contact = match device.last_contact {
@@ -164,7 +165,7 @@ fn describe(
     );
 }
 
-fn excess_traffic((app, device): (&str, &Device), since: u64) -> Problem {
+fn excess_traffic(app: &str, device: &Device, since: u64) -> Problem {
     let name = device.name();
     let message = format!(
         "the link of {name} in formation {app} carries far more traffic than its changes explain; look for polling on the \

@@ -77,7 +77,7 @@ fn problem(
     Token { issued_at, until, labels: [org, kind, name] }: &Token,
     now: u64,
 ) -> Option<TenantProblem> {
-    let since = due_at((*issued_at, *until), WARNING_PERIOD_MS);
+    let since = due_at(*issued_at, *until, WARNING_PERIOD_MS);
     let noun = if kind == "api" { "API token" } else { "SCIM token of" };
     let message = format!("the {noun} {name} expires at {}", timestamp(*until));
     let mut problem = Problem::new(kinds::TOKEN_EXPIRY, message).about(format!("{kind}/{name}"));

@@ -88,7 +88,9 @@ impl Planner<'_> {
                 Genesis::decode(&genesis.bytes).map_or(0, |genesis| genesis.created_at_ms());
             let own = token_items(
                 tokens.remove(&app).unwrap_or_default(),
-                (&app_id, &mesh_id, created_at),
+                &app_id,
+                &mesh_id,
+                created_at,
                 report,
             );
             let item = parsed.into_item(|_, records::Formation { enrollment_policy, .. }| {
@@ -169,7 +171,9 @@ fn tokens(org: &str, rows: &[Row], report: &mut Report) -> BTreeMap<String, Vec<
 /// Converts the tokens of a formation, which is given by its new ID, its mesh ID and its creation time.
 fn token_items(
     mut tokens: Vec<Token>,
-    (app_id, mesh_id, created_at): (&str, &str, u64),
+    app_id: &str,
+    mesh_id: &str,
+    created_at: u64,
     report: &mut Report,
 ) -> Vec<Item> {
     let now = unix_ms();

@@ -142,7 +142,7 @@ impl<'a> Planner<'a> {
         }
         let cursors = take(&mut tables, Table::Cursors).len();
         let reason = "they marked one change per document; sinks here have their own cursors";
-        report.skip_all((&org, Table::Cursors), cursors, Outcome::Obsolete, reason);
+        report.skip_all(&org, Table::Cursors, cursors, Outcome::Obsolete, reason);
 
         let formations = self.formations(&org, &org_id, &mut tables, report).await;
         // Rules come before providers, so that an interrupted import admits nobody by an incomplete set of rules.
@@ -332,7 +332,7 @@ fn limit(items: &mut Vec<Item>, max: usize, owner: &str, report: &mut Report) {
 
 fn skip_tables(org: &str, tables: &Tables, outcome: Outcome, reason: &str, report: &mut Report) {
     for (table, rows) in tables {
-        report.skip_all((org, *table), rows.len(), outcome, reason);
+        report.skip_all(org, *table, rows.len(), outcome, reason);
     }
 }
 

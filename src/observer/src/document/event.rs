@@ -44,7 +44,8 @@ impl Storage {
 /// Returns the event of one Automerge change. `document` is the state after the change, and `before`
 /// describes the state before it. The event lists only the dependencies for which `is_indexed` holds.
 pub(crate) fn of_change(
-    (before, document): (Storage, &State),
+    before: Storage,
+    document: &State,
     change: &Change,
     mut patches: String,
     is_indexed: impl Fn(&ChangeHash) -> bool,
@@ -127,7 +128,8 @@ fn heads(document: &State) -> Vec<Hash32> {
 /// Returns the event that records which device holds which version. `content` is the content of the current
 /// version, `document`.
 pub(crate) fn of_versions(
-    (document, content): (&State, String),
+    document: &State,
+    content: String,
     hashes: Vec<Hash32>,
     divergence: Divergence,
     summary: String,

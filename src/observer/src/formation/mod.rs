@@ -81,7 +81,7 @@ pub(crate) async fn run<J: Journal>(
         let app = app.clone();
         let read = move || {
             let peers = journal.stored_peers(&org, &app)?;
-            let summaries = stored_peers::read_summaries(&journal, (&org, &app), &peers)?;
+            let summaries = stored_peers::read_summaries(&journal, &org, &app, &peers)?;
             Ok((peers, summaries, query::origin(&*journal.view())?))
         };
         blocking(read).await?

@@ -38,7 +38,8 @@ const DETAILS_VERSION: u16 = 5;
 /// The committed state can't be read.
 pub(super) fn read_summaries<J: Journal>(
     journal: &J,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     peers: &[Peer],
 ) -> Result<Vec<(PublicKey, DeviceSummary)>, ReadError> {
     let view = journal.view();

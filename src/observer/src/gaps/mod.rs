@@ -185,8 +185,12 @@ impl Gaps {
             let recorded = all.flat_map(|(reason, gaps)| {
                 gaps.iter().map(|(subject, entry)| (*reason, subject, entry))
             });
-            let gaps: Vec<_> =
-                stall.into_iter().chain(recorded).take(listed_max).map(gap).collect();
+            let gaps: Vec<_> = stall
+                .into_iter()
+                .chain(recorded)
+                .take(listed_max)
+                .map(|(reason, subject, entry)| gap(reason, subject, entry))
+                .collect();
             let documents_behind = tracked.outstanding;
             let status = if !gaps.is_empty() {
                 CompletenessStatus::Incomplete
@@ -217,7 +221,7 @@ impl Gaps {
             documents_behind: 0,
             gap_count: 1,
             gaps_by_reason: [(GapReason::OpenFileLimit, 1)].into(),
-            gaps: vec![gap((GapReason::OpenFileLimit, &(None, None), entry))],
+            gaps: vec![gap(GapReason::OpenFileLimit, &(None, None), entry)],
         });
         report.chain(held_back).collect()
     }
@@ -240,7 +244,7 @@ impl Tracked {
     }
 }
 
-fn gap((reason, (document, device), entry): (GapReason, &Subject, &Entry)) -> Gap {
+fn gap(reason: GapReason, (document, device): &Subject, entry: &Entry) -> Gap {
     Gap {
         reason,
         document: document.clone(),

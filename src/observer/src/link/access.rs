@@ -57,7 +57,7 @@ impl Access {
         let own = PublicKey(*own.as_bytes());
         let reading = journal.clone();
         let (of_org, of_app) = formation_id.clone();
-        let expiry = Arc::new(move |key| expiry(&*reading.view(), (&of_org, &of_app), key));
+        let expiry = Arc::new(move |key| expiry(&*reading.view(), &of_org, &of_app, key));
         let reading = journal.clone();
         let (of_org, of_app) = formation_id.clone();
         let is_expected =
@@ -299,7 +299,8 @@ impl Access {
 /// Returns the expiry time in the certificate that a key stands for, which is 0 if it doesn't expire.
 fn expiry(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     key: PublicKey,
 ) -> Result<Option<u64>, ReadError> {
     let Some(node) = query::node_of_key(reader, org, app, &key)? else { return Ok(None) };

@@ -222,7 +222,8 @@ impl LinkServer {
     /// `received` is what was read from the link before it was admitted.
     pub(crate) async fn serve(
         &self,
-        (link, received): (Link, Vec<LinkEvent>),
+        link: Link,
+        received: Vec<LinkEvent>,
         direction: Direction,
         shutdown: &CancellationToken,
     ) -> Option<CloseReason> {

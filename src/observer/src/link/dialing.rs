@@ -189,8 +189,7 @@ async fn serve_inbound(context: DialContext, guard: InboundGuard, mut link: Link
         return reject_link(&link.sender());
     };
     context.peer_errors.record_connected(id);
-    let reason =
-        context.server.serve((link, received), Direction::Inbound, &context.shutdown).await;
+    let reason = context.server.serve(link, received, Direction::Inbound, &context.shutdown).await;
     // See `targets` for why devices with the named dialect aren't dialed.
     let address =
         address.filter(|_| dialect != Dialect::Named && reason != Some(CloseReason::Rejected));
@@ -307,7 +306,7 @@ async fn dial_with_backoff(
                 let direction = Direction::Outbound { redials_if_empty };
                 let occupancy = occupants.enter(id, link.remote_address());
                 let reason =
-                    context.server.serve((link, received), direction, &context.shutdown).await;
+                    context.server.serve(link, received, direction, &context.shutdown).await;
                 drop(occupancy);
                 crossing.set_outbound(None);
                 delays = REDIAL_BACKOFF.build();
@@ -321,7 +320,7 @@ async fn dial_with_backoff(
             }
             Err(error) => {
                 is_displaced = error.is_identity_mismatch();
-                report_failure(context, (id, target), &error);
+                report_failure(context, id, target, &error);
             }
         }
         let backoff = delays.next().unwrap_or(REDIAL_DELAY_MAX);
@@ -341,11 +340,7 @@ async fn pause(delay: Duration, inbound: &watch::Receiver<Inbound>) {
 }
 
 /// Reports a failed attempt, and prepares the next one.
-fn report_failure(
-    context: &DialContext,
-    (id, target): (EndpointId, &mut Target),
-    error: &LinkError,
-) {
+fn report_failure(context: &DialContext, id: EndpointId, target: &mut Target, error: &LinkError) {
     // Only a guess waits until the device is known to be reachable. Other timeouts may be the link's.
     let is_unexplained = target.dialect.is_some() && is_timeout(error);
     if suggests_other_dialect(error) {

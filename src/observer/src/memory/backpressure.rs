@@ -68,7 +68,7 @@ impl MemoryBudget {
     ) -> Charge {
         let queue = &self.0.backpressure.frames;
         let must_wait = || has_backlog() || self.is_at_ceiling(Usage::Frames, bytes);
-        self.wait_for_room(queue, (Usage::Frames, bytes), must_wait, || {
+        self.wait_for_room(queue, Usage::Frames, bytes, must_wait, || {
             std::future::ready(self.charge(Usage::Frames, bytes))
         })
         .await
@@ -83,11 +83,9 @@ impl MemoryBudget {
     ) -> Option<OwnedSemaphorePermit> {
         let must_wait = || has_backlog() || self.is_at_ceiling(Usage::Events, bytes);
         let Backpressure { events, decoders, .. } = &self.0.backpressure;
-        self.wait_for_room(events, (Usage::Events, 0), must_wait, || {
-            decoders.clone().acquire_owned()
-        })
-        .await
-        .ok()
+        self.wait_for_room(events, Usage::Events, 0, must_wait, || decoders.clone().acquire_owned())
+            .await
+            .ok()
     }
 
     /// Whether `bytes` more fit in the share of frames or events. Anything fits if nothing is in use.
@@ -107,7 +105,8 @@ impl MemoryBudget {
     async fn wait_for_room<T, F: Future<Output = T>>(
         &self,
         queue: &Mutex<Progress>,
-        (usage, bytes): (Usage, usize),
+        usage: Usage,
+        bytes: usize,
         must_wait: impl Fn() -> bool,
         take: impl FnOnce() -> F,
     ) -> T {
@@ -148,7 +147,8 @@ impl DeliveryMemory for MemoryBudget {
         // A sink's own window bounds what it can add.
         let wait = self.wait_for_room(
             deliveries,
-            (Usage::Deliveries, 0),
+            Usage::Deliveries,
+            0,
             || false,
             || decoders.clone().acquire_owned(),
         );

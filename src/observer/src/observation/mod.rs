@@ -165,7 +165,7 @@ impl<J: Journal> Observation<J> {
         let Some(handling) = self.devices.classify(link, &document, mention) else { return Ok(()) };
         let ticket = self.output.newest_ticket();
         let Novelty { is_change, is_irregular } =
-            self.take_version(&document, (mention, handling), message, now)?;
+            self.take_version(&document, mention, handling, message, now)?;
         let pending = self.pending(link, &document, now);
         let has_events = self.output.newest_ticket() > ticket;
         let effect = Effect { pending, has_events, is_change, is_irregular };
@@ -203,7 +203,8 @@ impl<J: Journal> Observation<J> {
     fn take_version(
         &mut self,
         document: &DocumentKey,
-        (mention, handling): (Mention, Handling),
+        mention: Mention,
+        handling: Handling,
         message: DocumentMessage,
         now: Instant,
     ) -> Result<Novelty, ReadError> {
@@ -324,7 +325,7 @@ impl<J: Journal> Observation<J> {
             (DocumentMessage::Sync { payload, is_listed, .. }, Some(handling)) => {
                 this.store.load_replaced_hashes(document, replica)?;
                 let transport = this.device_versions.of(document, device).transport;
-                this.process_sync(origin(transport), replica, &payload, (is_listed, handling))
+                this.process_sync(origin(transport), replica, &payload, is_listed, handling)
             }
             _ => Ok(true),
         })

@@ -292,7 +292,7 @@ fn spread(fleet: &mut Fleet, time: u64, periods: &[u64], random: &mut SplitMix64
 }
 
 /// Takes one random step. Versions reach the other devices in any order, and overwrite whatever those have.
-fn step(fleet: &mut Fleet, random: &mut SplitMix64, (time, has_field): (u64, bool)) -> u64 {
+fn step(fleet: &mut Fleet, random: &mut SplitMix64, time: u64, has_field: bool) -> u64 {
     let action = random.below(24);
     let from = random.below(4) as usize;
     let to = 1 + random.below(3) as usize;
@@ -322,7 +322,7 @@ fn version_field_keeps_a_document_from_ever_going_back() {
         let mut newest = None;
         let mut expired = None;
         for time in 1..40 {
-            if step(&mut fleet, &mut random, (time, true)) == 20 {
+            if step(&mut fleet, &mut random, time, true) == 20 {
                 expired = newest;
             }
             let (current, is_diverged) = shown(&fleet);
@@ -353,7 +353,7 @@ fn without_a_version_field_the_writers_state_is_shown_or_the_document_is_diverge
         write(&mut fleet, 2);
         let mut has_expired = false;
         for time in 3..40 {
-            has_expired |= step(&mut fleet, &mut random, (time, false)) == 20;
+            has_expired |= step(&mut fleet, &mut random, time, false) == 20;
         }
         (0..4).for_each(|device| fleet.connect(device));
         fleet.settle();

@@ -61,7 +61,8 @@ pub(in crate::apply) fn delete_rules(
 /// its rule grants this tier and these permissions.
 pub(in crate::apply) fn check_attestation(
     work: &ApplyContext<'_>,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     voucher: &Attestation,
     rules_revision: u64,
     signed: &SignedCertificate,

@@ -42,12 +42,13 @@ impl Draft {
     /// Captures a request's details; `None` if the cluster version doesn't support details yet.
     pub(super) fn of(
         overlay: &Overlay<'_>,
-        (command, name): (&Command, Option<AuditName>),
+        command: &Command,
+        name: Option<AuditName>,
         origin: Option<&Origin>,
         reason: Option<String>,
     ) -> Result<Option<Self>, ReadError> {
         if let Command::ImportResource(import) = command {
-            let draft = Self::of(overlay, (&import.create, name), origin, reason)?;
+            let draft = Self::of(overlay, &import.create, name, origin, reason)?;
             return Ok(draft.map(|draft| draft.imported(import)));
         }
         let version = version::current(overlay)?;

@@ -31,9 +31,11 @@ pub(in crate::apply) fn current(record: &Document) -> PastVersion {
 /// version is left out, and reads of its time say that it is unknown.
 pub(in crate::apply) fn keep(
     work: &mut ApplyContext<'_>,
-    (formation, document): (Owner<'_>, &DocumentKey),
+    formation: Owner<'_>,
+    document: &DocumentKey,
     mut version: PastVersion,
-    (kind, event): (EventKind, &RunEvent),
+    kind: EventKind,
+    event: &RunEvent,
 ) -> Decided<()> {
     let Some(images) = &event.images else { return Ok(()) };
     if let Some(splice) = &images.before {

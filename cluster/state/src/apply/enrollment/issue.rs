@@ -201,7 +201,7 @@ fn consume_entitlement(
             reject(Message::PolicyForbidsProvider { policy })
         }
         Entitlement::Provider { voucher, proof_ends_at, rules_revision } => {
-            check_attestation(work, (scope.org, scope.app), &voucher, rules_revision, signed)?;
+            check_attestation(work, scope.org, scope.app, &voucher, rules_revision, signed)?;
             // A device whose mesh certificate has expired may re-enroll with the client certificate that it
             // originally enrolled with.
             match earlier.map(|earlier| &earlier.grounds) {

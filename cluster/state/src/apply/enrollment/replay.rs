@@ -43,7 +43,7 @@ pub(in crate::apply) fn reissue(
     if let Some(old) = &old {
         counters.certificates = counters.certificates.saturating_sub(old.is_valid_at(now).into());
         rotation::retire(work, scope, old)?;
-        device_keys::record_reissue(work, (org, app), (old.subject, new.subject))?;
+        device_keys::record_reissue(work, (org, app), old.subject, new.subject)?;
     }
     if old.is_none_or(|old| old.subject != new.subject) {
         relearn::mark_unconfirmed(work, scope, &new.subject)?;

@@ -20,9 +20,7 @@ pub(in crate::apply) fn change_trust(
     let formation = work.parent_formation(&org_id, &app_id)?;
     let before = query::rotation(&work.rows, &org_id, &app_id)?;
     let rotation = match change {
-        TrustChange::StartRotation(new) => {
-            start(work, scope, (&formation, before), *new, principal)?
-        }
+        TrustChange::StartRotation(new) => start(work, scope, &formation, before, *new, principal)?,
         TrustChange::FinishRotation(_) if !before.is_in_progress() => {
             return reject(Message::RotationNotInProgress);
         }
@@ -59,7 +57,8 @@ fn finished(rotation: Rotation, now: u64) -> Rotation {
 fn start(
     work: &mut ApplyContext<'_>,
     scope: FormationScope<'_>,
-    (formation, before): (&Formation, Rotation),
+    formation: &Formation,
+    before: Rotation,
     new: RotationStart,
     principal: &str,
 ) -> Decided<Rotation> {
@@ -131,7 +130,7 @@ fn reissue(
     }
     retire(work, scope, &current)?;
     if work.has_version(DEVICE_KEYS_FROM)? {
-        device_keys::record_reissue(work, (org, app), (current.subject, signed.subject))?;
+        device_keys::record_reissue(work, (org, app), current.subject, signed.subject)?;
     }
     let generation = current.generation.saturating_add(1);
     let successor = stored(work, scope, signed, generation, current.grounds, principal);

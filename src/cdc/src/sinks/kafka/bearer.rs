@@ -41,7 +41,8 @@ impl Bearer for AdminClient<Listener> {
 #[expect(unsafe_code, reason = "the rdkafka crate doesn't wrap this function with its extensions")]
 pub(super) fn set_token(
     client: &dyn Bearer,
-    (token, expires_at_ms): (&str, i64),
+    token: &str,
+    expires_at_ms: i64,
     extensions: &BTreeMap<String, String>,
 ) -> bool {
     let texts = extensions.iter().flat_map(|(name, value)| [name.as_str(), value]);

@@ -111,7 +111,7 @@ impl Destination for Brokers {
             self.prepare().await?;
             let is_table = self.format != Format::Patches;
             let stale =
-                reader::read_back(connection, (org, formations), template, is_table, found).await?;
+                reader::read_back(connection, org, formations, template, is_table, found).await?;
             *self.stale.lock().await = stale;
             Ok(())
         }))

@@ -49,7 +49,8 @@ pub(super) type StaleRecords = HashMap<(String, Vec<u8>), Vec<i32>>;
 /// stale records in a compacted topic is reported as different.
 pub(super) async fn read_back(
     connection: &Connection,
-    (org, formations): (&OrgId, &[AppId]),
+    org: &OrgId,
+    formations: &[AppId],
     template: &Template,
     is_table: bool,
     found: mpsc::Sender<Stored>,

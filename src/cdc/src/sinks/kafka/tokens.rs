@@ -160,7 +160,8 @@ impl Tokens {
         let expires_at = token.expires_at.duration_since(UNIX_EPOCH).unwrap_or_default();
         if !set_token(
             client.as_ref(),
-            (&token.value, expires_at.as_millis() as i64),
+            &token.value,
+            expires_at.as_millis() as i64,
             &self.extensions,
         ) {
             tracing::debug!("the Kafka client has rejected a token");

@@ -111,7 +111,7 @@ impl NatsDestination {
             }
         }
         let acknowledged =
-            self.domains.publish(connection, subject, (headers, delivery.body.clone()));
+            self.domains.publish(connection, subject, headers, delivery.body.clone());
         tokio::select! {
             ack = acknowledged => match ack {
                 Ok(ack) => {

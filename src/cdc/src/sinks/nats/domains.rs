@@ -45,7 +45,8 @@ impl Domains {
         &self,
         connection: &Connection,
         subject: String,
-        (headers, body): (HeaderMap, Bytes),
+        headers: HeaderMap,
+        body: Bytes,
     ) -> Result<PublishAck, PublishError> {
         if self.other().is_none() {
             let message = PublishMessage::build().payload(body.clone()).headers(headers.clone());
@@ -54,14 +55,15 @@ impl Domains {
                 return Ok(ack);
             }
         }
-        Box::pin(self.publish_to_all(connection, subject, (headers, body))).await
+        Box::pin(self.publish_to_all(connection, subject, headers, body)).await
     }
 
     async fn publish_to_all(
         &self,
         connection: &Connection,
         subject: String,
-        (headers, body): (HeaderMap, Bytes),
+        headers: HeaderMap,
+        body: Bytes,
     ) -> Result<PublishAck, PublishError> {
         use PublishErrorKind::{BrokenPipe, MaxPayloadExceeded, Other, StreamNotFound, TimedOut};
         let client = &connection.client;

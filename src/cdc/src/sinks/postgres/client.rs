@@ -159,8 +159,7 @@ impl Database {
         }
         let unchecked = if *is_filled { &[] } else { &tables.with_collection[..] };
         let unfilled =
-            migration::unfilled_warnings(sql, (&tables.schema, self.org.as_str()), unchecked)
-                .await?;
+            migration::unfilled_warnings(sql, &tables.schema, self.org.as_str(), unchecked).await?;
         *is_filled = unfilled.is_empty();
         Ok([tables.warnings.clone(), unfilled].concat())
     }

@@ -60,7 +60,8 @@ pub(super) fn missing_column_warning(schema: &str, table: &str) -> String {
 /// Returns a warning for each of these tables in which rows of an organization lack their collection.
 pub(super) async fn unfilled_warnings(
     sql: &Sql,
-    (schema, org): (&str, &str),
+    schema: &str,
+    org: &str,
     tables: &[&str],
 ) -> Result<Vec<String>, Failure> {
     let mut warnings = Vec::new();

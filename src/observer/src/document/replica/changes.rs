@@ -111,7 +111,7 @@ impl Replica {
             return Ok(None);
         }
         let event =
-            event::of_change((before, &self.state), change, patches?, |dep| self.is_indexed(dep));
+            event::of_change(before, &self.state, change, patches?, |dep| self.is_indexed(dep));
         check_event_size("change", event).map(Some)
     }
 

@@ -60,7 +60,7 @@ pub(super) async fn trim<J: Journal>(
     let passes_gaps = proposer.journal.version() >= RETENTION_FROM;
     loop {
         let step = worker
-            .read(target, move |view, target| next_step(view, target, (floor, passes_gaps), split));
+            .read(target, move |view, target| next_step(view, target, floor, passes_gaps, split));
         let (reached, base) = match step.await? {
             Step::Done => return Ok(()),
             // A replacement has deleted the checkpoint.
@@ -103,7 +103,8 @@ pub(super) fn floor_of(record: &Document) -> u64 {
 fn next_step(
     view: &dyn Reader,
     target: &Target,
-    (floor, passes_gaps): (u64, bool),
+    floor: u64,
+    passes_gaps: bool,
     split: Split,
 ) -> Result<Step, MaintenanceError> {
     let record = target.record(view)?;

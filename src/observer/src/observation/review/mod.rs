@@ -130,7 +130,7 @@ impl<J: Journal> Observation<J> {
                 self.confirm_suspect(device, document, now)?;
             } else if !self.decide_doubt(now)? {
                 let Some(document) = self.reviews.take_due(now_ms) else { break };
-                self.review_document(&document, (now, now_ms))?;
+                self.review_document(&document, now, now_ms)?;
             }
         }
         self.report_stale(now);
@@ -172,7 +172,8 @@ impl<J: Journal> Observation<J> {
     fn review_document(
         &mut self,
         document: &DocumentKey,
-        (now, now_ms): (Instant, u64),
+        now: Instant,
+        now_ms: u64,
     ) -> Result<(), ReadError> {
         let request = self.reviews.request(document).cloned();
         let is_ignored = self.reviews.is_ignored(document);
@@ -276,7 +277,8 @@ impl<J: Journal> Observation<J> {
                     GATEWAY,
                     document,
                     replica,
-                    (event::unique_hash(), deletion),
+                    event::unique_hash(),
+                    deletion,
                     Some(String::new()),
                 );
             }
@@ -287,7 +289,7 @@ impl<J: Journal> Observation<J> {
                     holders: replica.versions.holders.clone(),
                     alternatives: Vec::new(),
                 };
-                self.record_versions((GATEWAY, document), replica, agreed, Vec::new())?;
+                self.record_versions(GATEWAY, document, replica, agreed, Vec::new())?;
             }
         }
         self.reviews.finish_request(document);
@@ -312,7 +314,7 @@ impl<J: Journal> Observation<J> {
                 }
             }
         }
-        self.record_versions((GATEWAY, document), replica, next, Vec::new())
+        self.record_versions(GATEWAY, document, replica, next, Vec::new())
     }
 
     /// Deletes a document whose content has the mark of a soft deletion, if its policy says so.

@@ -135,7 +135,8 @@ impl<J: Journal> Observation<J> {
         origin: Origin<'_>,
         replica: &mut Replica,
         payload: &[u8],
-        (is_listed, handling): (bool, Handling),
+        is_listed: bool,
+        handling: Handling,
     ) -> Result<bool, VersionError> {
         let Origin { link, document, now, .. } = origin;
         let Ok(mut message) = chunks::catch_panic(|| Message::decode(payload)) else {

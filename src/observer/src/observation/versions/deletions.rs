@@ -162,7 +162,8 @@ impl<J: Journal> Observation<J> {
                     return self.add_alternative(
                         origin,
                         replica,
-                        (vec![hash], Some(TOMBSTONE_CONTENT.to_owned())),
+                        vec![hash],
+                        Some(TOMBSTONE_CONTENT.to_owned()),
                         Vec::new(),
                     );
                 }
@@ -174,13 +175,14 @@ impl<J: Journal> Observation<J> {
         }
         replica.record_event(id);
         let is_live = self.links.is_live(link, origin.now)
-            || self.device_versions.is_live_on(document, (device, link));
+            || self.device_versions.is_live_on(document, device, link);
         self.learn_deleter(origin, replica, is_live);
         self.delete(
             link,
             document,
             replica,
-            (hash, Deletion::by_tombstone(hash, deleted_at)),
+            hash,
+            Deletion::by_tombstone(hash, deleted_at),
             Some(deleted_by),
         );
         self.device_versions.settle(document, device, Position::Current);
@@ -258,7 +260,8 @@ impl<J: Journal> Observation<J> {
                     link,
                     &document,
                     replica,
-                    (event::unique_hash(), deletion),
+                    event::unique_hash(),
+                    deletion,
                     Some(deleted_by),
                 );
             }
@@ -282,7 +285,7 @@ impl<J: Journal> Observation<J> {
         {
             deletion.last_version = replica.fields().version(fields);
         }
-        self.delete(GATEWAY, document, replica, (event::unique_hash(), deletion), None);
+        self.delete(GATEWAY, document, replica, event::unique_hash(), deletion, None);
     }
 
     /// Deletes a document, with an event that has the change hash `hash`.
@@ -291,7 +294,8 @@ impl<J: Journal> Observation<J> {
         link: LinkId,
         document: &DocumentKey,
         replica: &mut Replica,
-        (hash, deletion): (Hash32, Deletion),
+        hash: Hash32,
+        deletion: Deletion,
         deleted_by: Option<String>,
     ) {
         let event = if self.store.journal.version() >= POLICIES_FROM {
@@ -377,7 +381,7 @@ impl<J: Journal> Observation<J> {
         report.is_held &= report.is_relayed();
         report.is_reset = self.is_reset(origin, report.order.filter(|_| is_new));
         let decision = decide(report);
-        if self.waits(origin, replica, &version, (report, decision)) {
+        if self.waits(origin, replica, &version, report, decision) {
             return Ok(());
         }
         match decision {

@@ -28,7 +28,8 @@ impl<J: Journal> Observation<J> {
         self.add_alternative(
             origin,
             replica,
-            (event::sorted(&version.heads()), Some(version.content_text())),
+            event::sorted(&version.heads()),
+            Some(version.content_text()),
             hashes,
         )
     }
@@ -38,7 +39,8 @@ impl<J: Journal> Observation<J> {
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
-        (heads, content): (Vec<Hash32>, Option<String>),
+        heads: Vec<Hash32>,
+        content: Option<String>,
         hashes: Vec<Hash32>,
     ) -> Result<(), VersionError> {
         let Origin { link, device, document, .. } = origin;
@@ -56,7 +58,7 @@ impl<J: Journal> Observation<J> {
             next.alternatives.push(Alternative { heads, holders: vec![device], content });
         }
         self.device_versions.settle(document, device, Position::Alternative);
-        self.record_versions((link, document), replica, next, hashes)
+        self.record_versions(link, document, replica, next, hashes)
     }
 
     /// Records which known version a device holds now.
@@ -81,13 +83,14 @@ impl<J: Journal> Observation<J> {
         if next.holders.is_empty() {
             next.holders = self.other_holders(document, replica, device);
         }
-        self.record_versions((link, document), replica, next, Vec::new())
+        self.record_versions(link, document, replica, next, Vec::new())
     }
 
     /// Enqueues an event if the document is or was diverged, and its versions or holders have changed.
     pub(in crate::observation) fn record_versions(
         &mut self,
-        (link, document): (LinkId, &DocumentKey),
+        link: LinkId,
+        document: &DocumentKey,
         replica: &mut Replica,
         mut next: Divergence,
         hashes: Vec<Hash32>,
@@ -105,13 +108,14 @@ impl<J: Journal> Observation<J> {
         if next == replica.versions || (next.alternatives.is_empty() && !replica.is_diverged()) {
             return Ok(());
         }
-        self.enqueue_versions((link, document), replica, next.clone(), &next, hashes)
+        self.enqueue_versions(link, document, replica, next.clone(), &next, hashes)
     }
 
     /// Enqueues an event that records `next` in the state, and shows sinks `published`.
     pub(super) fn enqueue_versions(
         &mut self,
-        (link, document): (LinkId, &DocumentKey),
+        link: LinkId,
+        document: &DocumentKey,
         replica: &mut Replica,
         mut next: Divergence,
         published: &Divergence,
@@ -130,7 +134,7 @@ impl<J: Journal> Observation<J> {
         for alternative in &mut next.alternatives {
             alternative.content.take_if(|content| content.len() > ALTERNATIVE_BYTES_MAX);
         }
-        let event = event::of_versions((replica.state(), content), hashes, next.clone(), summary);
+        let event = event::of_versions(replica.state(), content, hashes, next.clone(), summary);
         let event = check_event_size("diverged document", event)?;
         self.enqueue(link, document, replica, vec![event]);
         next.holders.truncate(if next.alternatives.is_empty() { 1 } else { HOLDERS_MAX });

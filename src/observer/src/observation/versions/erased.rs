@@ -40,10 +40,10 @@ impl<J: Journal> Observation<J> {
         }
         // A merge with an erased version may show that one's values.
         let is_merge = erased.versions.iter().flatten().any(|head| heads.contains(head));
-        let order = self.compare_with_latest(origin, replica, (version, &content))?;
+        let order = self.compare_with_latest(origin, replica, version, &content)?;
         if !is_merge
             && (order == Some(Ordering::Greater)
-                || self.follows(origin, replica, (version, &content), &erased)?)
+                || self.follows(origin, replica, version, &content, &erased)?)
         {
             return Ok(false);
         }
@@ -52,7 +52,7 @@ impl<J: Journal> Observation<J> {
             return self.ignore(origin, replica, version).map(|()| true);
         }
         let hashes = replica.record_alternative(version);
-        self.add_alternative(origin, replica, (heads, None), hashes).map(|()| true)
+        self.add_alternative(origin, replica, heads, None, hashes).map(|()| true)
     }
 
     /// Orders a version against the latest one that has been accepted since the erasure, if there is one.
@@ -60,7 +60,8 @@ impl<J: Journal> Observation<J> {
         &self,
         Origin { document, .. }: Origin<'_>,
         replica: &Replica,
-        (version, content): (&Version, &Content),
+        version: &Version,
+        content: &Content,
     ) -> Result<Option<Ordering>, ReadError> {
         Ok(match replica.deletion() {
             Some(deletion) if deletion.reason == DeletionReason::Erased => None,
@@ -80,7 +81,8 @@ impl<J: Journal> Observation<J> {
         &mut self,
         origin: Origin<'_>,
         replica: &Replica,
-        (version, content): (&Version, &Content),
+        version: &Version,
+        content: &Content,
         erased: &ErasedDocument,
     ) -> Result<bool, ReadError> {
         let by_time = content

@@ -256,7 +256,8 @@ impl<J: Journal> Observation<J> {
         let mut published = replica.versions.clone();
         published.alternatives.append(&mut branches);
         self.enqueue_versions(
-            (origin.link, origin.document),
+            origin.link,
+            origin.document,
             replica,
             replica.versions.clone(),
             &published,
@@ -317,7 +318,7 @@ impl<J: Journal> Observation<J> {
                     .holders
                     .retain(|holder| *holder == device || self.links.is_connected(holder));
             }
-            self.record_versions((link, document), replica, next, Vec::new())?;
+            self.record_versions(link, document, replica, next, Vec::new())?;
         }
         Ok(())
     }

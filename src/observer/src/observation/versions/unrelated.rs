@@ -65,7 +65,7 @@ impl<J: Journal> Observation<J> {
         report.is_held |= is_revert && !report.is_live;
         let can_diverge = self.store.journal.version() >= DIVERGENCE_FROM;
         let decision = if can_diverge { decide(report) } else { Decision::Replace };
-        if self.waits(origin, replica, &version, (report, decision)) {
+        if self.waits(origin, replica, &version, report, decision) {
             return Ok(());
         }
         match decision {
@@ -159,7 +159,8 @@ impl<J: Journal> Observation<J> {
         origin: Origin<'_>,
         replica: &Replica,
         version: &Version,
-        (report, decision): (Report, Decision),
+        report: Report,
+        decision: Decision,
     ) -> bool {
         let Origin { link, device, document, now, .. } = origin;
         // A device that syncs change by change would resend a version that isn't acknowledged.
@@ -242,7 +243,7 @@ impl<J: Journal> Observation<J> {
         self.device_versions.settle(document, device, Position::Current);
         self.confirm_doubts(origin, replica, report.is_live && report.role == Role::Writer);
         next.holders.insert(0, device);
-        self.record_versions((link, document), replica, next, Vec::new())
+        self.record_versions(link, document, replica, next, Vec::new())
     }
 
     /// Returns the holders and alternatives that a new version doesn't make obsolete.
@@ -319,7 +320,7 @@ impl<J: Journal> Observation<J> {
         self.enqueue(link, document, replica, vec![event]);
         self.device_versions.settle(document, device, Position::Current);
         let agreed = Divergence { holders: vec![device], alternatives: Vec::new() };
-        self.record_versions((link, document), replica, agreed, Vec::new())
+        self.record_versions(link, document, replica, agreed, Vec::new())
     }
 
     /// Enqueues the events that replace the replica's content.

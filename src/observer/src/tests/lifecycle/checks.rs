@@ -58,7 +58,7 @@ impl World {
         let events = self.events_after(self.site.checked);
         let Some((first, last)) = events.first().zip(events.last()) else { return Ok(()) };
         self.site.checked = last.sequence;
-        self.model.consumer.check_assigned((first.sequence, last.sequence))?;
+        self.model.consumer.check_assigned(first.sequence, last.sequence)?;
         for (doc, event) in events.iter().filter_map(|one| Some((doc_of(&one.event)?, &one.event)))
         {
             self.model.consumer.record_event(doc);

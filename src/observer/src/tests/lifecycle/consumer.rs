@@ -35,7 +35,7 @@ pub(super) struct Consumer {
 
 impl Consumer {
     /// Checks the sequences that a cluster has just assigned.
-    pub(super) fn check_assigned(&mut self, (first, last): (u64, u64)) -> Verdict {
+    pub(super) fn check_assigned(&mut self, first: u64, last: u64) -> Verdict {
         let assigned = std::mem::replace(&mut self.assigned, last);
         require(first > assigned, 4, || format!("sequence {first} is assigned after {assigned}"))
     }
@@ -90,7 +90,8 @@ impl Consumer {
         &self,
         doc: Doc,
         shown: Option<u64>,
-        (state, warns): (Option<&str>, bool),
+        state: Option<&str>,
+        warns: bool,
     ) -> Verdict {
         let replayed = self.latest.get(&doc).and_then(|latest| latest.after);
         let is_current =

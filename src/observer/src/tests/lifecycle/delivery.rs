@@ -94,11 +94,7 @@ impl World {
             let explained =
                 self.site.service.sinks.explain(&call(), SINK, (None, doc.key())).await.ok();
             let state = explained.map(|mut all| all.value.remove(0).state);
-            self.model.consumer.check_replay(
-                doc,
-                self.site.shown(doc),
-                (state.as_deref(), warns),
-            )?;
+            self.model.consumer.check_replay(doc, self.site.shown(doc), state.as_deref(), warns)?;
         }
         Ok(())
     }

@@ -322,7 +322,8 @@ impl DeviceVersions {
     pub(crate) fn is_live_on(
         &mut self,
         document: &DocumentKey,
-        (device, link): (PublicKey, LinkId),
+        device: PublicKey,
+        link: LinkId,
     ) -> bool {
         let holding = self.of(document, device);
         holding.link == link as u32 && holding.is_live
