@@ -91,8 +91,8 @@ fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspectio
     progress(seen);
     reader.each_row(|_, space, key, value| {
         let (rows, bytes) = spaces.entry((space, row_kind(space, &key[1..]))).or_default();
-        *rows = *rows + 1;
-        *bytes = *bytes + (key.len() + value.len()) as u64;
+        *rows += 1;
+        *bytes += (key.len() + value.len()) as u64;
         if space == Space::Cluster {
             record(&mut found, &key[1..], value)?;
         }

@@ -97,7 +97,7 @@ impl Relays {
         watchers.add("relays", move || {
             let _running = &relays;
             std::thread::sleep(STEP);
-            if step % PERIODS.2 == 0 {
+            if step.is_multiple_of(PERIODS.2) {
                 drop(courier.take());
                 let stop = &stops[usize::from(step / PERIODS.2 % 2 == 1)];
                 let state = format!("{}/courier", isolation::MOUNT_ROOT);
@@ -114,7 +114,7 @@ impl Relays {
                     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis()
                         as u64;
                 let line = match key {
-                    "platforms:deleted" if step % PERIODS.0 == 0 && !is_last => {
+                    "platforms:deleted" if step.is_multiple_of(PERIODS.0) && !is_last => {
                         deleted.lock().unwrap_or_else(PoisonError::into_inner).push(at);
                         json!({"key": key, "delete": "tombstone"})
                     }

@@ -244,8 +244,8 @@ async fn contacts(mut site: Site) -> anyhow::Result<Vec<f64>> {
         site.link.set_up(false);
         sleep(site.sizes.seconds(40)).await;
         let before = std::mem::replace(&mut stored, site.documents().await);
-        contacts = contacts + 1;
-        wasted = wasted + u32::from(stored == before);
+        contacts += 1;
+        wasted += u32::from(stored == before);
     }
     Ok(vec![contacts as f64, wasted.into()])
 }

@@ -90,7 +90,7 @@ impl Throttle {
         if pacing.pauses == 0 || now - pacing.rejected_at >= interval / 2 {
             let pause = interval.saturating_mul(1 << pacing.pauses.min(16)).min(PAUSE_MAX);
             pacing.next_at = pacing.next_at.max(now + pause);
-            pacing.pauses = pacing.pauses + 1;
+            pacing.pauses += 1;
         }
         pacing.rejected_at = now;
     }

@@ -187,7 +187,7 @@ impl LoadedDocument<'_> {
             while bytes > WINDOW_BYTES
                 && let Some(((_, sequence), oldest)) = versions.pop_front()
             {
-                bytes = bytes - size(&oldest);
+                bytes -= size(&oldest);
                 replayed.next_end = sequence + 1;
             }
             bytes += size(&version);

@@ -433,7 +433,7 @@ mod tests {
                         model.open();
                     }
                     2 => {
-                        model.destination = model.destination + 1;
+                        model.destination += 1;
                         model.received = BTreeMap::new();
                         model.open();
                     }

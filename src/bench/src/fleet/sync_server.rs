@@ -232,7 +232,7 @@ fn base58check(bytes: &[u8]) -> String {
         for digit in &mut digits {
             carry += *digit << 8;
             *digit = carry % BASE58.len();
-            carry = carry / BASE58.len();
+            carry /= BASE58.len();
         }
         while carry > 0 {
             digits.push(carry % BASE58.len());

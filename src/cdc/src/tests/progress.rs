@@ -156,7 +156,7 @@ async fn deliver(
         let needs_traffic = took.is_some()
             || (sink.payload == Some(Payload::State)
                 && matches!(picky.on_content, Fault::Hangs | Fault::Disconnects));
-        if needs_traffic && started.elapsed().as_secs() % 10 == 0 {
+        if needs_traffic && started.elapsed().as_secs().is_multiple_of(10) {
             journal.append(&documents(&["later"]));
         }
         sleep(Duration::from_secs(1)).await;

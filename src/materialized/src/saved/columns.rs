@@ -117,7 +117,7 @@ impl<'a, T: Copy> Runs<'a, T> {
         while rows > 0 && !self.is_exhausted() {
             let value = self.next()?;
             let repeats = if self.is_literal { 0 } else { self.left.min(rows - 1) };
-            self.left = self.left - repeats;
+            self.left -= repeats;
             rows = rows - 1 - repeats;
             value.into_iter().for_each(|value| see(value, 1 + repeats));
         }
@@ -181,7 +181,7 @@ impl Booleans<'_> {
         while rows > 0 && (self.left > 0 || !self.data.is_empty()) {
             self.next()?;
             let repeats = self.left.min(rows - 1);
-            self.left = self.left - repeats;
+            self.left -= repeats;
             rows = rows - 1 - repeats;
         }
         Ok(())

@@ -150,8 +150,8 @@ pub(super) fn scan<'a>(
             followers.push(Some(required(successor_actors.next()?)?));
         }
         if !is_decoded(&author) && !followers.iter().any(is_decoded) {
-            skipped_rows = skipped_rows + 1;
-            skipped_successors = skipped_successors + count;
+            skipped_rows += 1;
+            skipped_successors += count;
             continue;
         }
         if skipped_rows > 0 {

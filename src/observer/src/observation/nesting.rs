@@ -18,7 +18,7 @@ pub(super) fn may_be_too_deep(json: &[u8]) -> bool {
             b'\\' => drop(bytes.next()),
             _ if is_in_string => {}
             b'[' | b'{' => {
-                depth = depth + 1;
+                depth += 1;
                 steps = 0;
             }
             b']' | b'}' => {

@@ -124,7 +124,7 @@ impl GapReader {
                 state.is_denied = true;
             }
             Some(Err(_)) | None => {
-                state.failures = state.failures + 1;
+                state.failures += 1;
                 state.unread = gaps;
             }
         }

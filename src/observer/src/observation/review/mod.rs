@@ -180,9 +180,9 @@ impl<J: Journal> Observation<J> {
         let is_busy = self.replicas.uncommitted_ticket(document).is_some();
         let Some(head) = self.store.head(document)? else {
             if is_busy {
-                self.reviews.schedule(document, now_ms + BUSY_DELAY_MS)
+                self.reviews.schedule(document, now_ms + BUSY_DELAY_MS);
             } else {
-                drop(self.reviews.watched.remove(document))
+                self.reviews.watched.remove(document);
             }
             self.reviews.maybe_marked.remove(document);
             return Ok(());
