@@ -56,13 +56,17 @@ async fn read_all(api: &Api) -> BTreeMap<String, Value> {
     let mut found = BTreeMap::new();
     for path in paths {
         let mut shown = wait_for(&path, TIMEOUT, || api.get_json(&path)).await;
-        if let (true, Some(entries)) = (path.contains("/audit"), shown.as_array_mut()) {
+        if path.contains("/audit")
+            && let Some(entries) = shown.as_array_mut()
+        {
             // Reading credentials, documents and the journal adds audit entries.
             entries.retain(|entry| !support::api::records_a_read(entry));
         }
         // A formation's mesh port and addresses differ from node to node.
         shown.as_object_mut().map(|credentials| credentials.remove("mesh_addresses"));
-        if let (true, Some(formations)) = (path.ends_with("/formations"), shown.as_array_mut()) {
+        if path.ends_with("/formations")
+            && let Some(formations) = shown.as_array_mut()
+        {
             for formation in formations.iter_mut().filter_map(Value::as_object_mut) {
                 formation.retain(|name, _| !name.starts_with("mesh_") || name == "mesh_id");
             }

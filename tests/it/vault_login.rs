@@ -143,7 +143,9 @@ struct RecordedRequests {
 
 async fn forward(
     State(seen): State<RecordedRequests>,
-    (method, uri, headers): (Method, Uri, HeaderMap),
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
     body: Bytes,
 ) -> (StatusCode, Bytes) {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());

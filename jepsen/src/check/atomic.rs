@@ -81,7 +81,8 @@ fn judge(name: &str, tenant: &Tenant<'_>, finding: &mut Finding) {
     };
     let first_missing = tenant.missing.iter().min_by_key(|read| read.ended);
     for present in &tenant.present {
-        if let (Some((deleted, event)), Some(log)) = (tenant.deleted, present.log)
+        if let Some((deleted, event)) = tenant.deleted
+            && let Some(log) = present.log
             && log >= deleted
         {
             let message = format!(
@@ -98,7 +99,8 @@ fn judge(name: &str, tenant: &Tenant<'_>, finding: &mut Finding) {
             );
             finding.violation(message, &[missing.event, present.event]);
         }
-        if let (Some(created), Some(log)) = (tenant.created.get(present.entity), present.log)
+        if let Some(created) = tenant.created.get(present.entity)
+            && let Some(log) = present.log
             && log < *created
         {
             let message = format!(

@@ -20,7 +20,7 @@ use crate::harness::retry::until;
 use crate::history::{CompletenessSeen, Extension, Payload};
 
 const FORMATION: &str = "/orgs/outpost/formations/radio";
-const DEVICE: Address<'_> = ("outpost", 11_299);
+const DEVICE: Address<'_> = Address { name: "outpost", port: 11_299 };
 /// The documents in a burst. The device pushes 100 of them, and the gateway has to find the others.
 const BURST_DOCUMENTS: u64 = 150;
 /// Maximum number of documents, which is within the default quota.
@@ -42,12 +42,14 @@ impl Bursts {
     /// Starts the device, and adds a thread that samples the status and writes a burst once the last one has arrived.
     /// The thread stops writing when `writers` is stopped.
     pub(crate) fn start(
-        (writers, watchers): (&WorkerGroup, &mut WorkerGroup),
+        writers: &WorkerGroup,
+        watchers: &mut WorkerGroup,
         cluster: &Cluster,
-        program: (&Path, &Path),
+        binary: &Path,
+        logs: &Path,
         recorder: &Recorder,
     ) -> Result<Self> {
-        let site = Site::create(cluster, ("outpost", "radio"), &[DEVICE], program)?;
+        let site = Site::create(cluster, "outpost", "radio", &[DEVICE], binary, logs)?;
         let mut device = site.start(DEVICE, &["--like", "peat-node", "--failures", "1000000"])?;
         let written = Arc::new(AtomicU64::new(0));
         let notes = recorder.clone();

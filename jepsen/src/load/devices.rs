@@ -47,10 +47,8 @@ pub fn add(
         let request = Request { method: "POST", path: &path, headers: &[], body: Some(&body) };
         let created = send_once(&mut client, &request);
         let created = created.response.json();
-        let (Some(id), Some(token)) = (created["token_id"].as_str(), created["token"].as_str())
-        else {
-            return;
-        };
+        let Some(id) = created["token_id"].as_str() else { return };
+        let Some(token) = created["token"].as_str() else { return };
         std::thread::scope(|scope| {
             for number in 0..DEVICES {
                 let name = format!("device-{round}-{number}");

@@ -13,8 +13,12 @@ use crate::harness::{isolation, network};
 /// Timeout for creating the formation.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A device's name and port.
-pub(super) type Address<'a> = (&'a str, u16);
+/// How a device is known to the others.
+#[derive(Clone, Copy)]
+pub(super) struct Address<'a> {
+    pub(super) name: &'a str,
+    pub(super) port: u16,
+}
 
 /// A device's process, which is killed when this value is dropped.
 pub(super) struct Device(pub(super) Child);
@@ -39,9 +43,11 @@ impl Site {
     /// Creates an organization with a formation, whose leader dials the devices in `dialed`.
     pub(super) fn create(
         cluster: &Cluster,
-        (org, app): (&str, &str),
+        org: &str,
+        app: &str,
         dialed: &[Address<'_>],
-        (binary, logs): (&Path, &Path),
+        binary: &Path,
+        logs: &Path,
     ) -> Result<Self> {
         let mesh = cluster.network.mesh();
         let site = Self {
@@ -77,7 +83,7 @@ impl Site {
     }
 
     /// Returns how others address a device.
-    pub(super) fn peer(&self, (name, port): Address<'_>) -> String {
+    pub(super) fn peer(&self, Address { name, port }: Address<'_>) -> String {
         format!("{name}@{}:{port}", self.host)
     }
 
@@ -87,7 +93,11 @@ impl Site {
     }
 
     /// Starts a device.
-    pub(super) fn start(&self, (name, port): Address<'_>, options: &[&str]) -> Result<Device> {
+    pub(super) fn start(
+        &self,
+        Address { name, port }: Address<'_>,
+        options: &[&str],
+    ) -> Result<Device> {
         let log = std::fs::File::options().create(true).append(true).open(self.log(name))?;
         let child = Command::new(&self.command[0])
             .args(&self.command[1..])

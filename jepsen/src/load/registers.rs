@@ -159,7 +159,9 @@ impl Worker {
                 let body = response.json();
                 let value = body["display_name"].as_str().map(str::to_owned);
                 let revision = body["revision"].as_u64();
-                if let (Some(value), Some(revision)) = (&value, revision) {
+                if let Some(value) = &value
+                    && let Some(revision) = revision
+                {
                     self.known = Some((key.to_owned(), value.clone(), revision));
                 }
                 self.missing = false;

@@ -19,7 +19,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::WorkerGroup;
-use super::field_device::{Device, Site};
+use super::field_device::{Address, Device, Site};
 use crate::harness::cluster::Cluster;
 use crate::harness::recorder::Recorder;
 use crate::harness::retry::until;
@@ -31,8 +31,12 @@ const ORG: &str = "convoy";
 const DOCUMENTS: [&str; 3] = ["platforms:kept", "platforms:deleted", "beacons:expiring"];
 const EXPIRY_MS: u64 = 2_000;
 const STEP: Duration = Duration::from_millis(500);
-/// The steps between two deletions, between two writes of the expiring document, and of the courier's stays.
-const PERIODS: (u64, u64, u64) = (9, 11, 5);
+/// The steps between two deletions.
+const DELETION_STEPS: u64 = 9;
+/// The steps between two writes of the expiring document.
+const EXPIRING_WRITE_STEPS: u64 = 11;
+/// The steps for which the courier stays with one device.
+const COURIER_STAY_STEPS: u64 = 5;
 const PORTS: [u16; 3] = [11_296, 11_297, 11_298];
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -50,12 +54,16 @@ pub(crate) struct Relays {
 impl Relays {
     /// Starts the devices, and adds a thread that writes until `writers` is stopped.
     pub(crate) fn start(
-        (writers, watchers): (&WorkerGroup, &mut WorkerGroup),
+        writers: &WorkerGroup,
+        watchers: &mut WorkerGroup,
         cluster: &Cluster,
-        program: (&Path, &Path),
+        binary: &Path,
+        logs: &Path,
     ) -> Result<Self> {
-        let [writer, hop, base] = [("writer", PORTS[0]), ("hop", PORTS[1]), ("base", PORTS[2])];
-        let site = Site::create(cluster, (ORG, "route"), &[writer, base], program)?;
+        let writer = Address { name: "writer", port: PORTS[0] };
+        let hop = Address { name: "hop", port: PORTS[1] };
+        let base = Address { name: "base", port: PORTS[2] };
+        let site = Site::create(cluster, ORG, "route", &[writer, base], binary, logs)?;
         let policies = json!({"policies": [
             {"collection": "beacons", "version_fields": ["at"], "expire_after_ms": EXPIRY_MS},
             {"collection": "*", "version_fields": ["at"]},
@@ -97,12 +105,17 @@ impl Relays {
         watchers.add("relays", move || {
             let _running = &relays;
             std::thread::sleep(STEP);
-            if step.is_multiple_of(PERIODS.2) {
+            if step.is_multiple_of(COURIER_STAY_STEPS) {
                 drop(courier.take());
-                let stop = &stops[usize::from(step / PERIODS.2 % 2 == 1)];
+                let stop = &stops[usize::from(step / COURIER_STAY_STEPS % 2 == 1)];
                 let state = format!("{}/courier", isolation::MOUNT_ROOT);
                 // Without the courier, the checker has less to see, but nothing is wrong.
-                courier = site.start(("courier", 0), &["--peer", stop, "--state", &state]).ok();
+                courier = site
+                    .start(
+                        Address { name: "courier", port: 0 },
+                        &["--peer", stop, "--state", &state],
+                    )
+                    .ok();
             }
             step += 1;
             if is_finished.load(Ordering::Relaxed) {
@@ -114,11 +127,11 @@ impl Relays {
                     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis()
                         as u64;
                 let line = match key {
-                    "platforms:deleted" if step.is_multiple_of(PERIODS.0) && !is_last => {
+                    "platforms:deleted" if step.is_multiple_of(DELETION_STEPS) && !is_last => {
                         deleted.lock().unwrap_or_else(PoisonError::into_inner).push(at);
                         json!({"key": key, "delete": "tombstone"})
                     }
-                    "beacons:expiring" if step % PERIODS.1 != 1 && !is_last => continue,
+                    "beacons:expiring" if step % EXPIRING_WRITE_STEPS != 1 && !is_last => continue,
                     _ => {
                         written
                             .lock()

@@ -28,9 +28,8 @@ impl RepairWatcher {
     pub(super) fn poll(&mut self, client: &mut Client, recorder: &Recorder) {
         let Ok(response) = client.get(&self.path) else { return };
         let status = response.json();
-        let (Some(repairs), Some(log)) = (status["repairs"].as_array(), response.log()) else {
-            return;
-        };
+        let Some(repairs) = status["repairs"].as_array() else { return };
+        let Some(log) = response.log() else { return };
         for repair in repairs.iter().rev() {
             if self.recorded.insert(repair.to_string())
                 && let Some(seen) = self.parse(repair, log)

@@ -79,10 +79,12 @@ impl Picture<'_> {
         let fits = width > label.len() as f64 * LABEL;
         let beside = x + width + 4.0;
         // A label that doesn't fit in its bar is placed after it, or before it at the right edge.
-        let (at, anchor) = match beside + label.len() as f64 * LABEL > WIDTH {
-            _ if fits => (x + 4.0, "start"),
-            true => (x - 4.0, "end"),
-            false => (beside, "start"),
+        let (at, anchor) = if fits {
+            (x + 4.0, "start")
+        } else if beside + label.len() as f64 * LABEL > WIDTH {
+            (x - 4.0, "end")
+        } else {
+            (beside, "start")
         };
         let inside = if fits { "in" } else { "out" };
         self.out.push_str(&format!("<g class=\"bar {class}\"><rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"14\" rx=\"2\">\

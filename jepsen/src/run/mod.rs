@@ -78,16 +78,17 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     devices::add(&mut clients, settings.nodes, recorder, &mut random)?;
     let mut watchers = WorkerGroup::new();
     watch::add(&mut watchers, &parts.cluster, setup::ORG, &parts.sinks, recorder)?;
-    let program = (settings.gateway.as_path(), directory);
-    let bursts = Bursts::start((&clients, &mut watchers), &parts.cluster, program, recorder)?;
+    let binary = settings.gateway.as_path();
+    let bursts =
+        Bursts::start(&clients, &mut watchers, &parts.cluster, binary, directory, recorder)?;
     // A cluster with a node of the previous release has no collection policies.
     let relays = settings
         .previous
         .is_none()
-        .then(|| Relays::start((&clients, &mut watchers), &parts.cluster, program));
+        .then(|| Relays::start(&clients, &mut watchers, &parts.cluster, binary, directory));
     let relays = relays.transpose()?;
     let lifecycle = (!parts.backups.is_empty())
-        .then(|| Lifecycle::start(&mut clients, &parts.cluster, program, recorder));
+        .then(|| Lifecycle::start(&mut clients, &parts.cluster, binary, directory, recorder));
     let lifecycle = lifecycle.transpose()?;
 
     enter(phase::WARM_UP);
@@ -107,7 +108,7 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     let well = recovery::wait(&parts, clients, &world, settings).and_then(|()| bursts.finish());
     let well = well.and_then(|()| relays.map_or(Ok(()), |relays| relays.finish(recorder)));
     let well = well.and_then(|()| {
-        lifecycle.map_or(Ok(()), |lifecycle| lifecycle.finish(&parts.backups, program))
+        lifecycle.map_or(Ok(()), |lifecycle| lifecycle.finish(&parts.backups, binary, directory))
     });
     match well {
         Ok(()) => enter(phase::DRAINED),

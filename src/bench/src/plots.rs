@@ -9,7 +9,7 @@ use plotters::coord::Shift;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
-use super::report::{OURS, Outcome, Run, Side};
+use super::report::{OURS, Outcome, Run, Side, Spread};
 use super::table::number;
 
 const WIDTH: u32 = 980;
@@ -90,9 +90,7 @@ fn bars(svg: &mut String, run: &Run) -> Result<()> {
             .build_cartesian_2d(0.0..end, lanes..0.0)?;
         let area = chart.plotting_area();
         for (lane, side) in row.sides.iter().enumerate() {
-            let (Some(median), Some(min), Some(max)) = (side.median, side.min, side.max) else {
-                continue;
-            };
+            let Some(Spread { median, min, max }) = side.spread() else { continue };
             let y = lane as f64 + 0.5;
             let bar = [(0.0, y - 0.4), (median, y + 0.4)];
             area.draw(&Rectangle::new(bar, color(&side.name).filled()))?;

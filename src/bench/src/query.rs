@@ -38,18 +38,29 @@ const QUERIES: [(&str, &str); 4] = [
     ("box", "bbox=11,48,11.01,49&total=true"),
 ];
 
+/// How much is measured.
+#[derive(Clone, Copy)]
+struct Sizes {
+    documents: usize,
+    rounds: usize,
+    writes: usize,
+}
+
 /// Measures and prints all rows.
 ///
 /// # Errors
 /// A node fails, or the results can't be written.
 pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
-    let sizes =
-        if arguments.quick { (300, 1, 10) } else { (100_000, arguments.rounds as usize, 200) };
+    let sizes = if arguments.quick {
+        Sizes { documents: 300, rounds: 1, writes: 10 }
+    } else {
+        Sizes { documents: 100_000, rounds: arguments.rounds as usize, writes: 200 }
+    };
     arguments.run_suite("query", async |directory| measure(sizes, directory).await).await
 }
 
 async fn measure(
-    (documents, rounds, writes): (usize, usize, usize),
+    Sizes { documents, rounds, writes }: Sizes,
     directory: &Path,
 ) -> anyhow::Result<Vec<Value>> {
     let mut cluster = gateway::start(directory, 0).await?;

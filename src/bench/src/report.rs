@@ -104,6 +104,20 @@ pub(super) struct Side {
     pub(super) values: Vec<f64>,
 }
 
+/// The median and the extremes of a side's values.
+pub(super) struct Spread {
+    pub(super) median: f64,
+    pub(super) min: f64,
+    pub(super) max: f64,
+}
+
+impl Side {
+    /// Returns `None` if nothing was measured.
+    pub(super) fn spread(&self) -> Option<Spread> {
+        Some(Spread { median: self.median?, min: self.min?, max: self.max? })
+    }
+}
+
 impl Report {
     /// Returns an empty report. Rows whose baseline is missing can't meet their targets.
     pub(super) fn new(missing: Vec<(Baseline, String)>) -> Self {

@@ -1,6 +1,6 @@
 //! Prints every figure of a run, with its targets, as a Markdown table.
 
-use super::report::{OURS, Outcome, Run, Side};
+use super::report::{OURS, Outcome, Run, Side, Spread};
 
 /// Prints the table.
 #[expect(clippy::print_stdout, reason = "the table is the command's output")]
@@ -49,14 +49,16 @@ fn markdown(run: &Run) -> String {
 }
 
 fn numbers(side: &Side) -> String {
-    let (Some(median), Some(min), Some(max)) = (side.median, side.min, side.max) else {
+    let Some(Spread { median, min, max }) = side.spread() else {
         return "–".to_owned();
     };
     let mut text = number(median);
     if side.values.len() > 1 {
         text.push_str(&format!(" ({}–{})", number(min), number(max)));
     }
-    if let (Some(p50), Some(p99)) = (side.latency_p50_ms, side.latency_p99_ms) {
+    if let Some(p50) = side.latency_p50_ms
+        && let Some(p99) = side.latency_p99_ms
+    {
         text.push_str(&format!("; {p50:.1} / {p99:.1}"));
     } else if let Some(p99) = side.p99.filter(|p99| *p99 < max) {
         text.push_str(&format!("; p99 {}", number(p99)));

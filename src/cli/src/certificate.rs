@@ -151,7 +151,9 @@ const REVOCATION_COLUMNS: &[Column] = columns! { RevocationView:
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    if let (Verb::List { expiring_within }, None) = (&arguments.verb, &arguments.formation) {
+    if let Verb::List { expiring_within } = &arguments.verb
+        && arguments.formation.is_none()
+    {
         let request = requests::list_all_certificates()
             .query(&DevicesQuery { name: None, expiring_within_ms: *expiring_within })
             .query(&ScopeQuery {

@@ -279,7 +279,9 @@ async fn add_health_problems(context: &Context, cluster: &mut Value) {
             members.as_array().into_iter().flatten().find(|one| id.json(one) == id.json(node));
         let health = member.map(|member| field!(MemberHealth: health).json(member));
         let problems = health.and_then(|health| field!(HealthView: problems).decode(health));
-        if let (Some(problems), Some(node)) = (problems, node.as_object_mut()) {
+        if let Some(problems) = problems
+            && let Some(node) = node.as_object_mut()
+        {
             node.insert(HEALTH_PROBLEMS.to_owned(), problems.into());
         }
     }

@@ -148,7 +148,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let of_target = |target: Target| (target.formation, Some(target.device));
     let (app, device) = match arguments.verb {
         Verb::List { app, links: true, .. } => return links::list(&context, org, &app.id()).await,
-        Verb::List { app, state, .. } => return list(&context, (org, &app.id()), state).await,
+        Verb::List { app, state, .. } => return list(&context, org, &app.id(), state).await,
         Verb::Get(target) => of_target(target),
         Verb::Expect { selection, every, remove, heartbeat_collection } => {
             update.interval_ms = if remove { Some(0) } else { every };
@@ -202,7 +202,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 
 async fn list(
     context: &Context,
-    (org, app): (&str, &str),
+    org: &str,
+    app: &str,
     state: Option<String>,
 ) -> Result<(), Failure> {
     let response = context.client.list(requests::list_devices(org, app)).await?;

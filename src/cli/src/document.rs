@@ -248,11 +248,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Query(query) => return query.run(&context, org).await,
         Verb::History { target, options, changes: false } => {
             let (app, document) = target.ids()?;
-            return options.history(&context, (org, &app, &document)).await;
+            return options
+                .history(&context, document_query::DocumentRef { org, app: &app, key: &document })
+                .await;
         }
         Verb::Versions { target, options } => {
             let (app, document) = target.ids()?;
-            return options.run(&context, (org, &app, &document)).await;
+            return options
+                .run(&context, document_query::DocumentRef { org, app: &app, key: &document })
+                .await;
         }
         Verb::Count(selection) => {
             let request =

@@ -131,11 +131,21 @@ fn warn(warnings: BTreeSet<String>) {
     warnings.iter().for_each(|warning| eprintln!("warning: {}", replace_invisible(warning)));
 }
 
-type Target<'t> = (&'t str, &'t str, &'t str);
+/// The document that a command is about.
+#[derive(Clone, Copy)]
+pub(super) struct DocumentRef<'t> {
+    pub(super) org: &'t str,
+    pub(super) app: &'t str,
+    pub(super) key: &'t str,
+}
 
 impl VersionOptions {
     /// Prints each version's content.
-    pub(super) async fn run(self, context: &Context, target: Target<'_>) -> Result<(), Failure> {
+    pub(super) async fn run(
+        self,
+        context: &Context,
+        target: DocumentRef<'_>,
+    ) -> Result<(), Failure> {
         let rows = self.fetch(context, target, self.lines).await?;
         print(context, ("FROM", "/received_from"), self.fields.as_deref(), &rows)
     }
@@ -144,7 +154,7 @@ impl VersionOptions {
     pub(super) async fn history(
         self,
         context: &Context,
-        target: Target<'_>,
+        target: DocumentRef<'_>,
     ) -> Result<(), Failure> {
         if context.format == Format::Json || self.fields.is_some() {
             return self.run(context, target).await;
@@ -170,7 +180,7 @@ impl VersionOptions {
     async fn fetch(
         &self,
         context: &Context,
-        (org, app, key): Target<'_>,
+        DocumentRef { org, app, key }: DocumentRef<'_>,
         lines: usize,
     ) -> Result<Vec<ObservedVersion>, Failure> {
         let mut query = VersionsQuery::default();

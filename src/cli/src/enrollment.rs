@@ -135,7 +135,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::List => {
             return context.list(requests::list_enrollment_requests(org, app), COLUMNS).await;
         }
-        Verb::Import(import) => return super::import::run(&context, (org, app), import).await,
+        Verb::Import(import) => return super::import::run(&context, org, app, import).await,
         Verb::Approve { public_key, node, grant } => {
             let body = ApprovalBody {
                 node_id: node,

@@ -322,9 +322,17 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Delete { target, dry_run, confirm, send_deletions } => {
             let app = target.app.id();
-            let flags = (&dry_run, &confirm, send_deletions);
-            return crate::formation_deletion::run(&context, (org, &app), target.if_match, flags)
-                .await;
+
+            return crate::formation_deletion::run(
+                &context,
+                org,
+                &app,
+                target.if_match,
+                &dry_run,
+                &confirm,
+                send_deletions,
+            )
+            .await;
         }
         Verb::Create {
             app,

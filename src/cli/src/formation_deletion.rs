@@ -12,9 +12,12 @@ use crate::{Context, Exit, Failure};
 /// The operator declined, or the gateway rejects a request or is unreachable.
 pub(crate) async fn run(
     context: &Context,
-    (org, app): (&str, &str),
+    org: &str,
+    app: &str,
     revision: Option<u64>,
-    (dry_run, confirm, send_deletions): (&DryRun, &Confirm, bool),
+    dry_run: &DryRun,
+    confirm: &Confirm,
+    send_deletions: bool,
 ) -> Result<(), Failure> {
     let request = requests::delete_formation(org, app).if_match(revision);
     let documents = match dry_run.delete_confirmed(context, request, confirm).await {

@@ -76,7 +76,8 @@ impl Kind {
     /// or else this derived name.
     fn pick(&self, text: &str, records: &[Value]) -> Result<String, Failure> {
         let Self { noun, list, id, name, derived } = *self;
-        let (text, lowercase) = (trim(text), trim(text).to_lowercase());
+        let text = trim(text);
+        let lowercase = text.to_lowercase();
         let matching = |pointer: &str, matches: &dyn Fn(&str) -> bool| -> Vec<&str> {
             let found = records.iter().filter(|record| {
                 record.pointer(pointer).and_then(Value::as_str).is_some_and(matches)

@@ -132,7 +132,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 /// Formats a new token. Scripts get exactly one secret; a person also gets the command that uses it.
 fn created_text(created: &Value, format: Format, wants_join: bool) -> Result<String, Failure> {
     let token = field!(TokenView: token).decode(created).flatten();
-    let (Format::Table, Some(token)) = (format, token) else { return Ok(output::json(created)) };
+    let Some(token) = token.filter(|_| matches!(format, Format::Table)) else {
+        return Ok(output::json(created));
+    };
     match field!(TokenView: join).decode(created).flatten() {
         Some(join) if wants_join => Ok(format!("{join}\n")),
         Some(join) if io::stdout().is_terminal() => Ok(format!(

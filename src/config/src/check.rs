@@ -301,7 +301,8 @@ pub(super) fn backup(
 fn backup_directory(given: &mut RawConfig, backup: &Backup, gateway: Option<&Gateway>) {
     // Compare absolute paths, because `data/backups` is also inside `./data`.
     let resolve = |path: &Path| absolute(path).unwrap_or_else(|_| path.to_owned());
-    if let (Some(dir), Some(gateway)) = (&backup.dir, gateway)
+    if let Some(dir) = &backup.dir
+        && let Some(gateway) = gateway
         && resolve(dir).starts_with(resolve(&gateway.data_dir))
     {
         given.problem(format!(

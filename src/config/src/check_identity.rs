@@ -60,8 +60,8 @@ pub(super) fn provider(
 ) -> Option<oidc::Settings> {
     let first = settings()
         .find(|setting| setting.key.starts_with("identity.oidc_") && given.has(setting.key))?;
-    let (Some(issuer_url), Some(client_id)) =
-        (identity.oidc_issuer_url.clone(), identity.oidc_client_id.clone())
+    let Some((issuer_url, client_id)) =
+        identity.oidc_issuer_url.clone().zip(identity.oidc_client_id.clone())
     else {
         given.problem(format!(
             "{}: a provider requires both PEAT_OIDC_ISSUER_URL and PEAT_OIDC_CLIENT_ID",

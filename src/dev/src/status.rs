@@ -138,9 +138,8 @@ impl DemoStatus {
 
     /// Returns the rates over the last few seconds. If a total decreased after a restart, its rate is zero.
     pub(super) fn rates(&self) -> Rates {
-        let (Some(first), Some(last)) = (self.samples.front(), self.samples.back()) else {
-            return Rates::default();
-        };
+        let Some(first) = self.samples.front() else { return Rates::default() };
+        let last = self.samples.back().unwrap_or(first);
         let seconds = last.at.duration_since(first.at).as_secs_f64();
         if seconds <= 0.0 {
             return Rates::default();

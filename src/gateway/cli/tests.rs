@@ -124,7 +124,8 @@ fn every_command_has_an_example() {
 
 #[test]
 fn the_help_lists_every_visible_command_in_one_group_and_everyday_ones_first() {
-    let (mut command, help) = (Cli::command(), Cli::command().render_help().to_string());
+    let mut command = Cli::command();
+    let help = Cli::command().render_help().to_string();
     let visible = command.get_subcommands_mut().filter(|one| !one.is_hide_set());
     let mut visible = Vec::from_iter(visible.map(|one| one.get_name().to_owned()));
     let rows = help.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());

@@ -52,10 +52,8 @@ impl StatefulSet {
     /// # Errors
     /// The files can't be used, or this node isn't named like a pod of the StatefulSet.
     pub(crate) fn of(cluster: &config::Cluster) -> Result<Option<Arc<Self>>, String> {
-        let (Some(name), Some(url)) = (cluster.stateful_set.clone(), &cluster.kubernetes_url)
-        else {
-            return Ok(None);
-        };
+        let Some(name) = cluster.stateful_set.clone() else { return Ok(None) };
+        let Some(url) = &cluster.kubernetes_url else { return Ok(None) };
         let pod = cluster.node_name.clone().unwrap_or_default();
         if pods::ordinal(&name, &pod).is_none() {
             return Err(format!(

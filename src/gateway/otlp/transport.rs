@@ -115,8 +115,9 @@ fn headers(variables: &mut Variables<'_>) -> HeaderMap {
         Err(problem) => return variables.reject(variable, &problem).unwrap_or_default(),
     };
     for (name, value) in entries {
-        let (Ok(name), Ok(mut value)) = (name.parse::<HeaderName>(), HeaderValue::try_from(value))
-        else {
+        let name = name.parse::<HeaderName>().ok();
+        let value = HeaderValue::try_from(value).ok();
+        let Some((name, mut value)) = name.zip(value) else {
             let problem = "has an invalid header name or value; the form is name=value,name=value";
             return variables.reject(variable, problem).unwrap_or_default();
         };

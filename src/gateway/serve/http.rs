@@ -85,9 +85,8 @@ fn provider_settings(config: &Config) -> providers::Settings {
 /// The certificate or key file is unusable.
 pub(super) fn certificate(config: &Config) -> Result<Option<ServerCertificate>, ServeError> {
     let config::Gateway { tls_cert, tls_key, .. } = &config.gateway;
-    let (Some(cert), Some(key)) = (tls_cert, tls_key) else {
-        return Ok(None);
-    };
+    let Some(cert) = tls_cert else { return Ok(None) };
+    let Some(key) = tls_key else { return Ok(None) };
     ServerCertificate::from_files(cert.clone(), key.clone(), config.identity.client_certificates)
         .map(Some)
         .map_err(|error| ServeError::Certificate(error.to_string()))

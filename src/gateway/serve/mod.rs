@@ -181,14 +181,8 @@ where
         .with_map_tiles(tiles.0, tiles.1);
     let prober =
         reachability::Prober::new(handle.clone(), sink_settings(&config), config.mesh.bind.ip());
-    let _peer_query_handler = peer_queries::start(
-        &config,
-        &handle,
-        (&server, &api_settings),
-        &backups,
-        &observer,
-        &prober,
-    );
+    let _peer_query_handler =
+        peer_queries::start(&config, &handle, &server, &api_settings, &backups, &observer, &prober);
     background.spawn(service.formations.bound_ports().clone().follow());
     background.spawn(service.flow.clone().run_sampler());
     let stop_flow_history = CancellationToken::new();

@@ -45,7 +45,8 @@ struct LocalQueryHandler {
 pub(super) fn start(
     config: &Config,
     handle: &Handle,
-    (server, api): (&Server, &ApiSettings),
+    server: &Server,
+    api: &ApiSettings,
     backups: &Backups,
     observer: &Observer,
     prober: &Prober,

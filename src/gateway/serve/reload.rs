@@ -108,8 +108,8 @@ impl Reload {
         if let Some(certificate) = &api.certificate {
             watched.push(Watched::ApiCertificate(certificate.clone()));
         }
-        if let (Some(path), Access::Tokens(tokens)) =
-            (&config.secret_files.admin_token, &api.access)
+        if let Some(path) = &config.secret_files.admin_token
+            && let Access::Tokens(tokens) = &api.access
         {
             watched.push(Watched::AdminToken(path.clone(), tokens.clone()));
         }

@@ -167,11 +167,20 @@ async fn view(api: &Api, path: &str) -> Value {
     configured(api.read(&path).await)
 }
 
+/// A request that the gateway accepts, and whose body is varied.
+struct Template<'a> {
+    method: &'a str,
+    path: &'a str,
+    base: &'a Value,
+}
+
 /// Gives as many fields as possible another value, and records why the others were rejected.
 async fn fill(
-    (api, model, rng): (&Api, &Model, &mut Rng),
-    (method, path): (&str, &str),
-    (base, mut fields): (&Value, Vec<&Field>),
+    api: &Api,
+    model: &Model,
+    rng: &mut Rng,
+    Template { method, path, base }: Template<'_>,
+    mut fields: Vec<&Field>,
     results: &mut BTreeMap<String, Result<(), String>>,
 ) {
     let mut body = base.clone();
@@ -289,9 +298,11 @@ fn every_setting_that_the_api_can_write_survives_an_export() {
                         own.reverse();
                     }
                     fill(
-                        (&source.api, &model, &mut rng),
-                        (method, path),
-                        (&base, own),
+                        &source.api,
+                        &model,
+                        &mut rng,
+                        Template { method, path, base: &base },
+                        own,
                         &mut results,
                     )
                     .await;

@@ -20,6 +20,20 @@ const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const ONE: [u8; 4] = 1_i32.to_be_bytes();
 const NONE: [u8; 4] = 0_i32.to_be_bytes();
 
+/// A request type of the wire protocol.
+#[derive(Clone, Copy)]
+struct Api {
+    key: i16,
+    version: i16,
+}
+
+const CREATE_TOPICS: Api = Api { key: 19, version: 2 };
+const CREATE_PARTITIONS: Api = Api { key: 37, version: 1 };
+const DELETE_TOPICS: Api = Api { key: 20, version: 2 };
+const LIST_OFFSETS: Api = Api { key: 2, version: 2 };
+const DELETE_RECORDS: Api = Api { key: 21, version: 1 };
+const CREATE_ACLS: Api = Api { key: 30, version: 1 };
+
 /// An operation that an ACL allows.
 #[derive(Clone, Copy)]
 pub(super) enum Operation {
@@ -41,7 +55,7 @@ pub(super) async fn create_topic(
         settings.iter().flat_map(|pair| pair.split('=')).flat_map(string).collect();
     let shape = [&partitions.to_be_bytes()[..], &replicas.to_be_bytes(), &NONE].concat();
     let body = [&ONE[..], &string(topic), &shape, &count, &pairs, &REQUEST_TIMEOUT_MS, &[0]];
-    request(kafka, (19, 2), &body.concat(), 10 + topic.len()).await;
+    request(kafka, CREATE_TOPICS, &body.concat(), 10 + topic.len()).await;
     if replicas > 1 {
         // Another broker may be the leader.
         return;
@@ -62,7 +76,7 @@ pub(super) async fn add_partitions(kafka: &Server, topic: &str, total: i32) {
         &REQUEST_TIMEOUT_MS,
         &[0],
     ];
-    request(kafka, (37, 1), &body.concat(), 10 + topic.len()).await;
+    request(kafka, CREATE_PARTITIONS, &body.concat(), 10 + topic.len()).await;
     for partition in 0..total {
         wait_for_partition(kafka, topic, partition, NO_ERROR).await;
     }
@@ -71,7 +85,7 @@ pub(super) async fn add_partitions(kafka: &Server, topic: &str, total: i32) {
 /// Deletes a topic. The controller responds before the broker has removed it, so this also waits for the broker.
 pub(super) async fn delete_topic(kafka: &Server, topic: &str) {
     let body = [&ONE[..], &string(topic), &REQUEST_TIMEOUT_MS];
-    request(kafka, (20, 2), &body.concat(), 10 + topic.len()).await;
+    request(kafka, DELETE_TOPICS, &body.concat(), 10 + topic.len()).await;
     wait_for_partition(kafka, topic, 0, UNKNOWN_TOPIC_OR_PARTITION).await;
 }
 
@@ -79,14 +93,14 @@ pub(super) async fn delete_topic(kafka: &Server, topic: &str) {
 async fn wait_for_partition(kafka: &Server, topic: &str, partition: i32, code: i16) {
     let query = [&partition.to_be_bytes()[..], &(-1_i64).to_be_bytes()].concat();
     let body = [&(-1_i32).to_be_bytes()[..], &[0], &ONE, &string(topic), &ONE, &query];
-    request_until(kafka, (2, 2), &body.concat(), (18 + topic.len(), code)).await;
+    request_until(kafka, LIST_OFFSETS, &body.concat(), 18 + topic.len(), code).await;
 }
 
 /// Deletes all records in a topic's first partition.
 pub(super) async fn delete_records(kafka: &Server, topic: &str) {
     let end = (-1_i64).to_be_bytes();
     let body = [&ONE[..], &string(topic), &ONE, &NONE, &end, &REQUEST_TIMEOUT_MS];
-    request(kafka, (21, 1), &body.concat(), 26 + topic.len()).await;
+    request(kafka, DELETE_RECORDS, &body.concat(), 26 + topic.len()).await;
 }
 
 /// Allows the user `peat` an operation on a topic.
@@ -97,22 +111,18 @@ pub(super) async fn allow(kafka: &Server, topic: &str, operation: Operation) {
     let who = [string("User:peat"), string("*")].concat();
     let what = [operation as u8, allowed];
     let body = [&ONE[..], &resource_topic, &string(topic), &literal, &who, &what];
-    request(kafka, (30, 1), &body.concat(), 8).await;
+    request(kafka, CREATE_ACLS, &body.concat(), 8).await;
 }
 
 /// Repeats a request until the error code at `error_at` in its response is zero.
-async fn request(kafka: &Server, api_version: (i16, i16), body: &[u8], error_at: usize) {
-    request_until(kafka, api_version, body, (error_at, NO_ERROR)).await;
+async fn request(kafka: &Server, api: Api, body: &[u8], error_at: usize) {
+    request_until(kafka, api, body, error_at, NO_ERROR).await;
 }
 
 /// Repeats a request until the error code at `error_at` in its response is `expected`.
-async fn request_until(
-    kafka: &Server,
-    (api, version): (i16, i16),
-    body: &[u8],
-    (error_at, expected): (usize, i16),
-) {
-    let head = [&api.to_be_bytes()[..], &version.to_be_bytes(), &ONE, &string("test")].concat();
+async fn request_until(kafka: &Server, api: Api, body: &[u8], error_at: usize, expected: i16) {
+    let head =
+        [&api.key.to_be_bytes()[..], &api.version.to_be_bytes(), &ONE, &string("test")].concat();
     let length = i32::try_from(head.len() + body.len()).expect("a small request").to_be_bytes();
     let send = || -> std::io::Result<()> {
         let mut link = TcpStream::connect(("127.0.0.1", kafka.port))?;

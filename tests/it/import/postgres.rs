@@ -24,7 +24,9 @@ fn a_postgres_database_is_imported_by_a_read_only_user_with_every_key_provider()
         let postgres = Server::prepare(Kind::Postgres).started("fsync = off");
         let (cluster, postgres, vault, kms) =
             tokio::join!(Cluster::start(1), postgres, Vault::start(what), Kms::start(what));
-        let (Some(postgres), Some(vault), Some(kms)) = (postgres, vault, kms) else { return };
+        let Some(postgres) = postgres else { return };
+        let Some(vault) = vault else { return };
+        let Some(kms) = kms else { return };
         let data_key = STANDARD.encode(DATA_KEY);
         vault.call(Method::POST, "transit/keys/old", json!({})).await;
         let by_vault =

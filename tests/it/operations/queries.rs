@@ -13,7 +13,7 @@ fn column(rows: &Value, pointer: &str) -> Value {
 }
 
 /// Has a device write a position, and returns when the gateway observed it.
-async fn drive(site: &Site, device: &mut Device, (key, form): (&str, &str), step: u64) -> u64 {
+async fn drive(site: &Site, device: &mut Device, key: &str, form: &str, step: u64) -> u64 {
     device.send(&json!({"key": key, form: {"lat": 48, "lon": step, "step": step}}));
     let document = site
         .until(&format!("document get field {key}"), |one| one["content"]["step"] == step)
@@ -108,16 +108,16 @@ fn a_policy_keeps_versions_across_a_failover_until_they_expire_or_are_erased() {
         let mut device = site.join("truck", "--history fresh");
         site.until("document count field", |counts| counts["documents"] == 1).await;
         let kinds = [("platforms:a", "json"), ("platforms:b", "fields"), ("orders:c", "fields")];
-        let unkept = drive(&site, &mut device, kinds[0], 1).await;
-        drive(&site, &mut device, kinds[0], 2).await;
+        let unkept = drive(&site, &mut device, "platforms:a", "json", 1).await;
+        drive(&site, &mut device, "platforms:a", "json", 2).await;
         site.json("formation policy set field '*' --keep-versions 1h");
         let mut times = Vec::new();
         for step in 3..7 {
             if step == 5 {
                 site.fail_over().await;
             }
-            for kind in kinds {
-                times.push(drive(&site, &mut device, kind, step).await);
+            for (key, form) in kinds {
+                times.push(drive(&site, &mut device, key, form, step).await);
             }
         }
         let steps = |site: &Site, key: &str| {
@@ -183,7 +183,7 @@ fn a_full_history_document_has_a_past_without_a_policy_until_it_is_erased() {
         let mut device = site.join("truck", "");
         let mut times = Vec::new();
         for step in 1..4 {
-            times.push(drive(&site, &mut device, ("orders:c", "fields"), step).await);
+            times.push(drive(&site, &mut device, "orders:c", "fields", step).await);
         }
         let api = site.cluster.any();
         let formation = "/orgs/acme/formations/field";
@@ -221,14 +221,14 @@ fn the_pages_of_a_listing_show_one_view_or_say_that_they_do_not() {
         let site = Site::start(3, Vec::new()).await;
         let mut device = site.join("truck", "");
         for step in 1..5 {
-            drive(&site, &mut device, (&format!("units:{step}"), "fields"), step).await;
+            drive(&site, &mut device, &format!("units:{step}"), "fields", step).await;
         }
         let path = "/orgs/acme/formations/field/query?collection=units&sort=step&limit=2";
         let first = site.cluster.api(0).read(path).await;
         assert_eq!(column(&first["documents"], "/doc_id"), json!(["units:1", "units:2"]));
         // One would be listed twice, and one not at all.
-        drive(&site, &mut device, ("units:1", "fields"), 9).await;
-        drive(&site, &mut device, ("units:3", "fields"), 0).await;
+        drive(&site, &mut device, "units:1", "fields", 9).await;
+        drive(&site, &mut device, "units:3", "fields", 0).await;
         site.json("document erase field units:4 --yes");
 
         let next = format!("{path}&cursor={}", first["next_cursor"].as_str().expect("a cursor"));

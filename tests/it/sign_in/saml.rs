@@ -30,7 +30,8 @@ const PROVIDER: &str = "/orgs/acme/idps/corp";
 fn saml_follows_key_rollovers_on_both_sides() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let (Some(old), Some(new)) = (SamlProvider::new(), SamlProvider::new()) else { return };
+        let Some(old) = SamlProvider::new() else { return };
+        let Some(new) = SamlProvider::new() else { return };
         let mut site = Site::start().await;
         site.the_providers_rollover_locks_nobody_out(&old, &new).await;
         site.a_session_ends_when_the_provider_specifies(&old).await;

@@ -76,9 +76,11 @@ impl Trace {
         let mut calls = Vec::new();
         for (line, text) in text.lines().enumerate() {
             let mut words = text.trim_start().splitn(2, ' ');
-            let (Some(thread), Some(rest)) = (words.next(), words.next()) else { continue };
+            let Some(thread) = words.next() else { continue };
+            let Some(rest) = words.next() else { continue };
             let mut words = rest.trim_start().splitn(2, ' ');
-            let (Some(time), Some(rest)) = (words.next(), words.next()) else { continue };
+            let Some(time) = words.next() else { continue };
+            let Some(rest) = words.next() else { continue };
             let Some(time) = microseconds(time) else { continue };
             if let Some(begun) = rest.strip_suffix("<unfinished ...>") {
                 open.insert(thread.to_owned(), (begun.trim_end().to_owned(), line, time));

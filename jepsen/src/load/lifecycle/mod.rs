@@ -14,7 +14,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::field_device::{Device, Site};
+use super::field_device::{Address, Device, Site};
 use super::{WorkerGroup, devices};
 use crate::harness::cluster::Cluster;
 use crate::harness::recorder::Recorder;
@@ -24,7 +24,7 @@ use crate::history::{Extension, OperationDone, Payload, SubjectSeen};
 use probes::{Send, Subject};
 
 const ORG: &str = "patrol";
-const DEVICE: (&str, u16) = ("scout", 11_294);
+const DEVICE: Address<'_> = Address { name: "scout", port: 11_294 };
 /// The document that is never erased.
 const KEPT: &str = "orders:kept";
 /// The number of different steps.
@@ -54,11 +54,12 @@ impl Lifecycle {
     pub(crate) fn start(
         clients: &mut WorkerGroup,
         cluster: &Arc<Cluster>,
-        program: (&Path, &Path),
+        binary: &Path,
+        logs: &Path,
         recorder: &Recorder,
     ) -> Result<Self> {
         let device =
-            Site::create(cluster, (ORG, "area"), &[DEVICE], program)?.start(DEVICE, &[])?;
+            Site::create(cluster, ORG, "area", &[DEVICE], binary, logs)?.start(DEVICE, &[])?;
         let post = |path: &str, body| {
             cluster.request("POST", &format!("/orgs/{ORG}/{path}"), Some(&body), TIMEOUT)
         };
@@ -93,7 +94,8 @@ impl Lifecycle {
     pub(crate) fn finish(
         &self,
         variables: &[(&str, String)],
-        program: (&Path, &Path),
+        binary: &Path,
+        logs: &Path,
     ) -> Result<()> {
         let operator = self.operator.lock().unwrap_or_else(PoisonError::into_inner);
         let Operator { cluster, sink, ended, .. } = &*operator;
@@ -130,7 +132,7 @@ impl Lifecycle {
             let mut found = None;
             let restored = until(TIMEOUT, PAUSE, || {
                 let alive =
-                    found.insert(probes::look_in_backup(backup, variables, program, ended)?);
+                    found.insert(probes::look_in_backup(backup, variables, binary, logs, ended)?);
                 ensure!(!alive.contains(&true), "{place} lacks a response");
                 Ok(())
             });

@@ -107,7 +107,8 @@ pub(super) fn newest_backup(variables: &[(&str, String)]) -> Result<PathBuf> {
 pub(super) fn look_in_backup(
     backup: &Path,
     variables: &[(&str, String)],
-    (binary, logs): (&Path, &Path),
+    binary: &Path,
+    logs: &Path,
     subjects: &[Subject],
 ) -> Result<Vec<bool>> {
     let data = Path::new(isolation::MOUNT_ROOT).join("restored");

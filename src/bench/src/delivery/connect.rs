@@ -17,7 +17,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn measure(
     libraries: &Path,
     brokers: &str,
-    (file, lines): (&Path, usize),
+    file: &Path,
+    lines: usize,
     directory: &Path,
 ) -> anyhow::Result<f64> {
     let topic = super::fresh_name();

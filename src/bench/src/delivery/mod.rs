@@ -88,7 +88,7 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
     {
         let mut values = Vec::new();
         for _ in 0..rounds {
-            values.push(connect::measure(libraries, brokers, (&file, count), directory).await?);
+            values.push(connect::measure(libraries, brokers, &file, count, directory).await?);
         }
         let theirs = median(&values).unwrap_or(f64::NAN);
         write(&format!("{name:<26} {theirs:>8.0} events/s\n"))?;

@@ -98,7 +98,7 @@ impl Deployment {
         let behavior = Behavior { style: SyncStyle::ResetsState, arrives_on_ack: false };
         for _ in 0..devices {
             let device = Device::new(behavior, self.arrivals.ledger.clone());
-            self.devices.add_dialing(device, quic::bind().await?, (gateway.clone(), key.clone()));
+            self.devices.add_dialing(device, quic::bind().await?, gateway.clone(), key.clone());
         }
         load::wait_for_peers(&mut self.cluster.servers, &self.devices.all).await
     }

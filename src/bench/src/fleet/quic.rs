@@ -75,9 +75,10 @@ impl MeshDevices {
         &mut self,
         device: Arc<Device>,
         endpoint: MeshEndpoint,
-        peer: (PeerAddress, FormationKey),
+        peer: PeerAddress,
+        key: FormationKey,
     ) {
-        self.tasks.spawn(dial(self.session(&device), endpoint, peer));
+        self.tasks.spawn(dial(self.session(&device), endpoint, peer, key));
         self.all.push(device);
     }
 
@@ -98,7 +99,7 @@ impl MeshDevices {
     }
 }
 
-async fn dial(session: Session, endpoint: MeshEndpoint, (peer, key): (PeerAddress, FormationKey)) {
+async fn dial(session: Session, endpoint: MeshEndpoint, peer: PeerAddress, key: FormationKey) {
     loop {
         // A failure that persists shows up as a device without a peer, or as lost changes.
         if let Ok(link) = Box::pin(endpoint.connect(&peer, &key, Dialect::Versioned)).await {
@@ -162,7 +163,8 @@ impl Session {
 
     async fn send(&self, sender: &LinkSender) -> anyhow::Result<()> {
         loop {
-            sender.send(self.frame(self.device.next_message().await)).await?;
+            let (index, message) = self.device.next_message().await;
+            sender.send(self.frame(index, message)).await?;
         }
     }
 
@@ -170,7 +172,8 @@ impl Session {
         loop {
             requested.notified().await;
             let offers = self.device.offer_all().into_iter().enumerate();
-            let entries: Vec<Frame> = offers.map(|offer| self.frame(offer)).collect();
+            let entries: Vec<Frame> =
+                offers.map(|(index, offer)| self.frame(index, offer)).collect();
             let ids: Vec<_> = entries.iter().map(|entry| negentropy::item_id(&entry.key)).collect();
             if !entries.is_empty() {
                 let batch = SyncBatch { batch_id: 0, created_at_ms: 0, ttl: BATCH_TTL, entries };
@@ -189,7 +192,7 @@ impl Session {
         }
     }
 
-    fn frame(&self, (index, message): (usize, Vec<u8>)) -> Frame {
+    fn frame(&self, index: usize, message: Vec<u8>) -> Frame {
         let key = format!("{}{index}", self.prefix);
         let kind = if self.device.sends_history() {
             FrameKind::StateSnapshot

@@ -15,7 +15,9 @@ pub(super) fn missing_permissions<'r>(
     let resource = change.resource();
     let mut needed = permissions(change);
     // Nobody can grant a permission that they don't have.
-    if let (Action::Create(_), Spec::RoleBinding(binding)) = (change.action, &resource.spec) {
+    if let Action::Create(_) = change.action
+        && let Spec::RoleBinding(binding) = &resource.spec
+    {
         needed.extend(of_role(&binding.role).iter().cloned());
     }
     let (org, app) = match (&resource.spec, change.action) {

@@ -73,7 +73,10 @@ impl Live {
     /// Reads what the files cover or refer to, so that a caller needs no permissions for anything else.
     pub(super) async fn read_for(client: &Client, desired: &Desired) -> Result<Self, Failure> {
         let session = client.call(requests::get_session()).await?;
-        let hidden = desired.covered.iter().filter_map(|scope| partly_hidden(&session, scope));
+        let hidden = desired
+            .covered
+            .iter()
+            .filter_map(|(org, kind)| partly_hidden(&session, org.as_ref(), *kind));
         let mut live = Self { hidden: hidden.collect(), ..Self::default() };
         live.read(client, (None, Kind::Organization), desired).await?;
         let resources = || desired.resources.iter().map(|declared| &declared.resource);

@@ -2,16 +2,20 @@
 
 use peat_gateway_api_types::{HeldGrantView, SessionView};
 
-use super::resource::{Kind, Scope};
+use super::resource::Kind;
 
 /// Returns a warning if the gateway silently limits a list to the part that the caller's roles cover.
-pub(super) fn partly_hidden(session: &SessionView, (org, kind): &Scope) -> Option<String> {
+pub(super) fn partly_hidden(
+    session: &SessionView,
+    org: Option<&String>,
+    kind: Kind,
+) -> Option<String> {
     let (permission, list) = match (kind, org) {
         (Kind::Organization, _) => ("organization:read", "organizations".to_owned()),
         (Kind::Formation, Some(org)) => ("formation:read", format!("formations of {org}")),
         _ => return None,
     };
-    (!holds(session, permission, org.as_ref(), None))
+    (!holds(session, permission, org, None))
         .then(|| format!("your roles don't cover all {list}, so there may be undeclared ones"))
 }
 

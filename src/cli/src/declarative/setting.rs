@@ -245,9 +245,9 @@ impl Setting {
 
     /// Returns the ID in the setting's URL. A sink's is generated, perhaps earlier in the same run.
     async fn id(&self, client: &Client, org: Option<&str>) -> Result<Option<String>, Error> {
-        let (Owner::Sink, Some(org), Some(name)) = (self.declaration.owner, org, &self.of) else {
-            return Ok(self.of.clone());
-        };
+        let is_of_sink = matches!(self.declaration.owner, Owner::Sink);
+        let Some(org) = org.filter(|_| is_of_sink) else { return Ok(self.of.clone()) };
+        let Some(name) = &self.of else { return Ok(None) };
         let sinks = client.list(requests::specs::list_sinks(org)).await?.decode()?;
         let found = sinks.into_iter().find(|sink| {
             peat_gateway_api_types::derived_names::sink_name(

@@ -68,8 +68,8 @@ pub(super) fn add_of_setting(
         setting.owner(org.as_deref()).filter(|owner| live.resources.contains_key(owner))
         && let Spec::Sink(sink) =
             &desired.get(&owner).map_or(&live.resources[&owner].resource, |one| &one.resource).spec
-        && let (Ok(from), Ok(to)) =
-            (SinkDecoding::deserialize(&from), SinkDecoding::deserialize(&to))
+        && let Ok(from) = SinkDecoding::deserialize(&from)
+        && let Ok(to) = SinkDecoding::deserialize(&to)
     {
         change.warnings = decoding_warnings(&sink.clone().with_credentials(None), from, to);
     }

@@ -67,7 +67,8 @@ pub(crate) struct Arguments {
 /// A file is unusable, a row has an error, or a failed request stopped the import.
 pub(crate) async fn run(
     context: &Context,
-    (org, formation): (&str, &str),
+    org: &str,
+    formation: &str,
     arguments: Arguments,
 ) -> Result<(), Failure> {
     let devices = devices::read(&arguments.file, &arguments.grant)?;

@@ -28,8 +28,13 @@ const STATES: [SinkState; 6] = [
     SinkState::Off,
 ];
 
-/// A sink, its cursor, its lag, and its first warning.
-type SinkSample = (Sink, Cursor, u64, Option<String>);
+/// What is known about a sink at one time.
+struct SinkSample {
+    sink: Sink,
+    cursor: Cursor,
+    lag_events: u64,
+    first_warning: Option<String>,
+}
 
 /// Keeps metrics and problems up to date for as long as it is polled.
 pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
@@ -42,33 +47,32 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
     let ids = |sink: &Sink| [sink.org_id.as_str(), sink.sink_id.as_str()].map(str::to_owned);
     let refresh = async move || {
         let sinks = handle.query_local(read).await?;
-        names.replace(sinks.iter().map(|(sink, ..)| {
+        names.replace(sinks.iter().map(|SinkSample { sink, .. }| {
             let [org, id] = ids(sink);
             let name = sink.name.as_ref().unwrap_or(&id).clone();
             ([org, id, name, sink.sink_type.name().to_owned()], 1)
         }));
-        destinations.replace(sinks.iter().map(|(sink, ..)| {
+        destinations.replace(sinks.iter().map(|SinkSample { sink, .. }| {
             let [org, id] = ids(sink);
             ([org, id, SinkOptions::destination_kind(&sink.sink_type)], 1)
         }));
-        states.replace(sinks.iter().map(|(sink, cursor, ..)| {
+        states.replace(sinks.iter().map(|SinkSample { sink, cursor, .. }| {
             let [org, id] = ids(sink);
             ([org, id, SinkState::of(sink, cursor).as_str().to_owned()], 1)
         }));
         totals.replace(STATES.into_iter().map(|state| {
-            let found =
-                sinks.iter().filter(|(sink, cursor, ..)| SinkState::of(sink, cursor) == state);
+            let found = sinks
+                .iter()
+                .filter(|SinkSample { sink, cursor, .. }| SinkState::of(sink, cursor) == state);
             ([state.as_str().to_owned()], found.count() as u64)
         }));
-        behind.replace(sinks.iter().map(|(sink, _, lag, _)| (ids(sink), *lag)));
-        letters.replace(
-            sinks
-                .iter()
-                .map(|(sink, cursor, ..)| (ids(sink), cursor.letters.unwrap_or_default().letters)),
-        );
-        let states = sinks
-            .iter()
-            .map(|(sink, cursor, _, warns)| (SinkState::of(sink, cursor), cursor, warns.is_some()));
+        behind.replace(sinks.iter().map(|sample| (ids(&sample.sink), sample.lag_events)));
+        letters.replace(sinks.iter().map(|SinkSample { sink, cursor, .. }| {
+            (ids(sink), cursor.letters.unwrap_or_default().letters)
+        }));
+        let states = sinks.iter().map(|SinkSample { sink, cursor, first_warning, .. }| {
+            (SinkState::of(sink, cursor), cursor, first_warning.is_some())
+        });
         problems.report(ProblemKind::SINKS, problem(states, unix_ms()));
         let of_tenants = sinks.iter().flat_map(tenant_problems);
         problems.report_of_tenants(ProblemKind::SINKS, of_tenants.collect());
@@ -80,19 +84,21 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
 fn read(view: &dyn Reader) -> Result<Vec<SinkSample>, ReadError> {
     let seen = |sink: Sink| {
         let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
-        let lag = peat_gateway_state::internal::cursor_lag(view, &sink.org_id, &cursor)?;
+        let lag_events = peat_gateway_state::internal::cursor_lag(view, &sink.org_id, &cursor)?;
         let warnings = query::sink_history(view, &sink.org_id, &sink.sink_id)?.warnings;
-        Ok((sink, cursor, lag, warnings.into_iter().flatten().next()))
+        let first_warning = warnings.into_iter().flatten().next();
+        Ok(SinkSample { sink, cursor, lag_events, first_warning })
     };
     query::all_sinks(view)?.into_iter().map(seen).collect()
 }
 
 /// Returns a sink's problem, and how its other ones have ended unless it has recovered.
-fn tenant_problems((sink, cursor, _, warning): &SinkSample) -> Vec<TenantProblem> {
+fn tenant_problems(sample: &SinkSample) -> Vec<TenantProblem> {
+    let SinkSample { sink, cursor, first_warning: warning, .. } = sample;
     let state = SinkState::of(sink, cursor);
     let Sink { org_id: org, sink_id: id, .. } = sink;
     let name = sink.name.as_deref().unwrap_or(id.as_str());
-    let lasting = trouble((state, cursor, warning.is_some()), unix_ms());
+    let lasting = trouble(state, cursor, warning.is_some(), unix_ms());
     let failure = cursor.trouble.as_ref();
     // The list shows a failure at once, but notifiers wait, because most failures pass.
     let what = lasting.or_else(|| (state == SinkState::Waiting).then_some("failing"));
@@ -133,7 +139,9 @@ fn problem<'c>(
     now_ms: u64,
 ) -> Option<String> {
     let mut counts = std::collections::BTreeMap::<&str, usize>::new();
-    for what in sinks.filter_map(|sink| trouble(sink, now_ms)) {
+    for what in sinks
+        .filter_map(|(state, cursor, has_warnings)| trouble(state, cursor, has_warnings, now_ms))
+    {
         *counts.entry(what).or_default() += 1;
     }
     let parts: Vec<String> = counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
@@ -142,7 +150,9 @@ fn problem<'c>(
 
 /// Returns why a sink needs an operator.
 fn trouble(
-    (state, cursor, has_warnings): (SinkState, &Cursor, bool),
+    state: SinkState,
+    cursor: &Cursor,
+    has_warnings: bool,
     now_ms: u64,
 ) -> Option<&'static str> {
     let fails_for_long =

@@ -166,11 +166,11 @@ impl<'a> Planner<'a> {
         if formations.iter().any(|(_, tokens)| !tokens.is_empty()) {
             parsed.changed("its tokens have new IDs, because the old ID is the secret; devices still send the same `peat_…` text");
         }
-        let usage = (formations.len(), sinks.len());
+        let sink_count = sinks.len();
         let source_created_at = parsed.record.created_at;
         resources.extend(providers);
         resources.extend(sinks.into_iter().map(|parsed| sink(parsed, &org_id)));
-        let organization = organization_item(parsed, &org_id, usage);
+        let organization = organization_item(parsed, &org_id, formations.len(), sink_count);
         let batch = ImportBatch {
             org_id,
             source_created_at,
@@ -198,7 +198,8 @@ impl<T> Parsed<T> {
 fn organization_item(
     mut parsed: Parsed<records::Organization>,
     org_id: &str,
-    (formations, sinks): (usize, usize),
+    formations: usize,
+    sinks: usize,
 ) -> Item {
     if parsed.record.display_name.is_empty() {
         parsed.record.display_name = org_id.to_owned();
