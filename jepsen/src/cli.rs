@@ -7,7 +7,8 @@ use anyhow::Result;
 use clap::{Parser, Subcommand};
 
 use crate::check::Verdict;
-use crate::lasting::{self, LastingFault};
+use crate::lasting;
+use crate::nemesis::lasting::LastingFault;
 use crate::terminal::Options;
 use crate::{doctor, modes, mutants};
 

@@ -10,7 +10,6 @@ use peat_gateway_harness::Process;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{LastingFault, System, probe};
 use crate::harness::api::{Client, Request};
 use crate::harness::cluster::{Cluster, PEER_PORT};
 use crate::harness::disk::Disk;
@@ -18,6 +17,7 @@ use crate::harness::network::{HostIndex, Network, address};
 use crate::harness::retry::until;
 use crate::harness::secrets::Search;
 use crate::harness::{isolation, names};
+use crate::nemesis::lasting::{LastingFault, System, probe};
 
 /// Timeout for the cluster to accept writes on every node.
 const START_TIMEOUT: Duration = Duration::from_secs(30);

@@ -8,9 +8,6 @@
 //! The other modes demand progress only after healing, so they pass if a cluster waits for a fault to end.
 
 pub(crate) mod etcd;
-mod fault;
-mod gateway;
-mod probe;
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,13 +15,12 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 
-pub(crate) use self::fault::LastingFault;
-pub(crate) use self::gateway::Gateway;
 use crate::check::Verdict;
-use crate::harness::network::{HostIndex, Network};
+
 use crate::history::{self, Extension, Payload};
 use crate::modes::{attempt, destinations, settings};
 use crate::nemesis::PlannedFault;
+use crate::nemesis::lasting::{LastingFault, probe};
 use crate::report::word;
 use crate::terminal::{Options, print_line};
 
@@ -32,18 +28,6 @@ use crate::terminal::{Options, print_line};
 const MODE: &str = "liveness";
 /// Devices start to write before the fault, and must still be writing at its end.
 const WRITES_AFTER_FAULT_S: u64 = 8;
-
-/// A cluster that lasting faults are injected into. Its nodes listen on the same ports as the gateway's.
-pub(crate) trait System: Sync {
-    fn network(&self) -> &Network;
-    fn leader(&self) -> Result<HostIndex>;
-    fn kill(&self, host: HostIndex);
-    fn pause(&self, host: HostIndex);
-    /// Sends one write to a node, and returns whether it was acknowledged.
-    fn write(&self, host: HostIndex) -> bool;
-    /// Returns whether a node tells load balancers to send it requests.
-    fn is_ready(&self, host: HostIndex) -> bool;
-}
 
 /// Runs each fault on a new cluster, and prints the longest unavailability as a table.
 pub(crate) fn run(

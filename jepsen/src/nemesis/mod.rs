@@ -11,6 +11,7 @@
 
 mod disks;
 mod environment;
+pub(crate) mod lasting;
 mod links;
 mod members;
 mod processes;
@@ -24,13 +25,13 @@ use anyhow::Result;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+use self::lasting::{Gateway, LastingFault};
 use crate::harness::cluster::Cluster;
 use crate::harness::destinations::Destination;
 use crate::harness::network::HostIndex;
 use crate::harness::recorder::Recorder;
 use crate::harness::webhook::Receiver;
 use crate::history::{FaultSeen, Kind, Payload};
-use crate::lasting::{Gateway, LastingFault};
 use crate::random::Random;
 
 pub(crate) use schedule::RADIO;

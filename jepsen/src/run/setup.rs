@@ -21,7 +21,7 @@ use crate::harness::secrets::{CONTROL, Search};
 use crate::harness::switch::SharedSearch;
 use crate::harness::webhook::Receiver;
 use crate::harness::{isolation, names};
-use crate::lasting::LastingFault;
+use crate::nemesis::lasting::LastingFault;
 use crate::random::Random;
 use crate::settings::Settings;
 

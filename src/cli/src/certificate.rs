@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::confirm::Confirm;
 use super::fields::columns;
 use super::grant::Grant;
+use super::hexadecimal::hexadecimal;
 use super::output::Column;
 use super::{Connection, Context, Failure, durations, rotation};
 
@@ -31,18 +32,6 @@ pub struct Arguments {
     formation: Option<String>,
     #[command(subcommand)]
     verb: Verb,
-}
-
-/// Parses hexadecimal as other tools print it: in uppercase, in groups, or with a `0x` prefix.
-pub(super) fn hexadecimal(text: &str) -> Result<String, String> {
-    let text = text.trim().trim_start_matches("0x").to_ascii_lowercase();
-    let digits: String =
-        text.chars().filter(|c| !c.is_whitespace() && !":-".contains(*c)).collect();
-    if digits.chars().all(|digit| digit.is_ascii_hexdigit()) {
-        Ok(digits)
-    } else {
-        Err("it contains non-hexadecimal characters".to_owned())
-    }
 }
 
 #[derive(Subcommand, Debug)]

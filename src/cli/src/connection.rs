@@ -14,10 +14,10 @@ use zeroize::Zeroizing;
 
 use super::Failure;
 use super::connection_text::{parse_token, split_urls};
-use super::contexts::{Contexts, SavedContext};
 use super::fields::items;
-use super::login::StoredSessions;
 use super::output::{self, Column, Format};
+use super::saved_contexts::{Contexts, SavedContext};
+use super::stored_sessions::StoredSessions;
 
 /// The heading of these options in `--help`.
 const HEADING: &str = "Global options";

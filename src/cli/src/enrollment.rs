@@ -22,9 +22,9 @@ use peat_gateway_mesh::certificate::MeshCertificate;
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
-use super::certificate::hexadecimal;
 use super::fields::{columns, field};
 use super::grant::{self, Grant};
+use super::hexadecimal::hexadecimal;
 use super::input::json_problem;
 use super::output::Column;
 use super::{Connection, Exit, Failure, output};

@@ -2,6 +2,7 @@
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use peat_gateway_api_types::internal::Strict;
+use peat_gateway_host::saved_text::trim;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -60,6 +61,11 @@ pub(crate) fn json_problem(error: &serde_json::Error) -> String {
 /// Returns the failure for input that doesn't fit a request body, with the exit code of a body that the gateway rejects.
 pub(crate) fn invalid(message: impl Into<String>) -> Failure {
     Failure::new(Exit::Refused, message)
+}
+
+/// Returns the entries of a list without the stray spaces around them.
+pub(crate) fn trimmed(list: &[String]) -> Vec<String> {
+    list.iter().map(|entry| trim(entry).to_owned()).collect()
 }
 
 #[cfg(test)]

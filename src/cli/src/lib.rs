@@ -32,6 +32,7 @@ mod formation;
 mod formation_deletion;
 mod formation_settings;
 mod grant;
+mod hexadecimal;
 mod history;
 mod idp;
 mod idp_crl;
@@ -60,8 +61,10 @@ mod release;
 mod rotation;
 mod rule;
 pub mod runtime;
+mod saved_contexts;
 mod sink;
 mod snapshot;
+mod stored_sessions;
 mod support_bundle;
 mod token;
 pub mod tool;
@@ -290,13 +293,5 @@ mod tests {
     #[test]
     fn command_definitions_are_consistent() {
         Line::command().debug_assert();
-    }
-
-    #[test]
-    fn hexadecimal_digits_may_be_grouped_and_uppercase() {
-        for text in ["ab01", "AB01", "AB:01", "0xAB01", " ab 01\n"] {
-            assert_eq!(certificate::hexadecimal(text).as_deref(), Ok("ab01"), "{text}");
-        }
-        assert!(certificate::hexadecimal("ab0x").is_err());
     }
 }

@@ -16,8 +16,8 @@ use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use serde_json::Value;
 
-use crate::certificate::hexadecimal;
 use crate::fields::{field, items};
+use crate::hexadecimal::hexadecimal;
 use crate::{Context, Exit, Failure, required_org};
 
 /// Length of a ULID, with which most generated IDs end.

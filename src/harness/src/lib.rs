@@ -15,6 +15,7 @@ pub mod link;
 mod plan;
 pub mod ports;
 mod process;
+mod routed_link;
 mod status;
 
 pub use plan::{Environment, Member, Plan, gateway_command};

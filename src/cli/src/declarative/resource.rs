@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::format::{Organization, Policies, Provider, RoleBinding, Sink};
 use super::secret::{CREDENTIALS_PREFIX, References, SecretRef};
 use super::setting::Setting;
+use super::settings::Owner;
 use super::settings::Shape;
 
 /// A kind of resource. A resource refers only to kinds that precede its own.
@@ -370,4 +371,16 @@ impl Provider {
 
 pub(super) fn has_credential(sink: &Sink, name: &str) -> bool {
     sink.credentials.iter().flatten().any(|(field, one)| field.0 == name && one.has_value())
+}
+
+impl Setting {
+    /// Returns the formation or sink that has the setting.
+    pub(super) fn owner(&self, org: Option<&str>) -> Option<Key> {
+        let kind = match self.declaration.owner {
+            Owner::Formation => Kind::Formation,
+            Owner::Sink => Kind::Sink,
+            Owner::Platform | Owner::Either => return None,
+        };
+        Some(Key::new(org, kind, self.of.as_deref()?))
+    }
 }

@@ -6,7 +6,6 @@ use reqwest::Method;
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
-use super::resource::{Key, Kind};
 use super::secret::{References, SecretRef, exported_credentials};
 use super::settings::{DECLARATIONS, Declaration, Owner, Secrets, Settings, Shape};
 use crate::{Exit, exit_of};
@@ -158,16 +157,6 @@ impl Setting {
             Owner::Platform | Owner::Either if of.is_empty() => key.to_owned(),
             Owner::Platform | Owner::Either => format!("{key}/{of}"),
         }
-    }
-
-    /// Returns the formation or sink that has the setting.
-    pub(super) fn owner(&self, org: Option<&str>) -> Option<Key> {
-        let kind = match self.declaration.owner {
-            Owner::Formation => Kind::Formation,
-            Owner::Sink => Kind::Sink,
-            Owner::Platform | Owner::Either => return None,
-        };
-        Some(Key::new(org, kind, self.of.as_deref()?))
     }
 
     /// Whether a new owner starts with this value.

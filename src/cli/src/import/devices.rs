@@ -16,9 +16,9 @@ use peat_gateway_state::record::TOKEN_LABEL_BYTES_MAX;
 
 use super::table::{self, ColumnNames, Row};
 use crate::Failure;
-use crate::certificate::hexadecimal;
 use crate::credential_files::unusable;
 use crate::grant::{self, Grant, Permission};
+use crate::hexadecimal::hexadecimal;
 
 /// Maximum size of the list. A larger file is rejected.
 const FILE_BYTES_MAX: u64 = 8 << 20;

@@ -1,7 +1,6 @@
 //! `login` and `logout`: manage the user session that other commands use.
 
 mod browser;
-mod stored;
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};
@@ -14,9 +13,9 @@ use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_config::{Environment, Process};
 use peat_gateway_identity_types::oidc::parse_secure_url;
 use serde_json::json;
-pub(super) use stored::StoredSessions;
 
 use super::output::Column;
+use super::stored_sessions::StoredSessions;
 use super::{Connection, Exit, Failure, exit_of};
 
 /// Added to the polling interval when the provider returns `slow_down` (RFC 8628 §3.5).

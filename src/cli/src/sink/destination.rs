@@ -13,11 +13,12 @@ use zeroize::Zeroizing;
 
 use super::redaction::FieldLists;
 use super::settings::SinkSettings;
+
 use crate::Failure;
 use crate::credential_files::unusable;
 use crate::fields::field;
-use crate::input::stored_setting;
-use crate::input::{from_json, from_secret_json, json_problem, one_of};
+
+use crate::input::{from_json, from_secret_json, json_problem, one_of, stored_setting, trimmed};
 
 /// The first line of a NATS .creds file.
 const CREDS_FILE: &str = "-----BEGIN NATS USER JWT-----";
@@ -169,10 +170,6 @@ impl Destination {
         }
         Ok(Some(credentials))
     }
-}
-
-pub(super) fn trimmed(list: &[String]) -> Vec<String> {
-    list.iter().map(|entry| trim(entry).to_owned()).collect()
 }
 
 /// Parses the content of `--credentials-file`.

@@ -4,9 +4,9 @@ use clap::Args;
 use peat_gateway_api_types::RedactedFields;
 use peat_gateway_host::saved_text::trim;
 
-use super::destination::trimmed;
 use crate::Failure;
 use crate::input::invalid;
+use crate::input::trimmed;
 
 #[derive(Args, Debug, Default, PartialEq)]
 pub(super) struct FieldLists {

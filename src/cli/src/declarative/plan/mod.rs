@@ -1,5 +1,7 @@
 //! Compares the files with the cluster, and lists the changes that make them equal.
 
+mod port_order;
+
 use std::collections::BTreeSet;
 
 use peat_gateway_api_types::{HistoryRetentionBody, RuleBody, RuleEffect};
@@ -9,10 +11,10 @@ use serde_json::{Value, json};
 use super::files::{Declared, Desired};
 use super::format::Sink;
 use super::live::{Live, Stored};
+use super::renames;
 use super::resource::{Fields, Key, Kind, Resource, Spec};
 use super::secret::{CREDENTIALS_PREFIX, SecretRef};
 use super::secret_plan::SecretPlan;
-use super::{ports, renames};
 use crate::kept_credentials::is_generated;
 
 /// What happens to one resource.
@@ -100,8 +102,8 @@ impl<'s> Plan<'s> {
         if options.prune {
             changes.extend(undeclared.drain(..).map(delete));
         }
-        changes.sort_by_key(|change| (change.phase(), ports::rank(change)));
-        ports::warn_about_gaps(&mut changes, live);
+        changes.sort_by_key(|change| (change.phase(), port_order::rank(change)));
+        port_order::warn_about_gaps(&mut changes, live);
         Self { changes, undeclared, uncompared, omitted_secrets }
     }
 }

@@ -1,17 +1,15 @@
 //! `context`: named sets of client options, one for each cluster that a user works with.
 
-mod store;
-
 use clap::{Args, Subcommand};
 use peat_gateway_client::Client;
 use peat_gateway_config::Process;
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::ids::OrgId;
 use serde_json::json;
-pub(crate) use store::{Contexts, SavedContext};
 
 use super::connection_text::{parse_token, split_urls};
 use super::output::{self, Column};
+use super::saved_contexts::{Contexts, SavedContext};
 use super::{Connection, Exit, Failure, credential_files, read_ca_bundle};
 
 /// Arguments of `context`.

@@ -77,7 +77,7 @@ impl Contexts {
     }
 
     /// Replaces the file atomically.
-    pub(super) fn write(&self, environment: &dyn Environment) -> Result<(), Failure> {
+    pub(crate) fn write(&self, environment: &dyn Environment) -> Result<(), Failure> {
         let file = file(environment).ok_or_else(|| {
             Failure::new(
                 Exit::Failed,

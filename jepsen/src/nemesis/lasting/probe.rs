@@ -11,10 +11,10 @@ use crate::harness::network::HostIndex;
 /// The time between two probes of a node, and so the resolution of the results.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// The request timeout of a probe.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The results of the probes.
-pub(super) struct Gaps {
+pub(crate) struct Gaps {
     /// The longest time for which a node of the majority acknowledged no write.
     pub write: Duration,
     /// The longest time for which any node was ready but acknowledged no write.
@@ -29,7 +29,7 @@ struct Sample {
     acknowledged: Option<Duration>,
 }
 
-pub(super) fn measure(system: &impl System, majority: &[HostIndex], duration: Duration) -> Gaps {
+pub(crate) fn measure(system: &impl System, majority: &[HostIndex], duration: Duration) -> Gaps {
     let began = Instant::now();
     let nodes = system.network().nodes();
     let samples: Vec<Sample> = std::thread::scope(|scope| {
@@ -59,13 +59,13 @@ pub(super) fn measure(system: &impl System, majority: &[HostIndex], duration: Du
 }
 
 /// Returns the longest time between 0 and `end` that contains none of the `times`.
-pub(super) fn longest_gap(times: impl Iterator<Item = Duration>, end: Duration) -> Duration {
+pub(crate) fn longest_gap(times: impl Iterator<Item = Duration>, end: Duration) -> Duration {
     let mut times: Vec<_> = times.filter(|time| *time < end).chain([Duration::ZERO, end]).collect();
     times.sort_unstable();
     times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().unwrap_or(end)
 }
 
-pub(super) fn millis(duration: Duration) -> u64 {
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -39,17 +39,17 @@ impl StoredSessions {
             .then(|| Secret::new(token))
     }
 
-    pub(super) fn insert(mut self, urls: &[Url], token: &str) -> io::Result<()> {
+    pub(crate) fn insert(mut self, urls: &[Url], token: &str) -> io::Result<()> {
         self.tokens.extend(urls.iter().map(|url| (url.to_string(), token.to_owned())));
         self.write()
     }
 
-    pub(super) fn remove(mut self, token: &Secret) -> io::Result<()> {
+    pub(crate) fn remove(mut self, token: &Secret) -> io::Result<()> {
         self.tokens.retain(|_, stored| stored != token.expose());
         self.write()
     }
 
-    pub(super) fn file(&self) -> io::Result<&Path> {
+    pub(crate) fn file(&self) -> io::Result<&Path> {
         let no_directory =
             || io::Error::other("no directory to store the session in; set HOME or XDG_STATE_HOME");
         self.file.as_deref().ok_or_else(no_directory)

@@ -54,12 +54,12 @@ impl LastingFault {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    pub(super) fn description(self) -> String {
+    pub(crate) fn description(self) -> String {
         let value = self.to_possible_value();
         value.and_then(|value| value.get_help().map(ToString::to_string)).unwrap_or_default()
     }
 
-    pub(super) fn class(self) -> Class {
+    pub(crate) fn class(self) -> Class {
         match self {
             Self::LeaderKilled | Self::LeaderKilledWithoutDns => Class::Kill,
             Self::LeaderFrozen => Class::Pause,
@@ -73,22 +73,22 @@ impl LastingFault {
         }
     }
 
-    pub(super) fn nodes(self) -> usize {
+    pub(crate) fn nodes(self) -> usize {
         if self == Self::LeaderKeepsOneFollower { 5 } else { 3 }
     }
 
     /// Whether consensus is unaffected, so that only a transfer of leadership helps. etcd has no such fault.
-    pub(super) fn needs_transfer(self) -> bool {
+    pub(crate) fn needs_transfer(self) -> bool {
         matches!(self, Self::DevicesUnreachable | Self::SinksUnreachable)
     }
 
     /// Returns how long the fault is measured, which is longer than any gap that the checker accepts.
-    pub(super) fn duration(self) -> Duration {
+    pub(crate) fn duration(self) -> Duration {
         Duration::from_secs(if self.needs_transfer() { 65 } else { 20 })
     }
 
     /// Installs the fault, and returns the nodes that must keep serving.
-    pub(super) fn install(self, system: &impl System) -> Result<Vec<HostIndex>> {
+    pub(crate) fn install(self, system: &impl System) -> Result<Vec<HostIndex>> {
         let network = system.network();
         let leader = system.leader()?;
         let all: Vec<_> = (0..network.nodes()).collect();
@@ -140,7 +140,7 @@ impl LastingFault {
     }
 
     /// Removes what `Network::heal` doesn't.
-    pub(super) fn remove(self, network: &Network) -> Result<()> {
+    pub(crate) fn remove(self, network: &Network) -> Result<()> {
         if self == Self::FollowerCannotDial {
             (0..network.nodes()).try_for_each(|host| nft(network, host, "flush ruleset\n"))?;
         }
