@@ -15,6 +15,8 @@ from rustdoc import Json
 SAME_AS = "+ same as "
 EXHAUSTIVE = "+ exhaustive"
 HIDDEN = "+ hidden"
+# The last line of the documentation of a hidden method, or of a hidden block of them, that isn't part of the API.
+INTERNAL_MARK = "Internal: not part of the API."
 # The subject for implementations on types from outside the workspace.
 OTHER_IMPLS = "impls elsewhere"
 AUTO_TRAITS = {"Send", "Sync", "Unpin"}
@@ -39,7 +41,12 @@ def describe(crates: list[Json]) -> Listing:
                 found[f"{key.kind} {path}"] = list(item_facts(Printer(exports, crate), name, item))
     for crate in crates:
         found[f"crate {key_of(crate, crate['root']).path[0]}"] = [f"+ feature {name}" for name in crate["features"]]
-        for impl in filter(None, (item["inner"].get("impl") for item in crate["index"].values())):
+        for item in crate["index"].values():
+            impl = item["inner"].get("impl")
+            if not impl:
+                continue
+            if not impl["trait"] and is_internal(item):
+                continue
             subject = OTHER_IMPLS
             if path := impl["for"].get("resolved_path"):
                 key = key_of(crate, path["id"])
@@ -49,13 +56,22 @@ def describe(crates: list[Json]) -> Listing:
     return {subject: sorted(set(facts)) for subject, facts in found.items()}
 
 
+def is_hidden(item: Json) -> bool:
+    return {"other": "#[doc(hidden)]"} in item["attrs"]
+
+
+def is_internal(item: Json) -> bool:
+    last_line = (item["docs"] or "").rpartition("\n")[2]
+    return is_hidden(item) and last_line.strip() == INTERNAL_MARK
+
+
 def item_facts(printer: Printer, name: str, item: Json) -> Iterator[str]:
     kind, inner = tagged(item["inner"])
     if kind in ("struct", "enum", "trait", "type_alias"):
         printer = printer.within(inner["generics"])
         if parameters := printer.parameters(inner["generics"]):
             yield f"= generics {parameters}{printer.where(inner['generics'])}"
-    if {"other": "#[doc(hidden)]"} in item["attrs"]:
+    if is_hidden(item):
         yield HIDDEN
     match kind:
         case "struct":
@@ -121,7 +137,8 @@ def impl_facts(printer: Printer, impl: Json) -> Iterator[str]:
     printer, members = printer.with_self(owner), items(printer.crate, impl["items"])
     if not impl["trait"]:
         context = f" in {owner}{where}" if "<" in owner else ""
-        yield from (f"+ {text}{context}" for member in members for text in declarations(printer, member))
+        offered = (member for member in members if not is_internal(member))
+        yield from (f"+ {text}{context}" for member in offered for text in declarations(printer, member))
         return
     name = key_of(printer.crate, impl["trait"]["id"]).path[-1]
     if impl["is_negative"] or name in UNSTABLE_TRAITS or impl["is_synthetic"] and name not in AUTO_TRAITS:
@@ -187,7 +204,7 @@ def new_paths(released: Listing, current: Listing, growing_crates: set[str]) -> 
             yield f"{subject}: is new, so it must be private or in an `internal` module"
         elif not same_as(facts):
             for name in sorted(members(current, subject) - members(released, subject)):
-                yield f"{subject}::{name}: is new, so it must be private or in an `internal` module"
+                yield f"{subject}::{name}: is new, so it must be private, or hidden and documented as `{INTERNAL_MARK}`"
 
 
 def same_as(facts: list[str]) -> str | None:

@@ -12,9 +12,14 @@ from rustdoc import Workspace
 
 MORE = "#[non_exhaustive] pub enum More { X }"
 # The released source, the current source, and a part of the expected message.
+MARK = '#[doc = "Does something."] #[doc = ""] #[doc = "Internal: not part of the API."]'
 BREAKS = {
     "removed": ("pub fn f() {}", "fn f() {}", "f: removed"),
     "hidden_alias": ("pub struct S; #[doc(hidden)] pub use S as Old;", "pub struct S;", "Old: removed"),
+    "method_made_internal": ("pub struct S; impl S { pub fn f() {} }",
+                             f"pub struct S; impl S {{ {MARK} #[doc(hidden)] pub fn f() {{}} }}", "lost `fn f("),
+    "impl_made_internal": ("#[derive(Debug)] pub struct S; impl S { pub fn f() {} }",
+                           f"#[derive(Debug)] pub struct S; {MARK} #[doc(hidden)] impl S {{ pub fn f() {{}} }}", "lost `fn f("),
     "made_internal": ("pub fn f() {}", "pub mod internal { pub fn f() {} }", "f: removed"),
     "glob": ("pub use base::shared::*;", "", "Shared: removed"),
     "split": ("pub use base::shared::Shared;", "pub struct Shared;", "lost `same as base::shared::Shared`"),
@@ -60,6 +65,13 @@ COMPATIBLE = {
     "revealed": ("mod m { pub struct P; } pub struct S { pub a: m::P, b: u8 }", "pub struct P; pub struct S { pub a: P, pub b: u8 }"),
     "shared": ("pub mod internal { pub fn f() {} }", "pub mod internal { pub struct S { pub a: u8 } }"),
     "to_internal": ("pub struct S(pub u8);", "pub mod internal { pub struct S(pub u8); } pub use internal::S;"),
+    "methods": ("pub struct S;", f"""pub struct S;
+        {MARK} #[doc(hidden)] impl S {{ pub fn in_internal_block() {{}} }}
+        impl S {{
+            {MARK} #[doc(hidden)] pub fn internal() {{}}
+            {MARK} pub fn only_marked() {{}}
+            #[doc(hidden)] pub fn only_hidden() {{}}
+        }}"""),
     "leaked": ("", "pub mod internal { pub fn f() {} } pub use internal::f;"),
     "extended": ("pub enum E { A }", "pub enum E { A, B(Box<More>) }" + MORE),
 }
@@ -102,6 +114,10 @@ class RustApi(unittest.TestCase):
         self.assertLess({"top::added::g", "top::added::S::f", "top::new_types::S", "top::leaked::f"}, set(self.new))
         allowed = ("base::", "top::shared::", "top::to_internal::", "top::to_crate::", "top::open_enum::")
         self.assertEqual([path for path in self.new if path.startswith(allowed)], [])
+
+    def test_a_new_method_must_be_both_hidden_and_marked_as_internal(self) -> None:
+        rejected = [path for path in self.new if path.startswith("top::methods::")]
+        self.assertEqual(rejected, ["top::methods::S::only_hidden", "top::methods::S::only_marked"])
 
     def test_each_break_is_reported(self) -> None:
         for name, (_, _, expected) in BREAKS.items():
