@@ -18,7 +18,13 @@ struct Tenant<'h> {
     present: Vec<EntityRead<'h>>,
     /// Reads that missed a record created before the read began.
     missing: Vec<EntityRead<'h>>,
-    deleted: Option<(u64, u64)>,
+    deleted: Option<Deletion>,
+}
+
+#[derive(Clone, Copy)]
+struct Deletion {
+    log_index: u64,
+    event: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -47,7 +53,9 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
                 tenant.created.insert(&seen.entity, seen.log.unwrap_or_default());
                 created_by.insert((&seen.tenant, &seen.entity), operation.ended());
             }
-            ("delete", _) => tenant.deleted = seen.log.map(|log| (log, read.event)),
+            ("delete", _) => {
+                tenant.deleted = seen.log.map(|log_index| Deletion { log_index, event: read.event })
+            }
             (_, Some(true)) => tenant.present.push(read),
             (_, Some(false)) => {
                 let created = created_by.get(&(seen.tenant.as_str(), seen.entity.as_str()));
@@ -81,7 +89,7 @@ fn judge(name: &str, tenant: &Tenant<'_>, finding: &mut Finding) {
     };
     let first_missing = tenant.missing.iter().min_by_key(|read| read.ended);
     for present in &tenant.present {
-        if let Some((deleted, event)) = tenant.deleted
+        if let Some(Deletion { log_index: deleted, event }) = tenant.deleted
             && let Some(log) = present.log
             && log >= deleted
         {

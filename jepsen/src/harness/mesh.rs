@@ -25,8 +25,12 @@ const LATEST_ONLY: [&str; 1] = ["platforms:"];
 /// The kind of a saved frame that contains a whole document.
 const WHOLE_DOCUMENT: u8 = 1;
 
-/// A mesh node's name, a key, and that node's document.
-type Saved = (String, String, AutoCommit);
+/// One mesh node's copy of a document.
+struct Saved {
+    node: String,
+    key: String,
+    content: AutoCommit,
+}
 
 /// Mesh nodes of one formation.
 pub struct MeshNodes {
@@ -131,7 +135,7 @@ impl MeshNodes {
     /// # Errors
     /// A document can't be read.
     pub fn truth(&self) -> Result<Vec<Written>> {
-        let written = |(node, document, mut saved): Saved| {
+        let written = |Saved { node, key: document, content: mut saved }| {
             let changes = saved.get_changes(&[]).iter().map(|one| one.hash().to_string()).collect();
             Written { node, document, changes }
         };
@@ -167,7 +171,7 @@ impl MeshNodes {
     /// # Errors
     /// A document can't be read.
     pub fn latest(&self) -> Result<Vec<(String, Vec<String>)>> {
-        let heads = |(_, document, mut saved): Saved| {
+        let heads = |Saved { key: document, content: mut saved, .. }| {
             (document, saved.get_heads().iter().map(ToString::to_string).collect())
         };
         Ok(self.saved(&LATEST_ONLY)?.into_iter().map(heads).collect())
@@ -182,11 +186,15 @@ impl MeshNodes {
                 if path.extension().is_some_and(|extension| extension == "frame") {
                     let read = document(&std::fs::read(&path)?, prefixes);
                     let read = read.with_context(|| format!("read {}", path.display()))?;
-                    saved.extend(read.map(|(key, document)| (node.name.clone(), key, document)));
+                    saved.extend(read.map(|(key, content)| Saved {
+                        node: node.name.clone(),
+                        key,
+                        content,
+                    }));
                 }
             }
         }
-        saved.sort_by(|left, right| left.1.cmp(&right.1));
+        saved.sort_by(|left, right| left.key.cmp(&right.key));
         Ok(saved)
     }
 }

@@ -56,7 +56,7 @@ struct Worker {
     shared: Arc<Mutex<Shared>>,
     pause_ms: u64,
     /// The client's last read, with the revision that the next compare-and-set expects.
-    known: Option<(String, String, u64)>,
+    known: Option<LastRead>,
     /// Whether the register was missing at the last access.
     missing: bool,
     sent: u64,
@@ -112,13 +112,13 @@ impl Worker {
         };
         self.client.switch_to(Cluster::address(host));
         let key = self.register();
-        let known = self.known.clone().filter(|(register, ..)| *register == key);
+        let known = self.known.clone().filter(|read| read.key == key);
         let kind = match (self.random.below(100), known) {
             (0..40, _) => self.read(&key, false),
             (40..48, _) => self.read(&key, true),
             (48..90, _) if self.missing => self.change(&key, "create", None),
             (48..78, _) => self.change(&key, "write", None),
-            (78..96, Some((_, value, revision))) => {
+            (78..96, Some(LastRead { value, revision, .. })) => {
                 self.change(&key, "cas", Some((value, revision)))
             }
             (98.., _) => self.change(&key, "delete", None),
@@ -162,7 +162,8 @@ impl Worker {
                 if let Some(value) = &value
                     && let Some(revision) = revision
                 {
-                    self.known = Some((key.to_owned(), value.clone(), revision));
+                    self.known =
+                        Some(LastRead { key: key.to_owned(), value: value.clone(), revision });
                 }
                 self.missing = false;
                 (Kind::Ok, Seen { value, revision, log: response.log(), ..invocation })
@@ -221,4 +222,11 @@ impl Worker {
         );
         outcome.kind
     }
+}
+
+#[derive(Clone)]
+struct LastRead {
+    key: String,
+    value: String,
+    revision: u64,
 }

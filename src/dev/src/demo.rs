@@ -17,7 +17,7 @@ use super::ports::HttpPorts;
 use super::process::Child;
 use super::secrets::Secrets;
 use super::sink_tail::SinkTail;
-use super::status::DemoStatus;
+use super::status::{DemoStatus, Totals};
 use super::{Arguments, DevError};
 
 /// Number of messages kept for the screen.
@@ -252,7 +252,7 @@ impl Demo {
     /// Stdout can't be written.
     pub(super) fn print_status(&mut self) -> io::Result<()> {
         let rates = self.status.rates();
-        let (mesh, journal, sink) = self.status.totals();
+        let Totals { mesh, journal, sink } = self.status.totals();
         let nodes: Vec<String> = self
             .nodes
             .iter()

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::demo::Demo;
 use super::fleet::{DeviceRow, Fleet, Tally};
+use crate::status::Totals;
 
 /// Height of the messages pane in lines, including its title.
 const MESSAGES_HEIGHT: usize = 5;
@@ -156,7 +157,7 @@ fn node_table(demo: &Demo) -> Table<'static> {
 
 fn flow_lines(demo: &Demo) -> Vec<Line<'static>> {
     let rates = demo.status.rates();
-    let (mesh, journal, sink) = demo.status.totals();
+    let Totals { mesh, journal, sink } = demo.status.totals();
     let totals = format!(
         "mesh {:.0}/s ({mesh})  →  journal {:.0}/s ({journal})  →  sink {:.0}/s ({sink})",
         rates.mesh, rates.journal, rates.sink

@@ -72,6 +72,14 @@ struct Sample {
     sink: u64,
 }
 
+/// The number of changes that have reached each stage.
+#[derive(Debug, Default)]
+pub(super) struct Totals {
+    pub(super) mesh: u64,
+    pub(super) journal: u64,
+    pub(super) sink: u64,
+}
+
 /// The complete displayed status.
 #[derive(Debug, Default)]
 pub(super) struct DemoStatus {
@@ -125,13 +133,16 @@ impl DemoStatus {
     }
 
     /// Returns the totals written by the devices, appended to the journal, and written by the sink.
-    pub(super) fn totals(&self) -> (u64, u64, u64) {
-        self.samples.back().map_or((0, 0, 0), |last| (last.mesh, last.journal, last.sink))
+    pub(super) fn totals(&self) -> Totals {
+        let Some(&Sample { mesh, journal, sink, .. }) = self.samples.back() else {
+            return Totals::default();
+        };
+        Totals { mesh, journal, sink }
     }
 
     /// Explains why the journal has fewer events than the device has writes, if it does.
     pub(super) fn difference(&self) -> Option<String> {
-        let (mesh, journal, _) = self.totals();
+        let Totals { mesh, journal, .. } = self.totals();
         let count = mesh.checked_sub(journal).filter(|count| *count > 0)?;
         Some(format!("{count} waiting on the device, or merged into later events"))
     }

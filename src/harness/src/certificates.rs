@@ -21,7 +21,7 @@ pub const KEY: &str = "node.key";
 /// # Errors
 /// A host isn't a valid name, or a file can't be written.
 pub fn generate(directory: &Path, hosts: &[String]) -> io::Result<()> {
-    let (ca, certificate, key) = issue(hosts).map_err(io::Error::other)?;
+    let Issued { ca, certificate, key } = issue(hosts).map_err(io::Error::other)?;
     fs::create_dir_all(directory)?;
     fs::write(directory.join(CA), ca)?;
     fs::write(directory.join(CERT), certificate)?;
@@ -32,8 +32,14 @@ pub fn generate(directory: &Path, hosts: &[String]) -> io::Result<()> {
     fs::rename(unfinished, directory.join(KEY))
 }
 
-/// Returns the CA certificate, the nodes' certificate and their key, as PEM.
-fn issue(hosts: &[String]) -> Result<(String, String, String), rcgen::Error> {
+/// The CA certificate, the nodes' certificate and their key, as PEM.
+struct Issued {
+    ca: String,
+    certificate: String,
+    key: String,
+}
+
+fn issue(hosts: &[String]) -> Result<Issued, rcgen::Error> {
     let mut ca = parameters(Vec::new())?;
     ca.distinguished_name.push(DnType::CommonName, "peat-gateway local cluster CA");
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -44,7 +50,7 @@ fn issue(hosts: &[String]) -> Result<(String, String, String), rcgen::Error> {
     names.dedup();
     let key = KeyPair::generate()?;
     let certificate = parameters(names)?.signed_by(&key, &Issuer::new(ca, ca_key))?;
-    Ok((ca_pem, certificate.pem(), key.serialize_pem()))
+    Ok(Issued { ca: ca_pem, certificate: certificate.pem(), key: key.serialize_pem() })
 }
 
 /// The validity covers any time that a skewed clock may show in the chaos suite.

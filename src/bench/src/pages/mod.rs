@@ -20,7 +20,8 @@ use results::Results;
 const PAGES: [&str; 2] = ["README.md", "fleet.md"];
 const FLEET_PLOT: &str = "fleet-latency.svg";
 /// A section's text is between `<!-- bench: NAME -->` and [`END`].
-const BEGIN: (&str, &str) = ("<!-- bench: ", " -->");
+const BEGIN_PREFIX: &str = "<!-- bench: ";
+const BEGIN_SUFFIX: &str = " -->";
 const END: &str = "<!-- bench: end -->";
 /// The name of a marker that stands for every section with results.
 const ALL: &str = "begin";
@@ -51,7 +52,8 @@ fn render(directory: &Path) -> anyhow::Result<Vec<(&'static str, String)>> {
 /// Replaces the text between each pair of markers.
 fn fill(mut page: &str, results: &Results) -> anyhow::Result<String> {
     let mut text = String::new();
-    let (open, close) = BEGIN;
+    let open = BEGIN_PREFIX;
+    let close = BEGIN_SUFFIX;
     while let Some((before, rest)) = page.split_once(open) {
         let (name, rest) = rest.split_once(close).context("a marker doesn't end")?;
         (_, page) = rest.split_once(END).with_context(|| format!("{END} must follow '{name}'"))?;

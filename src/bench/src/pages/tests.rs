@@ -28,7 +28,7 @@ fn every_section_is_published_once_with_all_its_rows_from_one_commit_and_machine
     let results = Results::read(&docs()).unwrap();
     let pages = PAGES.map(|page| std::fs::read_to_string(docs().join(page)).unwrap()).concat();
     for section in layout::SECTIONS {
-        let marker = format!("{}{}{}", BEGIN.0, section.name, BEGIN.1);
+        let marker = format!("{BEGIN_PREFIX}{}{BEGIN_SUFFIX}", section.name);
         assert_eq!(pages.matches(&marker).count(), 1, "{marker}");
         for (_, row) in section.tables.iter().flat_map(|table| table.lines) {
             assert!(results.get(row).is_some(), "{row} is missing");

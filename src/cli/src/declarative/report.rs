@@ -5,7 +5,7 @@ use peat_gateway_api_types::invisible_chars::replace_invisible;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::plan::{Action, Change, Plan};
+use super::plan::{Action, Change, Plan, Uncompared};
 use super::resource::{Kind, Resource, Spec, has_credential};
 use super::unmanaged::Unmanaged;
 use crate::Failure;
@@ -72,7 +72,7 @@ impl Report {
             ))?;
         }
         self.unmanaged_lists()?;
-        for (resource, field, reference) in &plan.uncompared {
+        for Uncompared { resource, field, reference } in &plan.uncompared {
             self.line(&format!("Not compared: {field} of {resource}, from {reference}"))?;
         }
         if !plan.uncompared.is_empty() {
@@ -189,7 +189,7 @@ impl Report {
             })
         });
         let uncompared = (plan.uncompared.iter())
-            .map(|(resource, field, _)| json!({ "resource": identify(resource), "field": field }));
+            .map(|Uncompared { resource, field, .. }| json!({ "resource": identify(resource), "field": field }));
         let kept_secrets = (plan.omitted_secrets.iter())
             .map(|(resource, field)| json!({ "resource": identify(resource), "field": field }));
         let kept = plan.undeclared.iter().map(|stored| identify(&stored.resource));

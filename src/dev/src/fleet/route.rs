@@ -1,8 +1,9 @@
 //! Where a device is, and how full its battery is. Both depend only on the time, so a resumed demo needs no saved
 //! positions.
 
-/// The latitude and longitude that waypoints are relative to.
-const CENTER: (f64, f64) = (48.1, 11.5);
+/// The point that waypoints are relative to.
+const CENTER_LAT: f64 = 48.1;
+const CENTER_LON: f64 = 11.5;
 const METERS_PER_DEGREE: f64 = 111_320.0;
 /// How long a battery lasts, in seconds.
 const BATTERY_LIFE_S: f64 = 2400.0;
@@ -13,7 +14,7 @@ const BATTERY_SWAP_PERCENT: f64 = 5.0;
 /// A closed route, which a device travels repeatedly.
 #[derive(Debug)]
 pub(super) struct Route {
-    /// Meters east and north of [`CENTER`].
+    /// Meters east and north of [`CENTER_LAT`] and [`CENTER_LON`].
     pub(super) waypoints: &'static [(i16, i16)],
     /// Meters per second.
     pub(super) speed: f64,
@@ -60,8 +61,8 @@ impl Route {
         // Six decimals are about 10 cm.
         let rounded = |degrees: f64| (degrees * 1e6).round() / 1e6;
         Fix {
-            lat: rounded(CENTER.0 + north / METERS_PER_DEGREE),
-            lon: rounded(CENTER.1 + east / METERS_PER_DEGREE / CENTER.0.to_radians().cos()),
+            lat: rounded(CENTER_LAT + north / METERS_PER_DEGREE),
+            lon: rounded(CENTER_LON + east / METERS_PER_DEGREE / CENTER_LAT.to_radians().cos()),
             speed: if moving_s < 0.0 { 0.0 } else { self.speed },
             heading: bearing.to_degrees().round().rem_euclid(360.0) as u16,
         }
@@ -104,7 +105,7 @@ mod tests {
             for time_s in times() {
                 let from = device.route.fix(time_s);
                 let to = device.route.fix(time_s + 1.0);
-                let east = (to.lon - from.lon) * CENTER.0.to_radians().cos();
+                let east = (to.lon - from.lon) * CENTER_LAT.to_radians().cos();
                 let meters = east.hypot(to.lat - from.lat) * METERS_PER_DEGREE;
                 assert!(meters < device.route.speed + 0.2, "{} at {time_s}", device.name);
                 assert!((11.3..11.8).contains(&to.lon) && (48.0..48.3).contains(&to.lat), "{to:?}");

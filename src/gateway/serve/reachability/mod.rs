@@ -46,7 +46,8 @@ pub(super) async fn run(handle: Handle, prober: Prober, peers: Peers) {
             continue;
         }
         let peers = peers.clone();
-        let Ok((failing, working)) = handle.query_local(move |view| targets(view, &peers)).await
+        let Ok(Targets { failing, working }) =
+            handle.query_local(move |view| targets(view, &peers)).await
         else {
             continue;
         };
@@ -76,8 +77,13 @@ pub(super) async fn run(handle: Handle, prober: Prober, peers: Peers) {
     }
 }
 
-/// Returns the targets that fail and those that work, each with the most recent first.
-fn targets(view: &dyn Reader, peers: &Peers) -> Result<(Vec<Target>, Vec<Target>), ReadError> {
+/// What this node delivers to and observes. Each list has the most recent first.
+struct Targets {
+    failing: Vec<Target>,
+    working: Vec<Target>,
+}
+
+fn targets(view: &dyn Reader, peers: &Peers) -> Result<Targets, ReadError> {
     let mut failing = Vec::new();
     let mut working = Vec::new();
     for sink in query::all_sinks(view)?.into_iter().filter(|sink| sink.enabled) {
@@ -102,7 +108,7 @@ fn targets(view: &dyn Reader, peers: &Peers) -> Result<(Vec<Target>, Vec<Target>
         targets.sort_by_key(|(time, _)| std::cmp::Reverse(*time));
         targets.into_iter().take(TARGETS_MAX).map(|(_, target)| target).collect()
     };
-    Ok((newest(failing), newest(working)))
+    Ok(Targets { failing: newest(failing), working: newest(working) })
 }
 
 /// Returns the followers that reach more of the targets than this node, including all that it reaches.

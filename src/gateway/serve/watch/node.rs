@@ -56,7 +56,7 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
         .zip(handle.cluster_id())
         .map(|(backups, id)| backups.status(id, handle.node_id()));
     let backup = status.and_then(|status| backup(&status, unix_ms()));
-    let backup = backup.map(|(title, message, since)| {
+    let backup = backup.map(|BackupProblem { title, message, since }| {
         let mut problem = Problem::new(ProblemKind::BACKUPS, message);
         problem.details.title = Some(title.to_owned());
         problem.details.since = since;
@@ -84,22 +84,26 @@ fn describe_ahead(ahead: &[BackupFile]) -> Option<String> {
     ))
 }
 
-/// Returns the title, the message and the start of a node's problem with its scheduled backups.
-fn backup(status: &BackupStatus, now: u64) -> Option<(&'static str, String, Option<u64>)> {
+/// A node's problem with its scheduled backups.
+struct BackupProblem {
+    title: &'static str,
+    message: String,
+    since: Option<u64>,
+}
+
+fn backup(status: &BackupStatus, now: u64) -> Option<BackupProblem> {
     if let Some(failure) = &status.failure {
-        return Some((
-            "The last backup failed",
-            format!("the last backup failed: {}", failure.reason),
-            Some(failure.at),
-        ));
+        return Some(BackupProblem {
+            title: "The last backup failed",
+            message: format!("the last backup failed: {}", failure.reason),
+            since: Some(failure.at),
+        });
     }
     let saved_at = status.snapshots.first()?.saved_at.unsigned_abs();
     let due_at = saved_at + 2 * status.interval_ms + BACKUP_ALLOWANCE_MS;
-    (due_at < now).then(|| {
-        (
-            "The newest backup is stale",
-            format!("the newest backup is from {}", timestamp(saved_at)),
-            Some(due_at),
-        )
+    (due_at < now).then(|| BackupProblem {
+        title: "The newest backup is stale",
+        message: format!("the newest backup is from {}", timestamp(saved_at)),
+        since: Some(due_at),
     })
 }

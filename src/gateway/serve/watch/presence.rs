@@ -26,8 +26,14 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 /// The label of each count.
 const STATES: [&str; 6] = ["connected", "disconnected", "silent", "muted", "retired", "never_seen"];
 
-/// The organization and the formation, their summary, and the problems of the formation's devices, including muted ones.
-type Sample = ([String; 2], FormationPresence, Vec<TenantProblem>);
+/// What is known about a formation at one time.
+struct Sample {
+    /// The organization and the formation.
+    ids: [String; 2],
+    summary: FormationPresence,
+    /// The problems of its devices, including muted ones.
+    problems: Vec<TenantProblem>,
+}
 
 /// Keeps the metrics and the problems up to date for as long as it is polled.
 pub(super) async fn watch(Context { registry, problems, handle, devices, .. }: Context) {
@@ -40,27 +46,29 @@ pub(super) async fn watch(Context { registry, problems, handle, devices, .. }: C
         let before = problems.of_tenants(|one| one.problem.kind == ProblemKind::SILENT_DEVICES);
         let before = before.into_iter().map(|one| (one.org, one.problem.subject)).collect();
         let all = handle.query_local(move |view| read(view, &gateway, &before)).await?;
-        let total = |at: usize| all.iter().map(|(_, summary, _)| counts(summary)[at]).sum();
+        let total = |at: usize| all.iter().map(|sample| counts(&sample.summary)[at]).sum();
         totals.replace(
             STATES.iter().enumerate().map(|(at, state)| ([(*state).to_owned()], total(at))),
         );
-        by_formation.replace(all.iter().flat_map(|([org, app], summary, _)| {
+        by_formation.replace(all.iter().flat_map(|Sample { ids: [org, app], summary, .. }| {
             STATES
                 .iter()
                 .zip(counts(summary))
                 .map(|(state, count)| ([org.clone(), app.clone(), (*state).to_owned()], count))
         }));
         is_lost.replace(
-            all.iter().map(|(ids, summary, _)| (ids.clone(), summary.lost_since.is_some().into())),
+            all.iter().map(|Sample { ids, summary, .. }| {
+                (ids.clone(), summary.lost_since.is_some().into())
+            }),
         );
         let mut lost: Vec<_> = all
             .iter()
-            .filter_map(|(ids, summary, _)| Some(lost(ids, summary.lost_since?)))
+            .filter_map(|Sample { ids, summary, .. }| Some(lost(ids, summary.lost_since?)))
             .collect();
         lost_total.set(lost.len() as i64);
-        lost.extend(all.iter().filter_map(|(ids, summary, _)| still_lost(ids, summary)));
+        lost.extend(all.iter().filter_map(|Sample { ids, summary, .. }| still_lost(ids, summary)));
         problems.report_of_tenants(ProblemKind::FORMATION_LOST, lost);
-        let (silent, excessive): (Vec<_>, _) = (all.into_iter().flat_map(|(.., found)| found))
+        let (silent, excessive): (Vec<_>, _) = (all.into_iter().flat_map(|sample| sample.problems))
             .partition(|one| one.problem.kind == ProblemKind::SILENT_DEVICES);
         problems.report_of_tenants(kinds::EXCESS_TRAFFIC, excessive);
         let count = silent.iter().filter(|one| one.problem.details.ending.is_none()).count();
@@ -132,7 +140,7 @@ fn read(
             found.push(problem.about(subject()).of_tenant(&org, Some(&app)));
         }
         if !roster.devices.is_empty() {
-            samples.push(([org, app], roster.summary(), found));
+            samples.push(Sample { ids: [org, app], summary: roster.summary(), problems: found });
         }
     }
     Ok(samples)

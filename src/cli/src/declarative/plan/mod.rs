@@ -54,10 +54,17 @@ pub(super) struct Plan<'s> {
     pub(super) changes: Vec<Change<'s>>,
     /// The resources that would be deleted with `--prune`.
     pub(super) undeclared: Vec<&'s Stored>,
-    /// The secrets that are set in both, and whose values may differ: the resource, the field and its reference.
-    pub(super) uncompared: Vec<(&'s Resource, String, &'s SecretRef)>,
+    /// The secrets that are set in both, and whose values may differ.
+    pub(super) uncompared: Vec<Uncompared<'s>>,
     /// The stored secrets that the files omit and could remove: the resource and the field.
     pub(super) omitted_secrets: Vec<(&'s Resource, String)>,
+}
+
+/// A secret in the files that can't be compared with the stored one.
+pub(super) struct Uncompared<'s> {
+    pub(super) resource: &'s Resource,
+    pub(super) field: String,
+    pub(super) reference: &'s SecretRef,
 }
 
 /// The options that determine which changes are planned.
@@ -85,7 +92,11 @@ impl<'s> Plan<'s> {
             omitted_secrets.extend(change.omitted_secrets().map(|path| (resource, path.clone())));
             if !change.secrets.sends() {
                 uncompared.extend(
-                    resource.secrets().into_iter().map(|(path, from)| (resource, path, from)),
+                    resource.secrets().into_iter().map(|(field, reference)| Uncompared {
+                        resource,
+                        field,
+                        reference,
+                    }),
                 );
             }
             let is_equal = matches!(change.action, Action::Update(..)) && change.fields.is_empty();
