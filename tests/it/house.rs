@@ -176,7 +176,7 @@ fn api_types_limits_and_rejection_counts_are_independent_of_http() {
     }
     let rules: [(&[&str], &str); 3] = [
         (&["ToSchema"], "API types belong in src/api-types"),
-        (&["\"overloaded\""], "limits belong in src/control/src/limits.rs"),
+        (&["\"overloaded\""], "limits belong in src/control/src/requests/limits.rs"),
         (&[".rejections.counts()"], "report failures to `RejectionLog::report`"),
     ];
     for (texts, rule) in rules {

@@ -22,55 +22,25 @@
 //! It returns a [`Reply`], which holds the value and a log index at which the state contains it.
 
 pub mod audit;
-pub mod cleanup;
-mod clock;
+mod backups;
+pub mod cluster;
 mod compat;
-pub mod completeness;
-mod deletions;
 pub mod devices;
-pub mod disconnections;
 pub mod documents;
 pub mod enrollment;
-pub mod flow;
-pub mod flow_history;
 pub mod formations;
-pub mod history;
-pub mod import;
-pub mod ingress;
 pub mod internal;
 pub mod jobs;
-pub mod journal;
 pub mod keys;
-pub mod limits;
-pub mod links;
-pub mod members;
-pub mod mesh_address;
-pub mod moves;
-pub mod notifiers;
+mod monitoring;
 pub mod organizations;
-pub mod port_range;
-pub mod presence;
-mod problems;
-mod recovery_log;
-pub mod removal;
-pub mod restored;
-pub mod rewrap;
-pub mod scope;
+mod public_paths;
+mod requests;
 pub mod search;
 mod service;
-pub mod settings;
 pub mod sinks;
-pub mod snapshot;
-mod specs;
-pub mod status;
-pub mod stopping;
 #[cfg(test)]
 mod tests;
-mod unit_checks;
-pub mod upgrade;
-pub mod usage;
-pub mod vitals;
-pub mod watch;
 
 /// Records rejected requests in the audit log.
 pub mod rejections {
@@ -83,6 +53,8 @@ pub mod rejections {
 use peat_gateway_service::internal::{cpu_pool, formation_ref, store};
 use peat_gateway_state::ids::OrgId;
 
+pub use backups::{restored, snapshot};
+pub use monitoring::{flow, flow_history, notifiers, watch};
 #[cfg(any(test, feature = "test-support"))]
 pub use peat_gateway_auth::memory;
 pub use peat_gateway_auth::{Operation, access, providers};
@@ -91,13 +63,15 @@ pub use peat_gateway_backup as backup;
 pub use peat_gateway_host::notices;
 pub use peat_gateway_service::internal::cluster::{Cluster, ProbeError, Snapshot, SnapshotSource};
 pub use peat_gateway_service::internal::{
-    Call, Caller, Error, Kind, PROPOSAL_TIMEOUT, Page, READ_TIMEOUT, Reply, Resource, cluster,
+    Call, Caller, Error, Kind, PROPOSAL_TIMEOUT, Page, READ_TIMEOUT, Reply, Resource,
 };
+pub use public_paths::*;
 pub use rejections::RejectionCounts;
+pub use requests::{limits, scope};
 pub use service::{Resources, Service};
 
 use formation_ref::{app_id, existing_organization, org_id};
-use mesh_address::MeshAddresses;
+use formations::mesh_address::MeshAddresses;
 use peat_gateway_cdc::sinks::NodeSettings;
 use peat_gateway_keys::{Binding, SecretKind};
 use store::{seal_domain, unexpected};

@@ -15,10 +15,10 @@ use peat_gateway_state::record::{EnrollmentRequest, Formation, OrganizationRow, 
 use peat_gateway_state::{Reader, Space, keys, query};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::access::{Caller, Operation, Resource};
-use super::scope::Scope;
-use super::store::Store;
-use super::{Call, Error, Reply};
+use crate::access::{Caller, Operation, Resource};
+use crate::requests::scope::Scope;
+use crate::store::Store;
+use crate::{Call, Error, Reply};
 
 /// Maximum number of search results.
 const HITS_MAX: usize = 20;

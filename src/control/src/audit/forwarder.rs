@@ -23,7 +23,7 @@ use serde_json::json;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::forwarding::AuditForwarding;
-use crate::moves::is_moving;
+use crate::organizations::moves::is_moving;
 
 /// Minimum interval between polls for new entries, and between retries.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,6 +5,7 @@
 pub mod accesses;
 pub mod admission;
 pub(crate) mod checkpoints;
+pub(crate) mod cleanup;
 pub(crate) mod filter;
 pub mod forwarder;
 pub mod forwarding;
@@ -19,9 +20,9 @@ use peat_gateway_state::record::{AuditHead, AuditMark, Checkpoint};
 
 use self::accesses::AccessLog;
 pub use self::checkpoints::Checkpoints;
-use super::access::{Authenticator, Caller, Operation, Resource, authorize};
-use super::store::Store;
-use super::{Call, Error, Reply, Snapshot, org_id};
+use crate::access::{Authenticator, Caller, Operation, Resource, authorize};
+use crate::store::Store;
+use crate::{Call, Error, Reply, Snapshot, org_id};
 
 /// The part of a chain that a caller may read.
 #[derive(Clone, Debug)]

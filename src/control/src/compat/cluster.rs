@@ -11,10 +11,10 @@ use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::record::{ClusterSettings, KeyRewrap};
 
+use crate::backups::restored::Restored;
+use crate::cluster::status::ClusterStatus;
+use crate::cluster::vitals::Survey;
 use crate::keys::KeysStatus;
-use crate::restored::Restored;
-use crate::status::ClusterStatus;
-use crate::vitals::Survey;
 use crate::{Call, Error, Reply, Service, SnapshotSource};
 use peat_gateway_backup::BackupStatus;
 

@@ -16,7 +16,7 @@ use crate::enrollment::proof::Proof;
 use crate::enrollment::requests::Approval;
 use crate::enrollment::rules::{Rule, Simulation, SimulationInput};
 use crate::enrollment::tokens::{CreatedToken, NewToken};
-use crate::scope::{PageCursor, Scope};
+use crate::requests::scope::{PageCursor, Scope};
 use crate::{Call, Error, Page, Reply, Service};
 
 delegate! {

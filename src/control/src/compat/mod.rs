@@ -36,7 +36,7 @@ use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
 use crate::Service;
-use crate::limits::Capacity;
+use crate::requests::limits::Capacity;
 use crate::sinks::status::SinkStatus;
 
 impl Service {

@@ -29,15 +29,15 @@ pub(crate) mod enrollment_tokens {
 }
 
 pub(crate) mod journal {
-    pub use crate::journal::FollowerEvent as Followed;
+    pub use crate::organizations::journal::FollowerEvent as Followed;
 }
 
 pub(crate) mod presence {
-    pub use crate::presence::KnownPeer as MetPeer;
+    pub use crate::devices::presence::KnownPeer as MetPeer;
 }
 
 pub(crate) mod scope {
-    pub use crate::scope::{PageCursor as Bookmark, Scope as Reach};
+    pub use crate::requests::scope::{PageCursor as Bookmark, Scope as Reach};
 }
 
 pub(crate) mod sinks {
@@ -51,9 +51,9 @@ pub(crate) mod sinks_dead_letters {
 }
 
 pub(crate) mod vitals {
-    pub use crate::vitals::MemberQuery as Question;
+    pub use crate::cluster::vitals::MemberQuery as Question;
 }
 
 pub(crate) mod watch {
-    pub use crate::watch::WatchEvent as News;
+    pub use crate::monitoring::watch::WatchEvent as News;
 }

@@ -13,19 +13,19 @@ use peat_gateway_state::record::{
     Attempt, DeadLetter, DeadLetterSelector, Formation, Organization, Sink,
 };
 
-use crate::disconnections::Action;
+use crate::devices::disconnections::Action;
+use crate::devices::presence::{Device, DeviceFilter, KnownPeer};
 use crate::documents::ReadOptions;
 use crate::documents::listing::{Position, Selection};
+use crate::formations::mesh_address::MeshAddresses;
 use crate::formations::{FormationChanges, MeshCredentials, NewFormation, SharedKey};
-use crate::journal::{Follower, Tail};
-use crate::mesh_address::MeshAddresses;
-use crate::presence::{Device, DeviceFilter, KnownPeer};
-use crate::removal::Part;
-use crate::scope::{PageCursor, Scope};
+use crate::monitoring::watch::{Topic, Watcher};
+use crate::organizations::journal::{Follower, Tail};
+use crate::organizations::removal::Part;
+use crate::requests::scope::{PageCursor, Scope};
 use crate::sinks::dead_letters::DeadLetterWithEvent;
 use crate::sinks::status::{Progress, SinkStatus};
 use crate::sinks::{NewSink, Seek, SinkChanges, WrittenSink};
-use crate::watch::{Topic, Watcher};
 use crate::{Call, Error, Page, Reply, Service};
 
 delegate! {

@@ -7,7 +7,10 @@
 //!
 //! Only the leader decides a state, so all nodes agree, and a new leader starts from what the old one reported.
 
+pub(crate) mod disconnections;
+pub(crate) mod links;
 pub(crate) mod monitor;
+pub(crate) mod presence;
 pub(crate) mod relays;
 pub mod roster;
 pub(crate) mod view;
@@ -26,8 +29,8 @@ use peat_gateway_state::{Reader, query};
 use self::roster::Roster;
 use self::view::Viewer;
 use crate::access::{Operation, Resource, authorize};
+use crate::devices::links::key_of;
 use crate::formation_ref::FormationRef;
-use crate::links::key_of;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Page, Reply, Snapshot};
 

@@ -8,8 +8,8 @@ use peat_gateway_state::record::{ContactHour, LinkReport, LinkSettings, Presence
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::roster::{Device, Roster};
-use crate::links;
-use crate::presence::{KnownPeer, Links};
+use crate::devices::links;
+use crate::devices::presence::{KnownPeer, Links};
 
 /// Describes the devices of one roster.
 pub(super) struct Viewer<'v> {

@@ -10,7 +10,7 @@ use peat_gateway_state::{ReadError, Reader, query};
 use super::Documents;
 use crate::access::{Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
-use crate::scope::Scope;
+use crate::requests::scope::Scope;
 use crate::{Call, Error, Page, Reply};
 
 /// The percentage of the document quota from which operators are warned.

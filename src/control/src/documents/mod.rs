@@ -1,9 +1,11 @@
 //! Authorizes and audits reads of documents, and manages how they end.
 
+pub(crate) mod completeness;
 mod decoding;
 pub(crate) mod erasure;
 pub mod expiry;
 pub mod history;
+pub(crate) mod history_retention;
 pub mod lifecycle;
 pub mod listing;
 mod open_listings;
@@ -19,11 +21,11 @@ use peat_gateway_state::record::AuditAction;
 use peat_gateway_state::{Reader, query};
 
 use self::query_thread::QueryThread;
-use super::access::{Authenticator, Operation, Resource, authorize};
-use super::audit::accesses::AccessLog;
-use super::formation_ref::FormationRef;
-use super::store::Store;
-use super::{Call, Error, Reply};
+use crate::access::{Authenticator, Operation, Resource, authorize};
+use crate::audit::accesses::AccessLog;
+use crate::formation_ref::FormationRef;
+use crate::store::Store;
+use crate::{Call, Error, Reply};
 
 #[doc(hidden)]
 pub mod versions {

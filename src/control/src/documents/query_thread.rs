@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, oneshot};
 
 use super::open_listings::Listings;
 use crate::formation_ref::FormationRef;
-use crate::limits::Slots;
+use crate::requests::limits::Slots;
 use crate::{Error, Snapshot};
 
 /// Maximum number of queries and exports in progress on a node.

@@ -18,8 +18,8 @@ use super::{
     tier_from_wire, validity,
 };
 use crate::access::{Operation, Resource, authorize};
+use crate::requests::unit_checks::check_validity;
 use crate::store::Store;
-use crate::unit_checks::check_validity;
 use crate::{Call, Error, Page, Reply, Snapshot, unexpected};
 
 #[doc(hidden)]

@@ -7,7 +7,7 @@ use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentRequest, Formation};
 use peat_gateway_state::{Reader, query};
 
-use crate::scope::{PageCursor, Scope};
+use crate::requests::scope::{PageCursor, Scope};
 use crate::store::Store;
 use crate::{Call, Error, Operation, Page, Reply};
 

@@ -58,11 +58,11 @@ use peat_gateway_mesh::certificate as wire;
 use peat_gateway_state::ids::MeshNodeId;
 use peat_gateway_state::record::Tier;
 
-use super::Error;
-use super::cpu_pool::CpuPool;
-use super::formation_ref::FormationRef;
-use super::providers::Providers;
-use super::store::Store;
+use crate::Error;
+use crate::cpu_pool::CpuPool;
+use crate::formation_ref::FormationRef;
+use crate::providers::Providers;
+use crate::store::Store;
 
 #[doc(hidden)]
 pub use crate::compat::names::enrollment::*;

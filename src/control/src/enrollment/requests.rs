@@ -13,8 +13,8 @@ use super::authority::{CertificateSpec, EncryptedGenesis};
 use super::certificates::certificate;
 use super::{Authority, FormationRef, check_new_name, node_id};
 use crate::access::{Operation, Resource, authorize};
+use crate::requests::unit_checks::check_validity;
 use crate::store::Store;
-use crate::unit_checks::check_validity;
 use crate::{Call, Error, Kind, Page, Reply, Snapshot, unexpected};
 
 /// The terms of an operator's approval. Only the node ID comes from the device's request, and it must match

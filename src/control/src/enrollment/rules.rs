@@ -14,8 +14,8 @@ use super::{FormationRef, RuleSetCache};
 use crate::access::{Operation, Resource, authorize};
 use crate::cpu_pool::CpuPool;
 use crate::providers::{DeviceProviders, Proof, Providers};
+use crate::requests::unit_checks::check_validity;
 use crate::store::Store;
-use crate::unit_checks::check_validity;
 use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
 
 #[doc(hidden)]

@@ -11,8 +11,8 @@ use zeroize::Zeroizing;
 
 use super::FormationRef;
 use crate::access::{Operation, Resource, authorize};
+use crate::requests::unit_checks::{check_end, check_validity};
 use crate::store::Store;
-use crate::unit_checks::{check_end, check_validity};
 use crate::{Call, Error, Kind, Page, Reply, Snapshot, existing_organization, org_id, unexpected};
 
 #[doc(hidden)]

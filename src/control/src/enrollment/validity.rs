@@ -7,7 +7,7 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::{AdmissionBasis, Certificate, Formation};
 
 use super::authority::BACKDATED_MS;
-use crate::unit_checks::VALIDITY_MS;
+use crate::requests::unit_checks::VALIDITY_MS;
 use crate::{Error, Snapshot};
 
 /// Returns the lifetime of the successor of `current`, in ms. With 0, it never expires.

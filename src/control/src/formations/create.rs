@@ -16,8 +16,8 @@ use zeroize::Zeroizing;
 use super::static_peers::check_static_peers;
 use super::{Formations, SharedKey, formation, merge_enrollment};
 use crate::access::{Operation, Resource, authorize};
-use crate::specs::check_usage;
-use crate::unit_checks::check_enrollment;
+use crate::requests::specs::check_usage;
+use crate::requests::unit_checks::check_enrollment;
 use crate::{Call, Error, Kind, Reply, binding, org_id, seal_domain};
 
 /// Maximum number of attempts to generate a genesis with an unused 32-bit mesh ID. After that, the request

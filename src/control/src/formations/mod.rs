@@ -6,6 +6,8 @@ mod credentials;
 mod hosts;
 mod imported;
 mod joining;
+pub(crate) mod mesh_address;
+pub(crate) mod port_range;
 mod ports;
 pub(crate) mod rotation;
 mod rotation_status;
@@ -29,15 +31,15 @@ pub use self::credentials::{MeshCredentials, SharedKey};
 pub use self::ports::BoundPorts;
 use self::static_peers::check_static_peers;
 use crate::access::{Operation, Resource, authorize};
+use crate::cluster::vitals::Nodes;
 #[doc(hidden)]
 #[expect(deprecated, reason = "released names")]
 pub use crate::compat::formations::{EnrollmentChanges, FormationChanges, NewFormation};
-use crate::disconnections;
-use crate::mesh_address::MeshAddresses;
-use crate::specs::check_usage;
+use crate::devices::disconnections;
+use crate::formations::mesh_address::MeshAddresses;
+use crate::requests::specs::check_usage;
+use crate::requests::unit_checks::check_enrollment;
 use crate::store::Store;
-use crate::unit_checks::check_enrollment;
-use crate::vitals::Nodes;
 use crate::{Call, Error, Kind, Page, Reply, app_id, org_id, unexpected};
 
 /// Maximum number of attempts for an update that conflicts with concurrent updates.

@@ -16,8 +16,8 @@ use peat_gateway_state::record::{Formation, FormationStatus};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
+use crate::cluster::vitals::{MemberQuery, Nodes};
 use crate::store::Store;
-use crate::vitals::{MemberQuery, Nodes};
 
 /// The name of the table's file in the data directory.
 const FILE_NAME: &str = "mesh-ports.json";

@@ -13,7 +13,7 @@ use peat_gateway_state::{Reader, keys, query};
 use zeroize::Zeroizing;
 
 use super::{Formations, hosts};
-use crate::mesh_address::MeshAddresses;
+use crate::formations::mesh_address::MeshAddresses;
 use crate::{Error, seal_domain};
 
 /// The error code for a formation that can't use the shared port.

@@ -15,10 +15,10 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{self, Job, JobProgress, JobTask, KeyRewrap};
 use peat_gateway_state::{Command, Reader, query};
 
-use super::access::{Operation, Resource, authorize};
-use super::store::Store;
-use super::vitals::Nodes;
-use super::{Call, Error, Kind, Reply, Snapshot, existing_organization, org_id};
+use crate::access::{Operation, Resource, authorize};
+use crate::cluster::vitals::Nodes;
+use crate::store::Store;
+use crate::{Call, Error, Kind, Reply, Snapshot, existing_organization, org_id};
 
 /// Returns the operation required to view this kind of job, and the one required to start or cancel it.
 fn operations(kind: JobKind, owner: Option<&str>) -> (Operation, Operation) {

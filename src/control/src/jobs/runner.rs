@@ -12,7 +12,7 @@ use peat_gateway_state::{Command, ReadError, Reader};
 
 use super::Jobs;
 use crate::Error;
-use crate::vitals::MemberQuery;
+use crate::cluster::vitals::MemberQuery;
 use peat_gateway_backup::BackupStatus;
 
 /// Minimum delay between rounds. After a longer round, the delay equals that round's duration.

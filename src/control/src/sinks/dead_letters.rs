@@ -8,7 +8,7 @@ use super::responses::Responses;
 use super::{existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::audit::accesses::AccessLog;
-use crate::journal::{Event, to_event};
+use crate::organizations::journal::{Event, to_event};
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, org_id, unexpected};
 

@@ -9,7 +9,7 @@ use peat_gateway_state::ids::AppId;
 use peat_gateway_state::record::{EventKind, SinkFilter, SinkKind};
 
 use crate::Error;
-use crate::specs::check_usage;
+use crate::requests::specs::check_usage;
 
 /// A request to create or update a sink.
 pub(crate) struct SinkRequest {

@@ -1,0 +1,11 @@
+//! The cluster as operators manage it: its members, settings, status and upgrades.
+
+pub(crate) mod clock;
+pub(crate) mod members;
+pub(crate) mod settings;
+pub(crate) mod status;
+pub(crate) mod stopping;
+pub(crate) mod upgrade;
+pub(crate) mod vitals;
+
+pub use peat_gateway_service::internal::cluster::*;

@@ -1,0 +1,148 @@
+//! Reports on the links to a formation's devices, and passes operators' requests about them to the leader.
+
+use peat_gateway_api_types::{LinkBudget, LinkView};
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::command::{ChangeLinks, Extension, LinkChange};
+use peat_gateway_state::ids::{MeshNodeId, PublicKey};
+use peat_gateway_state::record::{LinkReport, LinkSettings};
+use peat_gateway_state::{Command, Reader, query};
+
+use crate::access::{Operation, Resource, authorize};
+use crate::devices::presence::{KnownPeer, known_peers};
+use crate::formation_ref::FormationRef;
+use crate::store::Store;
+use crate::{Call, Error, Page, Reply};
+
+/// Reports on the links to devices, and changes how the gateway uses them.
+#[derive(Clone)]
+pub struct Links {
+    store: Store,
+}
+
+impl Links {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
+    /// Lists the links to a formation's devices, ordered by endpoint ID, starting after `after`.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn list(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        after: Option<String>,
+        limit: usize,
+    ) -> Result<Reply<Page<LinkView>>, Error> {
+        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
+        let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
+        let scope = FormationRef::parse(org, app)?;
+        let list = move |reader: &dyn Reader, _: &_| {
+            let settings = query::link_settings(reader, &scope.org, &scope.app)?;
+            let mut found = Vec::new();
+            for known in known_peers(reader, &scope, after, limit + 1, sees_names)? {
+                let key = PublicKey::from_hex(&known.peer.peer_id);
+                let report =
+                    key.map(|key| query::link_report(reader, &scope.org, &scope.app, &key));
+                found.push(view(known, report.transpose()?.unwrap_or_default(), &settings));
+            }
+            Ok(Page::cut(found, limit))
+        };
+        self.store.read_blocking(call, list).await
+    }
+
+    /// Returns the budget of the devices that have none of their own.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn budget(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+    ) -> Result<Reply<LinkBudget>, Error> {
+        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
+        let scope = FormationRef::parse(org, app)?;
+        let snapshot = self.store.read(call).await?;
+        scope.formation(&snapshot)?;
+        let settings = query::link_settings(snapshot.reader(), &scope.org, &scope.app)?;
+        let mut budget = LinkBudget::default();
+        budget.hourly_bytes = settings.formation.hourly_budget_bytes;
+        Ok(Reply { value: budget, index: snapshot.index() })
+    }
+
+    /// Applies a change to the link to `device`, which is a node ID or an endpoint ID, or else to all links.
+    ///
+    /// # Errors
+    /// `not_found`, `version_not_enabled`.
+    pub async fn change(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        device: Option<&str>,
+        change: LinkChange,
+    ) -> Result<Reply<()>, Error> {
+        authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
+        let scope = FormationRef::parse(org, app)?;
+        let device = match device {
+            Some(device) => Some(key_of(&self.store, call, &scope, device).await?),
+            None => None,
+        };
+        let command = ChangeLinks::new((scope.org, scope.app), device, change);
+        let command = Command::Extension(Extension::ChangeLinks(command));
+        Ok(self.store.propose(call, command).await?.map(drop))
+    }
+}
+
+/// Returns the key of the device with this node ID or endpoint ID.
+pub(crate) async fn key_of(
+    store: &Store,
+    call: &Call,
+    scope: &FormationRef,
+    device: &str,
+) -> Result<PublicKey, Error> {
+    let device = device.trim();
+    if let Some(key) = PublicKey::from_hex(&device.to_ascii_lowercase()) {
+        return Ok(key);
+    }
+    let FormationRef { org, app, .. } = scope;
+    let formation = Resource::Formation(org.as_str(), app.as_str());
+    authorize(&call.caller, Operation::ReadCertificate, formation)?;
+    let snapshot = store.read(call).await?;
+    scope.formation(&snapshot)?;
+    let certificate = match MeshNodeId::parse(device) {
+        Ok(node) => query::certificate(snapshot.reader(), org, app, &node)?,
+        Err(_) => None,
+    };
+    let missing = || Error::not_found("device with the node ID or endpoint ID", device);
+    certificate.map(|certificate| certificate.subject).ok_or_else(missing)
+}
+
+pub(crate) fn view(known: KnownPeer, report: LinkReport, settings: &LinkSettings) -> LinkView {
+    let KnownPeer { peer, connected_since, node_id } = known;
+    let key = PublicKey::from_hex(&peer.peer_id);
+    let own = key.and_then(|key| settings.devices.get(&key)?.hourly_budget_bytes);
+    let requested_at = key.and_then(|key| settings.of(&key).check_requested_at);
+    let mut link = LinkView::default();
+    link.endpoint_id = peer.peer_id;
+    link.node_id = node_id.map(|node| node.to_string());
+    link.addresses = peer.addresses;
+    link.connected = connected_since.is_some();
+    link.connected_since = connected_since;
+    link.last_seen = peer.last_seen;
+    link.outstanding = peer.documents_behind.unwrap_or(0);
+    link.checking = link.connected && (report.is_checking || requested_at > report.checked_at);
+    link.checked_at = report.checked_at;
+    link.received_bytes = report.received_bytes;
+    link.sent_bytes = report.sent_bytes;
+    link.round_trip_ms = report.round_trip_ms;
+    link.loss = (report.sent_packets > 0)
+        .then(|| (report.lost_packets as f64 / report.sent_packets as f64).min(1.0));
+    link.reconnects = report.connections.saturating_sub(1);
+    link.capacity_bytes_per_second = report.capacity_bytes_per_second;
+    link.hourly_budget_bytes = own.or(settings.formation.hourly_budget_bytes);
+    link.has_own_budget = own.is_some();
+    link.undelivered = report.undelivered.unwrap_or(0);
+    link.budget_spent_bytes = report.spent_bytes_at(unix_ms());
+    link
+}

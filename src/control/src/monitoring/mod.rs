@@ -1,0 +1,7 @@
+//! Reports event flow, problems and changes to operators.
+
+pub mod flow;
+pub mod flow_history;
+pub mod notifiers;
+pub(crate) mod problems;
+pub mod watch;
