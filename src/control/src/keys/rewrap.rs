@@ -25,6 +25,9 @@ use peat_gateway_state::{Command, Outcome, ReadError, Reader, keys};
 use sha2::{Digest, Sha256};
 use tracing::{info, warn};
 
+/// The name by which existing log filters select this module.
+const LOG_TARGET: &str = "peat_gateway_control::rewrap";
+
 /// Maximum number of secrets per command.
 const STEP_SECRETS_MAX: usize = 32;
 /// Total envelope size in bytes at which no more secrets are added to a command.
@@ -94,7 +97,7 @@ async fn follow(work: LeaderWork) {
                 Ok(false) => configuration = newest,
                 Err(StepError::LeadershipLost) => return std::future::pending().await,
                 Err(StepError::Retry(reason)) => {
-                    warn!(reason, "failed to re-wrap secrets; retrying");
+                    warn!(target: LOG_TARGET, reason, "failed to re-wrap secrets; retrying");
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
@@ -246,7 +249,7 @@ async fn commit(leader: &impl Leader, step: RewrapSecrets) -> Result<(), StepErr
         Ok(Outcome::Refused(rejection)) => Err(StepError::Retry(rejection.detail)),
         Ok(_) => {
             if ended {
-                info!(rewrapped = key_found, "finished a re-wrap pass over all secrets");
+                info!(target: LOG_TARGET, rewrapped = key_found, "finished a re-wrap pass over all secrets");
             }
             Ok(())
         }

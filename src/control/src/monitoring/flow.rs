@@ -18,6 +18,9 @@ use crate::requests::scope::Scope;
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply};
 
+/// The name by which existing log filters select this module.
+const LOG_TARGET: &str = "peat_gateway_control::flow";
+
 /// Sampling interval.
 pub(crate) const STEP_MS: u64 = 5000;
 /// Number of samples retained per organization, which covers 15 minutes.
@@ -85,7 +88,9 @@ impl EventFlow {
             tokio::time::sleep(Duration::from_millis(at - now)).await;
             match self.current(0).await {
                 Ok(flows) => self.recorder.add(at, &flows),
-                Err(error) => tracing::debug!(%error, "failed to sample the event flow"),
+                Err(error) => {
+                    tracing::debug!(target: LOG_TARGET, %error, "failed to sample the event flow")
+                }
             }
         }
     }

@@ -25,6 +25,9 @@ use crate::requests::scope::Scope;
 use crate::store::Store;
 use crate::{Call, Error, Reply};
 
+/// The name by which existing log filters select this module.
+const LOG_TARGET: &str = "peat_gateway_control::flow_history";
+
 /// How long the history is retained.
 pub const RANGE_MS_MAX: u64 = 24 * 3_600_000;
 /// The interval length and the retention of each resolution, in ms, finest first.
@@ -248,7 +251,7 @@ impl FlowHistory {
         let tiers = self.tiers.clone();
         let done = tokio::task::spawn_blocking(move || work(&file, &tiers)).await;
         if let Ok(Err(error)) = done {
-            tracing::warn!(%error, path = %path.display(), "{failure}");
+            tracing::warn!(target: LOG_TARGET, %error, path = %path.display(), "{failure}");
         }
     }
 }

@@ -9,6 +9,9 @@ use peat_gateway_state::internal::{ContinueDeletion, deleting_organizations, is_
 use peat_gateway_state::record::RelocationPhase;
 use peat_gateway_state::{ReadError, Reader, query};
 
+/// The name by which existing log filters select this module.
+const LOG_TARGET: &str = "peat_gateway_control::deletions";
+
 /// Time between two searches for work.
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -31,7 +34,7 @@ pub async fn finish_deletions(work: LeaderWork) {
             // Every node applies each step, so the task is busy at most half of the time.
             Some(Ok(true)) => started.elapsed(),
             Some(Err(error)) => {
-                tracing::warn!(%error, "failed to continue a deletion or an erasure; retrying");
+                tracing::warn!(target: LOG_TARGET, %error, "failed to continue a deletion or an erasure; retrying");
                 INTERVAL
             }
             _ => INTERVAL,

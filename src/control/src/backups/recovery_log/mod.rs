@@ -28,6 +28,9 @@ use tokio::time::{sleep, timeout};
 use crate::audit::Checkpoints;
 use crate::{Error, Service};
 
+/// The name by which existing log filters select this module.
+const LOG_TARGET: &str = "peat_gateway_control::recovery_log";
+
 /// Delay before a failed attempt is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How long a replay waits for a leader.
@@ -168,6 +171,6 @@ fn report(problems: &ProblemRegistry, problem: Option<String>) {
     if problems.report(kinds::RECOVERY_LOG, problem.clone())
         && let Some(problem) = problem
     {
-        tracing::error!("{problem}");
+        tracing::error!(target: LOG_TARGET, "{problem}");
     }
 }

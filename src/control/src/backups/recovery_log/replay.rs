@@ -14,6 +14,9 @@ use super::write::REWRITE_INTERVAL_MS;
 use super::{RecoveryLog, file};
 use crate::Error;
 
+/// The name by which existing log filters select this module.
+const LOG_TARGET: &str = "peat_gateway_control::recovery_log::replay";
+
 /// Timeout for listing a destination, so that an unreachable one doesn't keep a node from starting.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How much the clocks of two clusters may differ, in ms.
@@ -149,6 +152,7 @@ fn lineage(mut files: Vec<Content>, cluster_id: [u8; 16]) -> Vec<Content> {
             own.push((start, end));
         } else {
             tracing::warn!(
+                target: LOG_TARGET,
                 cluster = hex::encode(id),
                 "skipping the recovery log of a cluster that ran beside the backup's"
             );

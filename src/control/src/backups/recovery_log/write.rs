@@ -11,6 +11,9 @@ use peat_gateway_state::{Reader, query};
 use super::{RecoveryLog, file};
 use crate::Error;
 
+/// The name by which existing log filters select this module.
+const LOG_TARGET: &str = "peat_gateway_control::recovery_log::write";
+
 /// An unchanged file is written again after this many ms, so that a restore can tell it from an abandoned one.
 pub(super) const REWRITE_INTERVAL_MS: u64 = 3_600_000;
 
@@ -102,7 +105,7 @@ impl RecoveryLog {
             file::open(&sealed, &checkpoints.keyring, checkpoints.signing_key().await?.as_ref())
                 .await?;
         let content = content.inspect_err(|reason| {
-            tracing::warn!(reason, "replacing this node's unreadable recovery log")
+            tracing::warn!(target: LOG_TARGET, reason, "replacing this node's unreadable recovery log")
         });
         Ok(content.unwrap_or_default().records)
     }

@@ -22,6 +22,9 @@ use super::tracker::Tracker;
 use crate::monitoring::problems::{self, Entry};
 use crate::organizations::moves::is_moving;
 
+/// The name by which existing log filters select this module.
+const LOG_TARGET: &str = "peat_gateway_control::notifiers::sender";
+
 /// Interval between two collections. A notifier makes at most one attempt after each.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// With many problems or notifiers, the pause is this multiple of the time that a collection takes, up to the maximum.
@@ -124,7 +127,7 @@ impl Sender {
             let failure = self.step(&current).await.err();
             is_stale = failure.is_some();
             if let Some(error) = failure {
-                tracing::debug!(%error, notifier = self.notifier.name, "failed to record a notifier's progress");
+                tracing::debug!(target: LOG_TARGET, %error, notifier = self.notifier.name, "failed to record a notifier's progress");
             }
         }
     }
@@ -158,6 +161,7 @@ impl Sender {
             if dropped > 0 {
                 let notifier = &self.notifier.name;
                 tracing::warn!(
+                    target: LOG_TARGET,
                     notifier,
                     dropped,
                     "the webhook accepts other messages, but not those about some problems"
@@ -170,6 +174,7 @@ impl Sender {
             return Ok(());
         }
         tracing::warn!(
+            target: LOG_TARGET,
             error = failure,
             notifier = self.notifier.name,
             "failed to send a notification; retrying"
