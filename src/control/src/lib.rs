@@ -35,20 +35,13 @@ pub mod keys;
 mod monitoring;
 pub mod organizations;
 mod public_paths;
+pub mod rejections;
 mod requests;
 pub mod search;
 mod service;
 pub mod sinks;
 #[cfg(test)]
 mod tests;
-
-/// Records rejected requests in the audit log.
-pub mod rejections {
-    pub use peat_gateway_auth::rejections::*;
-
-    #[doc(hidden)]
-    pub use crate::compat::run_rejection_log as record;
-}
 
 use peat_gateway_service::internal::{cpu_pool, formation_ref, store};
 use peat_gateway_state::ids::OrgId;

@@ -1,14 +1,40 @@
 //! Decides which audit entries a search matches.
 
 use peat_gateway_state::internal::{AuditName, RESOURCE_NAME_DETAIL, audit_name, resource_name};
-use peat_gateway_state::record::{AuditDetail, AuditEntry};
+use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{ReadError, Reader};
 
 use super::Audit;
-use super::search::Search;
 
 /// The details that hold a name of an entry's target.
 const NAMING_DETAILS: [&str; 3] = [RESOURCE_NAME_DETAIL, "name", "label"];
+
+/// A search filter. An entry must match every condition that is set.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Search {
+    /// A formation, with its certificates, tokens and documents.
+    pub app: Option<String>,
+    /// A substring of the principal or of a person's `actor_id`, in lowercase.
+    pub actor: Option<String>,
+    /// Any of these actions; empty for all.
+    pub actions: Vec<AuditAction>,
+    /// A target, including everything nested under it.
+    pub target: Option<String>,
+    /// A result, or `refused` to match any rejection.
+    pub result: Option<String>,
+    /// The request ID.
+    pub request_id: Option<String>,
+    /// A substring of the target or of a detail, or the full hash, in lowercase.
+    pub text: Option<String>,
+    /// Entries written at or after this Unix time in ms.
+    pub from: Option<u64>,
+    /// Entries written before this Unix time in ms.
+    pub until: Option<u64>,
+    /// Entries with a number greater than this.
+    pub after: Option<u64>,
+    /// Entries with a number less than this.
+    pub before: Option<u64>,
+}
 
 /// A search that can also select entries by their true names.
 #[derive(Clone, Debug, Default)]

@@ -7,6 +7,7 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{AuditAction, AuditEntry};
 use peat_gateway_state::{ReadError, Reader, query};
 
+pub use super::filter::Search;
 use super::filter::{Filter, Searches};
 use super::{Audit, Chain, authorize_reading, readable_chain};
 use crate::access::{Authenticator, Caller, Operation, Resource};
@@ -19,33 +20,6 @@ const SCANNED_ENTRIES_MAX: u64 = 10_000;
 pub const COUNTED_ENTRIES_MAX: u64 = 100_000;
 /// Maximum number of entries that an export holds in memory.
 const EXPORT_PAGE_ENTRIES: usize = 1000;
-
-/// A search filter. An entry must match every condition that is set.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Search {
-    /// A formation, with its certificates, tokens and documents.
-    pub app: Option<String>,
-    /// A substring of the principal or of a person's `actor_id`, in lowercase.
-    pub actor: Option<String>,
-    /// Any of these actions; empty for all.
-    pub actions: Vec<AuditAction>,
-    /// A target, including everything nested under it.
-    pub target: Option<String>,
-    /// A result, or `refused` to match any rejection.
-    pub result: Option<String>,
-    /// The request ID.
-    pub request_id: Option<String>,
-    /// A substring of the target or of a detail, or the full hash, in lowercase.
-    pub text: Option<String>,
-    /// Entries written at or after this Unix time in ms.
-    pub from: Option<u64>,
-    /// Entries written before this Unix time in ms.
-    pub until: Option<u64>,
-    /// Entries with a number greater than this.
-    pub after: Option<u64>,
-    /// Entries with a number less than this.
-    pub before: Option<u64>,
-}
 
 /// A page of search results.
 #[derive(Debug)]

@@ -16,8 +16,8 @@ use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
 
 use super::Devices;
-use super::relays::{self, Evidence};
-use super::roster::Roster;
+use super::relays;
+use super::roster::{Evidence, Roster};
 
 /// Interval between two looks at all devices.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -10,10 +10,7 @@ use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::internal::current_key;
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::roster::{Device, Roster};
-
-/// When the newest document that names a device arrived from another one, in Unix ms, and from which key.
-pub(crate) type Evidence = BTreeMap<PublicKey, (u64, PublicKey)>;
+use super::roster::{Device, Evidence, Roster};
 
 /// Returns the relay of each device without a connection.
 pub(super) fn find(reader: &dyn Reader, roster: &Roster) -> Result<Vec<RelayView>, ReadError> {

@@ -12,8 +12,6 @@ use peat_gateway_state::record::{
 };
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::relays::Evidence;
-
 /// How long a device still counts as connected after its last packet, so that a reconnect isn't two transitions.
 const LINGER_MS: u64 = 10_000;
 /// How long devices get to return to a new leader. Their old connections take up to 35 s to time out.
@@ -55,6 +53,9 @@ pub struct Device {
     /// Unix time in ms at which its heartbeat document last changed, if it has ever had one.
     heartbeat_at: Option<u64>,
 }
+
+/// When the newest document that names a device arrived from another one, in Unix ms, and from which key.
+pub(crate) type Evidence = BTreeMap<PublicKey, (u64, PublicKey)>;
 
 impl Device {
     fn new(key: PublicKey) -> Self {

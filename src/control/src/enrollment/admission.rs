@@ -18,7 +18,7 @@ use super::authority::{BACKDATED_MS, CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
 use super::tokens::{token_rejected, usable_token};
 use super::{
-    Applicant, Enrollment, Evidence, FormationRef, attestation, check_new_name, node_id, rotated,
+    Applicant, Enrollment, Evidence, FormationRef, attestation, check_new_name, node_id, validity,
 };
 use crate::{Error, Kind, Reply, Snapshot, unexpected};
 
@@ -368,7 +368,7 @@ fn plan(
         && query::is_renewable(reader, &own, now)?
         && !presents_other_terms(snapshot, scope, formation, applicant, &own, now)
     {
-        let is_due = rotated::is_due(reader, &own, now)?;
+        let is_due = validity::is_due(reader, &own, now)?;
         let own = Box::new(own);
         return Ok(if is_due { Plan::Renew(own) } else { Plan::Existing(own) });
     }

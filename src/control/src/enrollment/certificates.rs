@@ -7,20 +7,21 @@ use peat_gateway_state::command::{
 };
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::{AdmissionBasis, Certificate, Formation, Revocation, Tier};
+use peat_gateway_state::record::{
+    AdmissionBasis, Certificate, EnrollmentRequest, Formation, Revocation, Tier,
+};
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
 
 use super::attempts::DeviceRequest;
 use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
 use super::{
-    Authority, Enrollment, FormationRef, check_new_name, node_id, returning, rotated,
-    tier_from_wire, validity,
+    Authority, Enrollment, FormationRef, check_new_name, node_id, tier_from_wire, validity,
 };
 use crate::access::{Operation, Resource, authorize};
 use crate::requests::unit_checks::check_validity;
 use crate::store::Store;
-use crate::{Call, Error, Page, Reply, Snapshot, unexpected};
+use crate::{Call, Error, Kind, Page, Reply, Snapshot, unexpected};
 
 #[doc(hidden)]
 pub use crate::compat::names::enrollment_certificates::*;
@@ -358,10 +359,10 @@ impl Enrollment {
         if !is_renewable
             && let Some(request) = self.record_return(ids, key, (source, request_id)).await?
         {
-            return Err(returning::expired(&request));
+            return Err(expired_error(&request));
         }
         let current = current.ok_or_else(|| Error::not_found("certificate for", node.as_str()))?;
-        if current.is_valid_at(now) && !rotated::is_due(snapshot.reader(), &current, now)? {
+        if current.is_valid_at(now) && !validity::is_due(snapshot.reader(), &current, now)? {
             return Ok(Reply { value: current, index });
         }
         let sealed = EncryptedGenesis::of(&scope, &formation, &snapshot)?;
@@ -409,6 +410,16 @@ pub(super) fn read(encoded: &[u8]) -> Result<MeshCertificate, Error> {
         MeshCertificate::decode(encoded).map_err(|error| invalid(error.to_string()))?;
     certificate.verify().map_err(|error| invalid(error.to_string()))?;
     Ok(certificate)
+}
+
+/// Returns the error for a renewal that has become a request.
+fn expired_error(request: &EnrollmentRequest) -> Error {
+    let next = match &request.denied {
+        Some(reason) => format!("an operator denied its return: {reason}"),
+        None => "it is now a pending enrollment; retry once an operator has approved it".to_owned(),
+    };
+    let detail = format!("the certificate for '{}' has expired; {next}", request.node_id);
+    Error::new(Kind::Conflict, code::CERTIFICATE_EXPIRED, detail)
 }
 
 /// Converts a certificate that was signed elsewhere.

@@ -13,16 +13,6 @@ use super::proof::Claim;
 use super::{Admission, Applicant, Enrollment, FormationRef};
 use crate::{Error, Kind, Reply};
 
-/// Returns the error for a renewal that has become a request.
-pub(super) fn expired(request: &EnrollmentRequest) -> Error {
-    let next = match &request.denied {
-        Some(reason) => format!("an operator denied its return: {reason}"),
-        None => "it is now a pending enrollment; retry once an operator has approved it".to_owned(),
-    };
-    let detail = format!("the certificate for '{}' has expired; {next}", request.node_id);
-    Error::new(Kind::Conflict, code::CERTIFICATE_EXPIRED, detail)
-}
-
 impl Enrollment {
     /// Records the request of a returning device whose credential was rejected. Any other device gets `rejection`.
     pub(super) async fn admit_returning(

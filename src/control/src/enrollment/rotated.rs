@@ -1,23 +1,13 @@
 //! Gives devices the credentials of a rotated formation, and keeps them from a device that was lost.
 
 use peat_gateway_state::internal::awaits_confirmation;
+use peat_gateway_state::query;
 use peat_gateway_state::record::Certificate;
-use peat_gateway_state::{Reader, query};
 
 use super::authority::EncryptedGenesis;
 use super::{Enrolled, Enrollment, FormationRef};
 use crate::Error;
 use crate::formations::rotation::{has_derived_key, is_named_after_key, previous_genesis};
-
-/// Whether a certificate may be renewed at a time (Unix ms).
-pub(super) fn is_due(
-    reader: &dyn Reader,
-    certificate: &Certificate,
-    now: u64,
-) -> Result<bool, Error> {
-    let rotation = query::rotation(reader, &certificate.org_id, &certificate.app_id)?;
-    Ok(certificate.is_due_at(now) || rotation.outdates(certificate))
-}
 
 impl Enrollment {
     /// Returns the current credentials for a device whose renewal at log index `index` has returned `certificate`.

@@ -1,10 +1,10 @@
-//! Determines the lifetime of a renewed certificate.
+//! Determines when a certificate may be renewed, and the lifetime of its successor.
 //!
 //! Devices renew without approval, so a renewal must not extend a short lifetime set by a token, operator or
 //! rule (for example, an hour) to the formation's default (for example, a month).
 
-use peat_gateway_state::query;
 use peat_gateway_state::record::{AdmissionBasis, Certificate, Formation};
+use peat_gateway_state::{Reader, query};
 
 use super::authority::BACKDATED_MS;
 use crate::requests::unit_checks::VALIDITY_MS;
@@ -40,4 +40,14 @@ pub(super) fn of_renewal(
         | AdmissionBasis::Delegate(_)
         | AdmissionBasis::Adopted => shorter_ms,
     })
+}
+
+/// Whether a certificate may be renewed at a time (Unix ms).
+pub(super) fn is_due(
+    reader: &dyn Reader,
+    certificate: &Certificate,
+    now: u64,
+) -> Result<bool, Error> {
+    let rotation = query::rotation(reader, &certificate.org_id, &certificate.app_id)?;
+    Ok(certificate.is_due_at(now) || rotation.outdates(certificate))
 }
