@@ -3,7 +3,6 @@
 use axum::extract::State;
 use peat_gateway_api_types::query::ReleaseQuery;
 use peat_gateway_api_types::{ClusterView, ReleaseEffect, SettingsPatch, SettingsView};
-use peat_gateway_control::internal::{change_clock, force_release};
 use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::internal::ChangeClock;
 use utoipa_axum::router::OpenApiRouter;
@@ -39,7 +38,7 @@ async fn get_cluster(
 #[utoipa::path(post, path = "/cluster/clock/confirm", tag = "cluster", responses((status = 204)))]
 async fn confirm_clock(State(api): State<Api>, request: WriteRequest<Empty>) -> HandlerResult<()> {
     Ok(ApiResponse::no_content(
-        change_clock(&api.service.settings, &request.call, ChangeClock::Confirm).await?,
+        api.service.settings.change_clock(&request.call, ChangeClock::Confirm).await?,
     ))
 }
 
@@ -48,7 +47,7 @@ async fn confirm_clock(State(api): State<Api>, request: WriteRequest<Empty>) -> 
 #[utoipa::path(post, path = "/cluster/clock/reset", tag = "cluster", responses((status = 204)))]
 async fn reset_clock(State(api): State<Api>, request: WriteRequest<Empty>) -> HandlerResult<()> {
     Ok(ApiResponse::no_content(
-        change_clock(&api.service.settings, &request.call, ChangeClock::Reset).await?,
+        api.service.settings.change_clock(&request.call, ChangeClock::Reset).await?,
     ))
 }
 
@@ -74,7 +73,7 @@ async fn release_cluster(
     WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, ReleaseQuery>,
 ) -> HandlerResult<()> {
     Ok(ApiResponse::no_content(match query.force {
-        Some(true) => force_release(&api.service.restore, &request.call).await?,
+        Some(true) => api.service.restore.force_release(&request.call).await?,
         _ => api.service.restore.release(&request.call).await?,
     }))
 }

@@ -7,7 +7,7 @@ use peat_gateway_api_types::{
     ApplicationKeyBody, ApplicationKeyView, DocumentStatus, DocumentTotalsView, PoliciesBody,
     PoliciesView, Resolution, SinkDecoding,
 };
-use peat_gateway_control::{Reply, internal};
+use peat_gateway_control::Reply;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -122,11 +122,8 @@ async fn erase_document(
     Ids((org, app, key)): Ids<(String, String, String)>,
     WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, ErasureQuery>,
 ) -> HandlerResult<DocumentStatus> {
-    let document = ((&*org, &*app), &*key);
     let allows_unknown = query.unknown == Some(true);
-    Ok(accepted(
-        internal::erase_document(&api.service, &request.call, document, allows_unknown).await?,
-    ))
+    Ok(accepted(api.service.erase_document(&request.call, &org, &app, &key, allows_unknown).await?))
 }
 
 /// Ends a document's divergence in favor of one version. Devices that keep another then count as lagging. Choosing a

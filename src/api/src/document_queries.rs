@@ -13,7 +13,6 @@ use peat_gateway_api_types::query::{
 };
 use peat_gateway_api_types::{ObservedVersion, QueryResult};
 use peat_gateway_control::documents::queries::{Format, QueryExport, QueryPage};
-use peat_gateway_control::internal::export_warnings;
 use peat_gateway_control::{Error, Reply};
 use tokio::sync::mpsc;
 use utoipa_axum::router::OpenApiRouter;
@@ -105,7 +104,7 @@ async fn export_documents(
             format!("attachment; filename=\"{org}-{app}-{index}.{extension}\""),
         ),
     ];
-    let warnings = warnings_header(export_warnings(&export));
+    let warnings = warnings_header(export.warnings());
     Ok((headers, warnings, body_of(export)).into_response())
 }
 

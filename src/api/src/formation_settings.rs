@@ -2,7 +2,6 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::FormationSettings;
-use peat_gateway_control::internal::{formation_settings, update_formation_settings as update};
 use serde_json::{Map, Value};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -27,7 +26,7 @@ async fn get_formation_settings(
     Ids((org, app)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<FormationSettings> {
-    let reply = formation_settings(&api.service.formations, &request.call, (&org, &app)).await?;
+    let reply = api.service.formations.settings(&request.call, &org, &app).await?;
     Ok(ApiResponse::of(reply, |view| view))
 }
 
@@ -45,6 +44,6 @@ async fn update_formation_settings(
     request: WriteRequest<Body<Map<String, Value>>>,
 ) -> HandlerResult<FormationSettings> {
     let reply =
-        update(&api.service.formations, &request.call, (&org, &app), request.body.0).await?;
+        api.service.formations.update_settings(&request.call, &org, &app, request.body.0).await?;
     Ok(ApiResponse::of(reply, |view| view))
 }

@@ -5,7 +5,6 @@ use peat_gateway_api_types::query::ScopeQuery;
 use peat_gateway_api_types::{
     CredentialNames, NotifierBody, NotifierTest, NotifierView, OpenProblem,
 };
-use peat_gateway_control::internal::notifier_credential_names;
 use serde::Deserialize;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -92,7 +91,7 @@ async fn get_notifier_credential_names(
 ) -> HandlerResult<CredentialNames> {
     let notifiers = &api.service.notifiers;
     let org = path.org_id.as_deref();
-    let reply = notifier_credential_names(notifiers, &request.call, org, &path.notifier).await?;
+    let reply = notifiers.credential_names(&request.call, org, &path.notifier).await?;
     Ok(ApiResponse::of(reply, |names| CredentialNames {
         fields: names.into_iter().map(str::to_owned).collect(),
         set_at: None,

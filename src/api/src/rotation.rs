@@ -2,7 +2,6 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::{ConfirmationBody, RenewalGrace, RotationBody, RotationView};
-use peat_gateway_control::internal;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -82,13 +81,8 @@ async fn confirm_devices(
     Ids((org, app)): Ids<(String, String)>,
     request: WriteRequest<Body<ConfirmationBody>>,
 ) -> HandlerResult<RotationView> {
-    let reply = internal::confirm_devices(
-        &api.service.formations,
-        &request.call,
-        (&org, &app),
-        request.body.0,
-    )
-    .await?;
+    let reply =
+        api.service.formations.confirm_devices(&request.call, &org, &app, request.body.0).await?;
     Ok(ApiResponse::of(reply, |view| view))
 }
 

@@ -5,9 +5,6 @@ use peat_gateway_api_types::{CredentialNames, ForwardingAnswer, ForwardingBody, 
 use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_control::Reply;
 use peat_gateway_control::audit::forwarding::ForwardingStatus;
-use peat_gateway_control::internal::{
-    audit_forwarding_credential_names, update_audit_forwarding as update,
-};
 use peat_gateway_control::sinks::sink_credentials;
 use peat_gateway_state::record::ForwardingSettings;
 use utoipa_axum::router::OpenApiRouter;
@@ -62,7 +59,7 @@ async fn get_audit_forwarding_credential_names(
 ) -> HandlerResult<CredentialNames> {
     let forwarding = &api.service.audit_forwarding;
     let org = path.org_id.as_deref();
-    let reply = audit_forwarding_credential_names(forwarding, &request.call, org).await?;
+    let reply = forwarding.credential_names(&request.call, org).await?;
     Ok(ApiResponse::of(reply, |names| CredentialNames {
         fields: names.into_iter().map(str::to_owned).collect(),
         set_at: None,
@@ -114,7 +111,7 @@ async fn update_audit_forwarding(
 ) -> HandlerResult<ForwardingAnswer> {
     let resource = &api.service.audit_forwarding;
     let org = path.org_id.as_deref();
-    let reply = update(resource, &request.call, org, request.body.0, request.expected_revision);
+    let reply = resource.update(&request.call, org, request.body.0, request.expected_revision);
     Ok(respond(reply.await?).secret())
 }
 

@@ -9,7 +9,7 @@ pub(crate) mod cleanup;
 pub(crate) mod filter;
 pub mod forwarder;
 pub mod forwarding;
-pub(crate) mod forwarding_update;
+mod forwarding_update;
 mod retention;
 pub mod search;
 

@@ -7,15 +7,16 @@ use crate::access::{Operation, Resource, authorize};
 use crate::cluster::settings::ReplicatedSettings;
 use crate::{Call, Error, Reply};
 
-/// Confirms or resets the clock.
-///
-/// # Errors
-/// `clock_conflict`.
-pub async fn change_clock(
-    settings: &ReplicatedSettings,
-    call: &Call,
-    change: ChangeClock,
-) -> Result<Reply<()>, Error> {
-    authorize(&call.caller, Operation::UpdateSettings, Resource::Platform)?;
-    Ok(settings.store.propose(call, Extension::ChangeClock(change).into()).await?.map(drop))
+impl ReplicatedSettings {
+    /// Confirms or resets the clock.
+    ///
+    /// # Errors
+    /// `clock_conflict`.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub async fn change_clock(&self, call: &Call, change: ChangeClock) -> Result<Reply<()>, Error> {
+        authorize(&call.caller, Operation::UpdateSettings, Resource::Platform)?;
+        Ok(self.store.propose(call, Extension::ChangeClock(change).into()).await?.map(drop))
+    }
 }

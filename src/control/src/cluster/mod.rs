@@ -1,6 +1,6 @@
 //! The cluster as operators manage it: its members, settings, status and upgrades.
 
-pub(crate) mod clock;
+mod clock;
 pub(crate) mod members;
 pub(crate) mod settings;
 pub(crate) mod status;

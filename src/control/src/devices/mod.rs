@@ -13,7 +13,7 @@ pub(crate) mod monitor;
 pub(crate) mod presence;
 pub(crate) mod relays;
 pub mod roster;
-pub(crate) mod view;
+mod view;
 
 use std::sync::Arc;
 

@@ -8,7 +8,8 @@ use peat_gateway_state::internal::{
     FormerKeys, KeyChange, all_former_keys, presence_after_removal,
 };
 use peat_gateway_state::record::{
-    DevicePresence, Expectation, Formation, FormationStatus, Peer, PresenceSettings, PresenceState,
+    DevicePresence, Expectation, Formation, FormationStatus, LinkReport, Peer, PresenceSettings,
+    PresenceState,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -100,6 +101,14 @@ impl Device {
     /// Returns its node ID, or else its endpoint ID.
     pub fn name(&self) -> String {
         self.node_id.as_ref().map_or_else(|| self.key.to_string(), ToString::to_string)
+    }
+
+    /// Whether a device has a connection, which a silent one can have too.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn is_connected(&self) -> bool {
+        self.connected_since.is_some()
     }
 }
 
@@ -321,6 +330,24 @@ impl Roster {
     /// Returns the device that has or had a key.
     pub(super) fn find(&self, key: PublicKey) -> Option<&Device> {
         self.devices.iter().find(|device| device.keys().any(|one| one == key))
+    }
+
+    /// Returns the leader's report on a device's latest link.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn link_report(
+        &self,
+        reader: &dyn Reader,
+        device: &Device,
+    ) -> Result<LinkReport, ReadError> {
+        let key = device.peer.as_ref().and_then(|peer| PublicKey::from_hex(&peer.peer_id));
+        let org = &self.formation.org_id;
+        let app = &self.formation.app_id;
+        query::link_report(reader, org, app, &key.unwrap_or(device.key))
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use peat_gateway_api_types::{ContactHourView, DeviceDetail, DeviceKeyView, DevicePresenceView};
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
-use peat_gateway_state::record::{ContactHour, LinkReport, LinkSettings, PresenceState};
+use peat_gateway_state::record::{ContactHour, LinkSettings, PresenceState};
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::roster::{Device, Roster};
@@ -19,26 +19,6 @@ pub(super) struct Viewer<'v> {
     settings: LinkSettings,
     links: Links,
     sees_certificates: bool,
-}
-
-/// Returns the leader's report on a device's latest link.
-///
-/// # Errors
-/// The state can't be read.
-pub fn link_report(
-    reader: &dyn Reader,
-    roster: &Roster,
-    device: &Device,
-) -> Result<LinkReport, ReadError> {
-    let key = device.peer.as_ref().and_then(|peer| PublicKey::from_hex(&peer.peer_id));
-    let org = &roster.formation.org_id;
-    let app = &roster.formation.app_id;
-    query::link_report(reader, org, app, &key.unwrap_or(device.key))
-}
-
-/// Whether a device has a connection, which a silent one can have too.
-pub fn is_connected(device: &Device) -> bool {
-    device.connected_since.is_some()
 }
 
 impl<'v> Viewer<'v> {
@@ -76,7 +56,7 @@ impl<'v> Viewer<'v> {
             view.keys.push(key);
             view.outstanding += outstanding;
         }
-        let report = link_report(self.reader, self.roster, device)?;
+        let report = self.roster.link_report(self.reader, device)?;
         view.round_trip_ms = report.round_trip_ms;
         view.excess_traffic_since =
             report.excess_since.filter(|_| device.connected_since.is_some());
@@ -146,7 +126,7 @@ impl<'v> Viewer<'v> {
         if let Some(peer) = device.peer.clone() {
             let node_id = device.node_id.clone().filter(|_| self.sees_certificates);
             let known = KnownPeer { peer, connected_since: device.connected_since, node_id };
-            let report = link_report(self.reader, self.roster, device)?;
+            let report = self.roster.link_report(self.reader, device)?;
             detail.link = Some(links::view(known, report, &self.settings));
         }
         Ok(detail)

@@ -17,25 +17,32 @@ use crate::access::{Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
 use crate::{Call, Error, Reply, Service};
 
-/// Like [`Documents::erase`]. With `allows_unknown`, it also accepts a key of which the gateway has no trace.
-///
-/// # Errors
-/// As [`Documents::erase`].
-pub async fn erase_document(
-    service: &Service,
-    call: &Call,
-    (formation, key): ((&str, &str), &str),
-    allows_unknown: bool,
-) -> Result<Reply<DocumentStatus>, Error> {
-    let store = &service.documents.store;
-    // The backup of an earlier release would otherwise erase nothing until it is released, which raises the version too.
-    if store.cluster_version() < ERASURE_RECORDS_FROM
-        && call.caller.may(Operation::FinishUpgrade, Resource::Platform)
-        && is_held(store.read_local().await?.reader())?
-    {
-        store.read_since(service.upgrades.finish(call, Vec::new()).await?.index).await?;
+impl Service {
+    /// Like [`Documents::erase`]. With `allows_unknown`, it also accepts a key of which the gateway has no trace.
+    ///
+    /// # Errors
+    /// As [`Documents::erase`].
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub async fn erase_document(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        key: &str,
+        allows_unknown: bool,
+    ) -> Result<Reply<DocumentStatus>, Error> {
+        let store = &self.documents.store;
+        // The backup of an earlier release would otherwise erase nothing until it is released, which raises the version too.
+        if store.cluster_version() < ERASURE_RECORDS_FROM
+            && call.caller.may(Operation::FinishUpgrade, Resource::Platform)
+            && is_held(store.read_local().await?.reader())?
+        {
+            store.read_since(self.upgrades.finish(call, Vec::new()).await?.index).await?;
+        }
+        self.documents.erase_with(call, (org, app), key, allows_unknown).await
     }
-    service.documents.erase_with(call, formation, key, allows_unknown).await
 }
 
 impl Documents {

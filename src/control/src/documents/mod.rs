@@ -2,7 +2,7 @@
 
 pub(crate) mod completeness;
 mod decoding;
-pub(crate) mod erasure;
+mod erasure;
 pub mod expiry;
 pub mod history;
 pub(crate) mod history_retention;

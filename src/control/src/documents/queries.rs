@@ -63,7 +63,7 @@ pub struct QueryExport {
     pub total: u64,
     /// Whether no match can be missing.
     pub is_complete: bool,
-    pub(crate) warnings: Vec<String>,
+    warnings: Vec<String>,
     progress: Option<(Session, Export)>,
     began: Instant,
     store: Store,
@@ -296,6 +296,14 @@ impl QueryExport {
         let (session, (part, export)) = session.step(write).await?;
         self.progress = (!export.is_done()).then_some((session, export));
         Ok(Some(part))
+    }
+
+    /// Returns why the export may not be what was meant.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 }
 

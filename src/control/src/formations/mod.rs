@@ -1,6 +1,6 @@
 //! Formation management. A formation's genesis is encrypted before it is proposed.
 
-pub(crate) mod confirmation;
+mod confirmation;
 mod create;
 mod credentials;
 mod hosts;
@@ -11,7 +11,7 @@ pub(crate) mod port_range;
 mod ports;
 pub(crate) mod rotation;
 mod rotation_status;
-pub(crate) mod settings;
+mod settings;
 mod shared_port;
 mod static_peers;
 mod transfers;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use peat_gateway_api_types::FormationPresence;
 use peat_gateway_control::devices::roster::{Device, Roster};
-use peat_gateway_control::internal::{device_link_report, is_connected};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::internal::{INVALID_CERTIFICATES, kinds};
 use peat_gateway_host::periodic::Periodic;
@@ -115,7 +114,7 @@ fn read(
                 PresenceState::Silent => roster.expectation(device).muted_until.map(|_| "muted"),
                 PresenceState::Retired => Some("retired"),
                 PresenceState::Connected => {
-                    let since = device_link_report(view, &roster, device)?.excess_since;
+                    let since = roster.link_report(view, device)?.excess_since;
                     let excess = since.map(|since| excess_traffic(&app, device, since));
                     found
                         .extend(excess.map(|one| one.about(subject()).of_tenant(&org, Some(&app))));
@@ -153,7 +152,7 @@ fn describe(
     certificate_expired_at: Option<u64>,
 ) {
     let contact = match device.last_contact {
-        _ if is_connected(device) => {
+        _ if device.is_connected() => {
             "it is connected, but its heartbeat document is overdue".to_owned()
         }
         Some(at) => format!("its last contact was at {}", timestamp(at)),

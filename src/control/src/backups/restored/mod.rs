@@ -4,7 +4,7 @@
 //! received later events. A restored cluster therefore doesn't deliver events or observe meshes until an
 //! operator releases it.
 
-pub(crate) mod force;
+mod force;
 
 use peat_gateway_api_types::ReleaseEffect;
 use peat_gateway_cdc::sinks::{Kind as _, Settings};

@@ -4,22 +4,27 @@ use super::{Notifiers, authorized_owner, parse_name};
 use crate::access::Operation;
 use crate::{Call, Error, Reply};
 
-/// Returns the names of a notifier's credentials.
-///
-/// # Errors
-/// `not_found`; `key_provider_unavailable`, because the names are encrypted along with the values.
-pub async fn names(
-    notifiers: &Notifiers,
-    call: &Call,
-    org: Option<&str>,
-    name: &str,
-) -> Result<Reply<Vec<&'static str>>, Error> {
-    let owner =
-        authorized_owner(call, org, [Operation::ReadOrganization, Operation::ReadSettings])?;
-    let name = parse_name(name)?;
-    let snapshot = notifiers.store.read(call).await?;
-    let index = snapshot.index();
-    let stored = notifiers.decrypt(snapshot, owner.as_ref(), &name).await?;
-    let (endpoint, _) = stored.ok_or_else(|| Error::not_found("notifier", &name))?;
-    Ok(Reply { value: endpoint.credentials.names(), index })
+impl Notifiers {
+    /// Returns the names of a notifier's credentials.
+    ///
+    /// # Errors
+    /// `not_found`; `key_provider_unavailable`, because the names are encrypted along with the values.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub async fn credential_names(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        name: &str,
+    ) -> Result<Reply<Vec<&'static str>>, Error> {
+        let owner =
+            authorized_owner(call, org, [Operation::ReadOrganization, Operation::ReadSettings])?;
+        let name = parse_name(name)?;
+        let snapshot = self.store.read(call).await?;
+        let index = snapshot.index();
+        let stored = self.decrypt(snapshot, owner.as_ref(), &name).await?;
+        let (endpoint, _) = stored.ok_or_else(|| Error::not_found("notifier", &name))?;
+        Ok(Reply { value: endpoint.credentials.names(), index })
+    }
 }

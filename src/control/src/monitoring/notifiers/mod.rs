@@ -5,7 +5,7 @@
 //!                                                                                        └──◄ Delivered ◄──┘
 //! ```
 
-pub(crate) mod credentials;
+mod credentials;
 mod message;
 mod sender;
 mod tracker;

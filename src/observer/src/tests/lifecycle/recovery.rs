@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use peat_gateway_api_types::ConfirmationBody;
-use peat_gateway_control::internal::{MemoryLifecycle as _, confirm_devices, force_release};
+use peat_gateway_control::internal::MemoryLifecycle as _;
 use peat_gateway_control::memory::Memory;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::restore::Backup;
@@ -90,7 +90,7 @@ impl World {
             || format!("the checklist omits what the cluster may lack: {told}"),
         )?;
         let released = if is_forced {
-            force_release(&restore, &call()).await
+            restore.force_release(&call()).await
         } else {
             restore.release(&call()).await
         };
@@ -105,7 +105,8 @@ impl World {
         for device in self.devices.iter().filter(|device| !self.model.lost.contains(&device.key)) {
             let mut body = ConfirmationBody::default();
             body.node_ids.push(node_id(device.key));
-            drop(confirm_devices(&self.site.service.formations, &call(), FORMATION, body).await);
+            let (org, app) = FORMATION;
+            drop(self.site.service.formations.confirm_devices(&call(), org, app, body).await);
         }
     }
 
