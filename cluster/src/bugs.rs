@@ -111,7 +111,7 @@ pub(crate) fn apply(
 ) -> Result<Applied, ApplyError> {
     let claimed = is_injected(Bug::OldEpochAccepted).then(|| fence_of(envelope)).flatten();
     let newest = query::epoch(rows)?;
-    let (Some(Fence { term, epoch: Some(epoch) }), Some(newest)) = (claimed, newest) else {
+    let Some((Fence { term, epoch: Some(epoch) }, newest)) = claimed.zip(newest) else {
         return peat_gateway_state::apply(rows, at, envelope);
     };
     let key = || keys::cluster(ClusterKey::Epoch);

@@ -100,9 +100,8 @@ pub(crate) fn add_membership(core: &Core, status: &mut proto::StatusResponse) {
     let sets = membership.get_joint_config().iter();
     status.voter_sets =
         sets.map(|set| VoterSet { node_ids: set.iter().copied().collect() }).collect();
-    let (Some(replication), Some(heartbeat)) = (metrics.replication, metrics.heartbeat) else {
-        return;
-    };
+    let Some(replication) = metrics.replication else { return };
+    let Some(heartbeat) = metrics.heartbeat else { return };
     let others = replication.into_iter().filter(|(node, _)| *node != metrics.id);
     status.replication = others
         .map(|(node_id, matched)| proto::Replication {

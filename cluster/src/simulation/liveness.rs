@@ -116,7 +116,9 @@ impl Run<'_> {
 
     fn serve(&mut self, fault: Lasting, limit_ms: u64) -> Result<(), Violation> {
         self.demand_progress(limit_ms)?;
-        if let (Lasting::DistanceAndCrash, Some(leader)) = (fault, self.leader()) {
+        if matches!(fault, Lasting::DistanceAndCrash)
+            && let Some(leader) = self.leader()
+        {
             let silently = self.random.chance(50);
             self.cut_power(leader, silently);
         }

@@ -151,7 +151,10 @@ impl ClusterObservation {
     /// Records a node's newly committed entries, and compares them with the other nodes' entries.
     fn compare(&mut self, host_index: usize) {
         let node = &mut self.nodes[host_index];
-        let (Some(committed), true) = (node.committed, node.runs) else { return };
+        if !node.runs {
+            return;
+        }
+        let Some(committed) = node.committed else { return };
         let new: Vec<(u64, Logged)> = node
             .log
             .range(node.compared..=committed.index.max(node.compared))

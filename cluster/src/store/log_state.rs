@@ -1,5 +1,7 @@
 //! In-memory state of the log: its positions and newest entries.
 
+use std::ops::Range;
+
 use super::cache::EntryCache;
 use super::error::StoreError;
 use super::layout::Database;
@@ -76,10 +78,10 @@ impl Log {
     pub(super) fn find(
         &self,
         database: &Database,
-        range: (u64, u64),
+        range: Range<u64>,
         limit: Limit,
     ) -> Result<Found, StoreError> {
-        let (start, end) = range;
+        let Range { start, end } = range;
         if start >= end {
             return Ok(Found::Cached(Vec::new()));
         }

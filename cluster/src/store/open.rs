@@ -324,7 +324,8 @@ fn check_synced(
 }
 
 fn check_gapless(database: &Database, log: &Log, from: u64) -> Result<(), StoreError> {
-    let (Some(first), Some(last)) = (log.first, log.last) else { return Ok(()) };
+    let Some(first) = log.first else { return Ok(()) };
+    let Some(last) = log.last else { return Ok(()) };
     let purged_end = log.purged.map_or(first, |id| id.index + 1);
     let start = from.max(first);
     let end = last.index + 1;

@@ -40,8 +40,9 @@ impl LogReader {
     fn read(&self, start: u64, end: u64, limit: Limit) -> Result<Vec<Entry>, StoreError> {
         let found = {
             let log = self.core.log();
-            let (Some(first), Some(last)) = (log.first, log.last) else { return Ok(Vec::new()) };
-            let range = (start.max(first), end.min(last.index + 1));
+            let Some(first) = log.first else { return Ok(Vec::new()) };
+            let Some(last) = log.last else { return Ok(Vec::new()) };
+            let range = start.max(first)..end.min(last.index + 1);
             log.find(&self.core.database, range, limit)?
         };
         let mut rows = match found {

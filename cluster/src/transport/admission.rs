@@ -150,12 +150,14 @@ impl Admission {
     pub(crate) fn check(&self, metadata: &MetadataMap) -> Result<u64, Status> {
         let text = |key: &str| metadata.get(key).and_then(|value| value.to_str().ok());
         let number = |key: &str| text(key).and_then(|text| u64::from_str_radix(text, 16).ok());
-        let (Some(cluster), Some(from), Some(to)) = (text(CLUSTER), number(FROM), number(TO))
-        else {
-            return Err(Status::invalid_argument(format!(
+        let missing = || {
+            Status::invalid_argument(format!(
                 "the call is missing the metadata {CLUSTER}, {FROM} or {TO}"
-            )));
+            ))
         };
+        let cluster = text(CLUSTER).ok_or_else(missing)?;
+        let from = number(FROM).ok_or_else(missing)?;
+        let to = number(TO).ok_or_else(missing)?;
         let own = self.identity.cluster_id().map(hex::encode);
         match own {
             None => Err(Status::failed_precondition(format!(

@@ -314,14 +314,20 @@ mod tests {
             Self { pem, issuer: Issuer::new(params, key) }
         }
 
-        /// A certificate and its key.
-        fn sign(&self, name: &str, until_year: i32) -> (String, String) {
+        fn sign(&self, name: &str, until_year: i32) -> Identity {
             let key = KeyPair::generate().unwrap();
             let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
             params.not_after = rcgen::date_time_ymd(until_year, 1, 1);
             let certificate = params.signed_by(&key, &self.issuer).unwrap();
-            (certificate.pem(), key.serialize_pem())
+            Identity { cert: certificate.pem(), key: key.serialize_pem() }
         }
+    }
+
+    /// A certificate and its key, in PEM.
+    #[derive(Clone)]
+    struct Identity {
+        cert: String,
+        key: String,
     }
 
     struct Files {
@@ -337,10 +343,10 @@ mod tests {
             Self { _root: root, files }
         }
 
-        fn write(&self, ca: &str, (cert, key): &(String, String)) {
+        fn write(&self, ca: &str, identity: &Identity) {
             std::fs::write(&self.files.ca, ca).unwrap();
-            std::fs::write(&self.files.cert, cert).unwrap();
-            std::fs::write(&self.files.key, key).unwrap();
+            std::fs::write(&self.files.cert, &identity.cert).unwrap();
+            std::fs::write(&self.files.key, &identity.key).unwrap();
         }
 
         fn load(&self) -> PeerCertificates {
@@ -442,10 +448,15 @@ mod tests {
             (
                 "another key",
                 authority.pem.clone(),
-                (good.0.clone(), other.sign("x", 2100).1),
+                Identity { key: other.sign("x", 2100).key, ..good.clone() },
                 "key",
             ),
-            ("no key", authority.pem.clone(), (good.0.clone(), String::new()), "no private key"),
+            (
+                "no key",
+                authority.pem.clone(),
+                Identity { key: String::new(), ..good.clone() },
+                "no private key",
+            ),
         ];
         for (case, ca, own, expected) in cases {
             files.write(&ca, &own);

@@ -75,7 +75,10 @@ impl JumpDetector {
         let mut reference = self.reference.lock().unwrap_or_else(PoisonError::into_inner);
         let mut expected_ms = reference.reading.now_ms();
         let has_stepped = wall_ms.abs_diff(expected_ms) > DRIFT_MS_MAX;
-        if has_stepped && let (Some(then), Some(now)) = (reference.uptime_ms, uptime_ms()) {
+        if has_stepped
+            && let Some(then) = reference.uptime_ms
+            && let Some(now) = uptime_ms()
+        {
             expected_ms = expected_ms.max(reference.reading.wall_ms + now.saturating_sub(then));
         }
         let running_ms = self.started.elapsed().as_millis() as u64;
@@ -99,10 +102,10 @@ fn jump_from(cluster_ms: u64, wall_ms: u64, expected_ms: u64, running_ms: u64) -
     // A clock that was behind the cluster's, as before its first synchronization, was wrong itself.
     let has_jumped = exceeds(wall_ms, expected_ms) && !exceeds(cluster_ms, expected_ms);
     let plausible_until = cluster_ms + running_ms + DOWNTIME_MS_MAX;
-    match has_jumped {
-        true if expected_ms <= plausible_until => Some(expected_ms.max(cluster_ms)),
-        _ => (wall_ms > plausible_until).then_some(cluster_ms),
+    if has_jumped && expected_ms <= plausible_until {
+        return Some(expected_ms.max(cluster_ms));
     }
+    (wall_ms > plausible_until).then_some(cluster_ms)
 }
 
 #[cfg(test)]

@@ -139,7 +139,7 @@ impl Members<'_> {
     /// Tracks how long each promotable learner has been caught up.
     fn track_caught_up(&self, caught_up: &mut CaughtUp) {
         let metrics = self.core.raft.metrics().borrow_watched().clone();
-        let (Some(replication), Some(heartbeat)) = (metrics.replication, metrics.heartbeat) else {
+        let Some((replication, heartbeat)) = metrics.replication.zip(metrics.heartbeat) else {
             caught_up.clear();
             return;
         };

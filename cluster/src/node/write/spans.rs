@@ -26,7 +26,8 @@ pub(super) fn end_commit(mut commit: Span, result: Option<&ClientWriteResult<Typ
         Some(Err(_)) => return commit.fail("not_committed"),
         None => return commit.fail("unknown_outcome"),
     };
-    let (Some(parent), Some(batch)) = (trace::current(), response.data.batch) else { return };
+    let Some(parent) = trace::current() else { return };
+    let Some(batch) = response.data.batch else { return };
     commit.number("peat.raft.index", response.log_id.index);
     commit.number("peat.raft.term", response.log_id.leader_id.term);
     commit.end_at(batch.started_at);

@@ -25,7 +25,8 @@ impl Invariant for CommittedOnQuorum {
     fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running() {
             let before = self.voters.insert(node.host_index, node.voters.clone());
-            let (Some(ServerState::Leader), Some(committed)) = (node.state, node.committed) else {
+            let is_leader = node.state == Some(ServerState::Leader);
+            let Some(committed) = node.committed.filter(|_| is_leader) else {
                 self.led.remove(&node.host_index);
                 continue;
             };
