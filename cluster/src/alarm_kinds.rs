@@ -1,19 +1,37 @@
-//! All kinds of alarms, including those that the released [`AlarmCode`] lacks.
+//! Every kind of alarm that a node can raise.
 
-use crate::health::AlarmCode;
+/// Defines [`AlarmKind`] from one list, so that no kind can lack a name or be missing from [`AlarmKind::ALL`].
+macro_rules! alarm_kinds {
+    ($($(#[$doc:meta])* $kind:ident = $name:literal,)*) => {
+        /// A kind of alarm. A node reports its alarms in this order.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum AlarmKind { $($(#[$doc])* $kind,)* }
 
-macro_rules! added_alarms {
-    ($($(#[$doc:meta])* $alarm:ident = $name:literal,)*) => {
-        /// The alarms that were added after [`AlarmCode`] was released, which is exhaustive and so can't grow.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(crate) enum AddedAlarm { $($(#[$doc])* $alarm,)* }
+        impl AlarmKind {
+            /// Every kind that this build can raise.
+            pub const ALL: &[Self] = &[$(Self::$kind,)*];
 
-        /// Their stable names, in order.
-        const ADDED_NAMES: &[&str] = &[$($name,)*];
+            /// Returns the stable name that scripts, metrics and other nodes see.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$kind => $name,)* }
+            }
+        }
     };
 }
 
-added_alarms! {
+alarm_kinds! {
+    /// A sync of the data directory is stuck. This node neither leads nor campaigns.
+    DiskStalled = "disk_stalled",
+    /// This node's disk is nearly full.
+    NoSpace = "no_space",
+    /// So many voters are low on disk space that a quorum could run out. The leader rejects writes.
+    QuorumNoSpace = "quorum_no_space",
+    /// The nodes' states have diverged, and there is no majority to determine the correct one.
+    StateDiffers = "state_differs",
+    /// This node's data is corrupt or has diverged from the majority. It is permanently out of service.
+    Damaged = "damaged",
+    /// This node's clock is far from the voters' median: it neither leads nor campaigns.
+    ClockWrong = "clock_wrong",
     /// RocksDB has stopped accepting writes. This node neither leads nor campaigns.
     StorageStalled = "storage_stalled",
     /// A flush or a compaction has failed, or a scrub could not read the disk.
@@ -32,69 +50,47 @@ added_alarms! {
     ClockAhead = "clock_ahead",
 }
 
-/// Any alarm, by its position in [`alarm_names`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct AlarmKind(usize);
-
-impl From<AlarmCode> for AlarmKind {
-    fn from(code: AlarmCode) -> Self {
-        Self(code as usize)
-    }
-}
-
-impl From<AddedAlarm> for AlarmKind {
-    fn from(alarm: AddedAlarm) -> Self {
-        Self(AlarmCode::ALL.len() + alarm as usize)
-    }
-}
-
 impl AlarmKind {
-    pub(crate) fn name(self) -> &'static str {
-        alarm_names().nth(self.0).expect("every kind has a name")
+    /// The alarms that keep a node from leading and from serving, the most serious first.
+    pub(crate) const DISABLING: [Self; 3] =
+        [Self::Damaged, Self::DiskStalled, Self::StorageStalled];
+
+    /// The alarms that only keep a node from serving, the most serious first.
+    pub(crate) const UNREADY: [Self; 3] =
+        [Self::SnapshotNoSpace, Self::ReceivingSnapshot, Self::LeaderUnreachable];
+
+    /// Returns the kind with this name, or `None` if only another build knows it.
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|kind| kind.name() == name)
+    }
+
+    /// Whether this alarm keeps a node from leading and from serving.
+    pub fn is_disabling(self) -> bool {
+        Self::DISABLING.contains(&self)
     }
 
     pub(crate) const fn bit(self) -> u32 {
-        1 << self.0
+        1 << self as u32
     }
-
-    /// The alarms that keep a node from leading and from serving, the most serious first.
-    pub(crate) fn disabling() -> [Self; 3] {
-        [
-            AlarmCode::Damaged.into(),
-            AlarmCode::DiskStalled.into(),
-            AddedAlarm::StorageStalled.into(),
-        ]
-    }
-}
-
-/// Returns the codes of all alarms that this build can raise.
-pub fn alarm_names() -> impl Iterator<Item = &'static str> {
-    AlarmCode::ALL.into_iter().map(AlarmCode::name).chain(ADDED_NAMES.iter().copied())
-}
-
-/// Whether the alarm with this code keeps a node from leading and from serving.
-pub fn is_disabling(code: &str) -> bool {
-    AlarmKind::disabling().iter().any(|kind| kind.name() == code)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]
     fn every_alarm_has_a_unique_name_and_a_bit() {
-        let names: BTreeSet<_> = alarm_names().collect();
-        assert_eq!(names.len(), alarm_names().count());
-        assert!(names.len() <= u32::BITS as usize);
-        assert!(AlarmCode::ALL.iter().all(|code| AlarmKind::from(*code).name() == code.name()));
+        for kind in AlarmKind::ALL {
+            assert_eq!(AlarmKind::from_name(kind.name()), Some(*kind));
+        }
+        assert!(AlarmKind::ALL.len() <= u32::BITS as usize);
     }
 
     #[test]
     fn every_alarm_is_in_the_runbook() {
         let page = include_str!("../../docs/operations/alarms.md");
-        for name in alarm_names() {
+        for kind in AlarmKind::ALL {
+            let name = kind.name();
             assert!(page.contains(&format!("| `{name}` |")), "{name}");
         }
     }

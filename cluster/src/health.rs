@@ -16,9 +16,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use tokio::sync::watch;
 
-pub(crate) use crate::alarm_kinds::{AddedAlarm, AlarmKind};
+use crate::alarm_kinds::AlarmKind;
 
-/// The kinds of problem that a node reports. Their names are stable.
+/// Some of the kinds of problem that a node reports. Their names are stable.
+///
+/// This enum is exhaustive, so it lacks the kinds that were added after its release. [`Alarm::code`] can name those too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AlarmCode {
     /// A sync of the data directory is stuck. This node neither leads nor campaigns.
@@ -36,7 +38,7 @@ pub enum AlarmCode {
 }
 
 impl AlarmCode {
-    /// Every alarm code that this build knows.
+    /// Every variant of this enum.
     pub const ALL: [AlarmCode; 6] = [
         AlarmCode::DiskStalled,
         AlarmCode::NoSpace,
@@ -48,13 +50,17 @@ impl AlarmCode {
 
     /// Returns the stable name that scripts, metrics and other nodes see.
     pub const fn name(self) -> &'static str {
+        self.kind().name()
+    }
+
+    const fn kind(self) -> AlarmKind {
         match self {
-            AlarmCode::DiskStalled => "disk_stalled",
-            AlarmCode::NoSpace => "no_space",
-            AlarmCode::QuorumNoSpace => "quorum_no_space",
-            AlarmCode::StateDiffers => "state_differs",
-            AlarmCode::Damaged => "damaged",
-            AlarmCode::ClockWrong => "clock_wrong",
+            AlarmCode::DiskStalled => AlarmKind::DiskStalled,
+            AlarmCode::NoSpace => AlarmKind::NoSpace,
+            AlarmCode::QuorumNoSpace => AlarmKind::QuorumNoSpace,
+            AlarmCode::StateDiffers => AlarmKind::StateDiffers,
+            AlarmCode::Damaged => AlarmKind::Damaged,
+            AlarmCode::ClockWrong => AlarmKind::ClockWrong,
         }
     }
 }
@@ -77,7 +83,7 @@ impl fmt::Display for Alarm {
 
 /// A node's alarms.
 pub(crate) struct Health {
-    /// One bit per raised code, so that each request can check for alarms without a lock.
+    /// One bit per raised kind, so that each request can check for alarms without a lock.
     raised: AtomicU32,
     details: watch::Sender<BTreeMap<AlarmKind, String>>,
 }
@@ -88,70 +94,65 @@ impl Health {
     }
 
     /// Raises an alarm, or updates its detail.
-    pub(crate) fn raise(&self, code: impl Into<AlarmKind>, detail: impl Into<String>) {
-        let code = code.into();
+    pub(crate) fn raise(&self, kind: AlarmKind, detail: impl Into<String>) {
         let detail = detail.into();
         self.details.send_if_modified(|alarms| {
-            self.raised.fetch_or(code.bit(), Ordering::Release);
-            let before = alarms.insert(code, detail.clone());
+            self.raised.fetch_or(kind.bit(), Ordering::Release);
+            let before = alarms.insert(kind, detail.clone());
             if before.is_none() {
-                tracing::error!(code = code.name(), detail, "alarm raised");
+                tracing::error!(code = kind.name(), detail, "alarm raised");
             }
             before.as_deref() != Some(detail.as_str())
         });
     }
 
     /// Clears an alarm, if raised. `Damaged` is never cleared, because corruption is permanent.
-    pub(crate) fn clear(&self, code: impl Into<AlarmKind>) {
-        let code = code.into();
-        if code == AlarmCode::Damaged.into() || !self.has(code) {
+    pub(crate) fn clear(&self, kind: AlarmKind) {
+        if kind == AlarmKind::Damaged || !self.has(kind) {
             return;
         }
         self.details.send_if_modified(|alarms| {
-            self.raised.fetch_and(!code.bit(), Ordering::Release);
-            let cleared = alarms.remove(&code).is_some();
+            self.raised.fetch_and(!kind.bit(), Ordering::Release);
+            let cleared = alarms.remove(&kind).is_some();
             if cleared {
-                tracing::info!(code = code.name(), "alarm cleared");
+                tracing::info!(code = kind.name(), "alarm cleared");
             }
             cleared
         });
     }
 
     /// Raises an alarm if there is a detail, and clears it otherwise.
-    pub(crate) fn set(&self, code: impl Into<AlarmKind>, detail: Option<String>) {
+    pub(crate) fn set(&self, kind: AlarmKind, detail: Option<String>) {
         match detail {
-            Some(detail) => self.raise(code, detail),
-            None => self.clear(code),
+            Some(detail) => self.raise(kind, detail),
+            None => self.clear(kind),
         }
     }
 
     /// Whether an alarm is raised.
-    pub(crate) fn has(&self, code: impl Into<AlarmKind>) -> bool {
-        self.raised.load(Ordering::Acquire) & code.into().bit() != 0
+    pub(crate) fn has(&self, kind: AlarmKind) -> bool {
+        self.raised.load(Ordering::Acquire) & kind.bit() != 0
     }
 
     /// The detail of an alarm that is raised.
-    pub(crate) fn detail(&self, code: impl Into<AlarmKind>) -> Option<String> {
-        let code = code.into();
-        self.has(code).then(|| self.details.borrow().get(&code).cloned()).flatten()
+    pub(crate) fn detail(&self, kind: AlarmKind) -> Option<String> {
+        self.has(kind).then(|| self.details.borrow().get(&kind).cloned()).flatten()
     }
 
     /// Returns an alarm that keeps this node from leading and serving, if any.
     pub(crate) fn disabling_alarm(&self) -> Option<Alarm> {
-        AlarmKind::disabling().into_iter().find_map(|code| self.alarm(code))
+        AlarmKind::DISABLING.into_iter().find_map(|kind| self.alarm(kind))
     }
 
     /// Returns an alarm that keeps this node from serving, if any.
     pub(crate) fn unready_alarm(&self) -> Option<Alarm> {
-        use AddedAlarm::{LeaderUnreachable, ReceivingSnapshot, SnapshotNoSpace};
-        let others = [SnapshotNoSpace, ReceivingSnapshot, LeaderUnreachable];
         self.disabling_alarm()
-            .or_else(|| others.into_iter().find_map(|code| self.alarm(code.into())))
+            .or_else(|| AlarmKind::UNREADY.into_iter().find_map(|kind| self.alarm(kind)))
     }
 
-    fn alarm(&self, code: AlarmKind) -> Option<Alarm> {
-        let detail = self.detail(code)?;
-        Some(Alarm { code: code.name().to_owned(), detail })
+    fn alarm(&self, kind: AlarmKind) -> Option<Alarm> {
+        let detail = self.detail(kind)?;
+        Some(Alarm { code: kind.name().to_owned(), detail })
     }
 
     /// Returns the detail of [`Health::disabling_alarm`].
@@ -161,21 +162,21 @@ impl Health {
 
     /// Whether this node may lead and campaign.
     pub(crate) fn may_lead(&self) -> bool {
-        self.unhealthy_reason().is_none() && !self.has(AlarmCode::ClockWrong)
+        self.unhealthy_reason().is_none() && !self.has(AlarmKind::ClockWrong)
     }
 
     /// Returns the detail of a disk space alarm that blocks client writes, if any.
     pub(crate) fn no_space(&self) -> Option<String> {
-        [AlarmCode::NoSpace, AlarmCode::QuorumNoSpace]
+        [AlarmKind::NoSpace, AlarmKind::QuorumNoSpace]
             .into_iter()
-            .find_map(|code| self.detail(code))
+            .find_map(|kind| self.detail(kind))
     }
 
-    /// All alarms, ordered by code.
+    /// All alarms, ordered by kind.
     pub(crate) fn alarms(&self) -> Vec<Alarm> {
         let alarms = self.details.borrow();
-        let alarm = |(code, detail): (&AlarmKind, &String)| Alarm {
-            code: code.name().to_owned(),
+        let alarm = |(kind, detail): (&AlarmKind, &String)| Alarm {
+            code: kind.name().to_owned(),
             detail: detail.clone(),
         };
         alarms.iter().map(alarm).collect()
@@ -195,19 +196,19 @@ mod tests {
     fn alarm_is_reported_until_cleared_and_corruption_is_never_cleared() {
         let health = Health::new();
         assert_eq!(health.unhealthy_reason(), None);
-        health.raise(AlarmCode::DiskStalled, "stuck");
-        health.raise(AlarmCode::NoSpace, "full");
+        health.raise(AlarmKind::DiskStalled, "stuck");
+        health.raise(AlarmKind::NoSpace, "full");
         assert_eq!(health.unhealthy_reason().as_deref(), Some("stuck"));
         assert_eq!(health.no_space().as_deref(), Some("full"));
-        health.clear(AlarmCode::DiskStalled);
+        health.clear(AlarmKind::DiskStalled);
         assert_eq!(health.unhealthy_reason(), None);
         assert!(health.may_lead());
-        health.raise(AlarmCode::ClockWrong, "an hour late");
+        health.raise(AlarmKind::ClockWrong, "an hour late");
         assert!(!health.may_lead());
         assert_eq!(health.unhealthy_reason(), None, "the node still follows and serves");
-        health.clear(AlarmCode::ClockWrong);
-        health.raise(AlarmCode::Damaged, "flipped");
-        health.clear(AlarmCode::Damaged);
+        health.clear(AlarmKind::ClockWrong);
+        health.raise(AlarmKind::Damaged, "flipped");
+        health.clear(AlarmKind::Damaged);
         assert_eq!(health.unhealthy_reason().as_deref(), Some("flipped"));
         let codes: Vec<_> = health.alarms().into_iter().map(|alarm| alarm.code).collect();
         assert_eq!(codes, ["no_space", "damaged"]);

@@ -13,10 +13,11 @@ use tokio::time::{Instant, sleep};
 use tonic::{Status, Streaming};
 
 use super::core::{Core, Raft};
+use crate::alarm_kinds::AlarmKind;
 use crate::blocking::blocking;
 use crate::causes::chain;
 use crate::config::StorageLimits;
-use crate::health::{AddedAlarm, Health};
+use crate::health::Health;
 use crate::raft::Vote;
 use crate::store::space::{Space, SpaceLimits, measure};
 use crate::store::{IncomingSnapshot, SnapshotData, Store, StoreError};
@@ -257,9 +258,9 @@ impl Shared {
         let running = progress.filter(|progress| {
             !progress.is_too_large && progress.began.elapsed() >= REPORT_INTERVAL
         });
-        self.health.set(AddedAlarm::ReceivingSnapshot, running.map(Progress::describe));
+        self.health.set(AlarmKind::ReceivingSnapshot, running.map(Progress::describe));
         self.health.set(
-            AddedAlarm::SnapshotNoSpace,
+            AlarmKind::SnapshotNoSpace,
             progress.filter(|progress| progress.is_too_large).map(Progress::describe),
         );
     }

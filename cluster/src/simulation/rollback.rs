@@ -11,7 +11,7 @@ use peat_gateway_state::ids::NodeId;
 use super::invariants::Violation;
 use super::names::actor;
 use super::run::{PROGRESS_TIMEOUT_MS, Run, ScheduledEvent, no_progress};
-use crate::health::AlarmCode;
+use crate::alarm_kinds::AlarmKind;
 use crate::membership::MembershipCommand;
 
 /// How long the voters must be stable beforehand. This is longer than the lifetime of a membership request,
@@ -102,7 +102,7 @@ impl Run<'_> {
         let host = self.hosts[host_index].borrow();
         let handle = host.running.as_ref().map(|running| &running.handle);
         handle.is_some_and(|handle| {
-            handle.health().alarms.iter().any(|alarm| alarm.code == AlarmCode::Damaged.name())
+            handle.health().alarms.iter().any(|alarm| alarm.code == AlarmKind::Damaged.name())
         })
     }
 

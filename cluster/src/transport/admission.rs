@@ -9,7 +9,8 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-use crate::health::{AlarmCode, Health};
+use crate::alarm_kinds::AlarmKind;
+use crate::health::Health;
 use crate::identity::Identity;
 
 const CLUSTER: &str = "peat-cluster-id";
@@ -196,7 +197,7 @@ impl Admission {
 impl Interceptor for Admission {
     fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
         // Only Raft calls pass through this interceptor, and a corrupt node must neither vote nor follow.
-        if let Some(reason) = self.health.detail(AlarmCode::Damaged) {
+        if let Some(reason) = self.health.detail(AlarmKind::Damaged) {
             return Err(Status::unavailable(format!("this node is out of service: {reason}")));
         }
         self.check(request.metadata()).map(|_| request)

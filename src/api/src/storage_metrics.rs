@@ -2,7 +2,8 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use peat_gateway_cluster::{AlarmCode, NodeHealth};
+use peat_gateway_cluster::NodeHealth;
+use peat_gateway_cluster::internal::AlarmKind;
 use peat_gateway_metrics::{Definition, catalog, register};
 use prometheus::Registry;
 use prometheus::core::{Collector, Desc};
@@ -14,7 +15,7 @@ type Family = (Definition, fn(&NodeHealth) -> f64);
 const FAMILIES: &[Family] = &[
     (catalog::STORAGE_FREE, |health| health.space.free_bytes as f64),
     (catalog::STORAGE_TOTAL, |health| health.space.total_bytes as f64),
-    (catalog::STORAGE_STALLED, |health| is_raised(health, AlarmCode::DiskStalled.name())),
+    (catalog::STORAGE_STALLED, |health| is_raised(health, AlarmKind::DiskStalled.name())),
     (catalog::STORAGE_SYNC_UNDER_WAY, |health| {
         health.sync_under_way.map_or(0.0, |took| took.as_secs_f64())
     }),
@@ -63,7 +64,8 @@ impl Collector for StorageMetrics {
         let mut families: Vec<_> =
             FAMILIES.iter().flat_map(|(metric, read)| metric.sample(read(&health))).collect();
         let alarms = catalog::ALARM.gauge_vec();
-        for code in peat_gateway_cluster::internal::alarm_names() {
+        for kind in AlarmKind::ALL {
+            let code = kind.name();
             alarms.with_label_values(&[code]).set(is_raised(&health, code));
         }
         families.extend(alarms.collect());

@@ -16,8 +16,9 @@ use peat_gateway_state::Actor;
 use peat_gateway_state::ids::NodeId;
 use tokio::sync::watch;
 
+use crate::alarm_kinds::AlarmKind;
 use crate::config::Timing;
-use crate::health::{AlarmCode, Health};
+use crate::health::Health;
 use crate::identity::Identity;
 use crate::raft::{Member, StoredMembership, TypeConfig};
 use crate::status::Leadership;
@@ -97,7 +98,7 @@ impl Core {
 
     /// Why this node is permanently out of service, if it is.
     pub(crate) fn corruption(&self) -> Option<String> {
-        self.health.detail(AlarmCode::Damaged)
+        self.health.detail(AlarmKind::Damaged)
     }
 
     /// Enables elections only while this node is eligible to lead. Called whenever an alarm changes the

@@ -19,8 +19,8 @@ use peat_gateway_state::{ReadError, query};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::alarm_kinds::AlarmKind;
 use crate::blocking::blocking;
-use crate::health::{AddedAlarm, AlarmCode};
 use crate::node::core::clocks::{OFFSET_MS_MAX, Reading, describe};
 use crate::node::core::{Core, SharedCore};
 use crate::node::status;
@@ -44,7 +44,7 @@ pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
     loop {
         let delay = if compare_clocks(core).await {
             update_clock_alarm(core);
-            if core.health.has(AlarmCode::ClockWrong) {
+            if core.health.has(AlarmKind::ClockWrong) {
                 pass_leadership_on(core).await;
             }
             update_jump_alarms(core).await;
@@ -96,10 +96,10 @@ fn update_clock_alarm(core: &SharedCore) {
     let offset_ms = core.clocks.offset_ms();
     let distance_ms = offset_ms.map_or(0, i64::unsigned_abs);
     if let Some(offset_ms) = offset_ms.filter(|_| distance_ms > OFFSET_MS_MAX) {
-        core.health.raise(AlarmCode::ClockWrong, describe(offset_ms));
+        core.health.raise(AlarmKind::ClockWrong, describe(offset_ms));
         core.update_election_eligibility();
-    } else if core.health.has(AlarmCode::ClockWrong) && distance_ms <= OFFSET_MS_CLEAR {
-        core.health.clear(AlarmCode::ClockWrong);
+    } else if core.health.has(AlarmKind::ClockWrong) && distance_ms <= OFFSET_MS_CLEAR {
+        core.health.clear(AlarmKind::ClockWrong);
         core.update_election_eligibility();
     }
 }
@@ -130,7 +130,7 @@ async fn update_jump_alarms(core: &SharedCore) {
         let view = shared.store.view();
         // A node that is catching up has an old state, and one with a wrong clock has its own alarm.
         let is_judge =
-            shared.leader() == Some(shared.node_id()) && !shared.health.has(AlarmCode::ClockWrong);
+            shared.leader() == Some(shared.node_id()) && !shared.health.has(AlarmKind::ClockWrong);
         let jump = shared.jumps.jump(&view, wall_ms)?;
         Ok::<_, ReadError>((
             query::clock(&view)?.now,
@@ -139,7 +139,7 @@ async fn update_jump_alarms(core: &SharedCore) {
     });
     let Ok(Ok((cluster_ms, jump))) = read.await else { return };
     let is_ahead =
-        cluster_ms > wall_ms + ClockJump::TOLERANCE_MS && !core.health.has(AlarmCode::ClockWrong);
+        cluster_ms > wall_ms + ClockJump::TOLERANCE_MS && !core.health.has(AlarmKind::ClockWrong);
     let ahead = is_ahead.then(|| {
         format!(
             "the cluster's clock is {} ahead of the nodes' clocks, so devices can't enroll and new records have wrong \
@@ -154,8 +154,8 @@ async fn update_jump_alarms(core: &SharedCore) {
             duration(jump.to.saturating_sub(jump.from))
         )
     });
-    core.health.set(AddedAlarm::ClockAhead, ahead);
-    core.health.set(AddedAlarm::ClockJumped, jumped);
+    core.health.set(AlarmKind::ClockAhead, ahead);
+    core.health.set(AlarmKind::ClockJumped, jumped);
 }
 
 fn duration(ms: u64) -> String {

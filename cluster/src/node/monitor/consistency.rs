@@ -19,7 +19,7 @@ use tonic::{Response, Status};
 use super::checks::Checks;
 use super::corruption::take_out_of_service;
 use super::scrub::ScrubTrigger;
-use crate::health::AlarmCode;
+use crate::alarm_kinds::AlarmKind;
 use crate::node::core::SharedCore;
 use crate::transport::peers::Peer;
 
@@ -57,9 +57,9 @@ pub(crate) async fn run(
             () = tokio::time::sleep(interval) => {}
         }
         compare(core, checks, &scrub).await;
-        if core.health.has(AlarmCode::Damaged) {
+        if core.health.has(AlarmKind::Damaged) {
             // The faulty node is known now, so the advice to stop writing no longer applies.
-            core.health.clear(AlarmCode::StateDiffers);
+            core.health.clear(AlarmKind::StateDiffers);
             return;
         }
     }
@@ -84,7 +84,7 @@ async fn compare(core: &SharedCore, checks: &Checks, scrub: &ScrubTrigger) {
             if let Some(index) = index {
                 checks.comparisons.fetch_add(1, Ordering::Relaxed);
                 checks.compared_index.fetch_max(index, Ordering::Relaxed);
-                core.health.clear(AlarmCode::StateDiffers);
+                core.health.clear(AlarmKind::StateDiffers);
             }
         }
         Verdict::Wrong { index, own, majority } => {
@@ -95,7 +95,7 @@ async fn compare(core: &SharedCore, checks: &Checks, scrub: &ScrubTrigger) {
         }
         Verdict::Undecided { index } => {
             core.health.raise(
-                AlarmCode::StateDiffers,
+                AlarmKind::StateDiffers,
                 format!(
                     "the nodes' states differ at index {index}, and no majority of voters agrees on one; \
                      stop writing, preserve all data directories, and ask for help"

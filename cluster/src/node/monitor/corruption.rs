@@ -2,8 +2,8 @@
 
 use tokio_util::sync::CancellationToken;
 
+use crate::alarm_kinds::AlarmKind;
 use crate::blocking::blocking;
-use crate::health::AlarmCode;
 use crate::node::core::SharedCore;
 use crate::node::transfer::stop_leading;
 
@@ -22,11 +22,11 @@ pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
 /// Permanently takes this node out of service: it serves no reads, accepts no proposals, and neither votes nor
 /// leads. Its data directory is marked so that it is never opened again.
 pub(super) async fn take_out_of_service(core: &SharedCore, what: String) {
-    if core.health.has(AlarmCode::Damaged) {
+    if core.health.has(AlarmKind::Damaged) {
         return;
     }
     // Stop serving first, because marking the directory blocks on the disk.
-    core.health.raise(AlarmCode::Damaged, core.store.with_repair_advice(&what));
+    core.health.raise(AlarmKind::Damaged, core.store.with_repair_advice(&what));
     core.update_election_eligibility();
     tokio::spawn(stop_leading(core.clone()));
     // The marker has no advice, because the next startup can examine the directory and give better advice.

@@ -8,9 +8,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::scrub::ScrubTrigger;
+use crate::alarm_kinds::AlarmKind;
 use crate::blocking::blocking;
 use crate::causes::chain;
-use crate::health::{AddedAlarm, AlarmCode};
 use crate::node::core::{Core, SharedCore};
 use crate::node::transfer::{resume_leading, stop_leading};
 
@@ -42,20 +42,20 @@ pub(crate) async fn watch(core: &SharedCore, stall: Duration, scrub: ScrubTrigge
         }
         failed_at = failed_at.filter(|at| at.elapsed() < ERROR_ALARM_TIME);
         let failure = failed_at.map(|_| "a flush or a compaction has failed; check the disk and its free space. `db/LOG` in the data directory has the cause".to_owned());
-        core.health.set(AddedAlarm::StorageError, scrub.unreadable().or(failure));
+        core.health.set(AlarmKind::StorageError, scrub.unreadable().or(failure));
 
         stopped_at = work.are_writes_stopped.then(|| stopped_at.unwrap_or_else(Instant::now));
         let is_stalled = stopped_at.is_some_and(|at| at.elapsed() >= stall * STALLS_MAX);
-        match (is_stalled, core.health.has(AddedAlarm::StorageStalled)) {
+        match (is_stalled, core.health.has(AlarmKind::StorageStalled)) {
             (true, false) => {
                 let detail = "the database accepts no writes, because its flushes or compactions don't finish; check the disk and its \
                               free space. This node resumes serving when they do";
-                core.health.raise(AddedAlarm::StorageStalled, detail);
+                core.health.raise(AlarmKind::StorageStalled, detail);
                 core.update_election_eligibility();
                 tokio::spawn(stop_leading(core.clone()));
             }
             (false, true) => {
-                core.health.clear(AddedAlarm::StorageStalled);
+                core.health.clear(AlarmKind::StorageStalled);
                 resume_leading(core);
             }
             _ => {}
@@ -80,7 +80,7 @@ pub(crate) async fn compact_in_turn(core: &Core) {
         sleep(COMPACTION_CHECK_INTERVAL).await;
         let Some(turn) = delay().await else { continue };
         sleep(turn).await;
-        if delay().await.is_none() || core.health.has(AlarmCode::NoSpace) {
+        if delay().await.is_none() || core.health.has(AlarmKind::NoSpace) {
             continue;
         }
         set_early(true).await;
@@ -96,7 +96,7 @@ pub(crate) async fn compact_in_turn(core: &Core) {
 pub(crate) async fn reclaim(core: &Core) {
     loop {
         sleep(INTERVAL).await;
-        let is_full = core.health.has(AlarmCode::NoSpace);
+        let is_full = core.health.has(AlarmKind::NoSpace);
         let Some(garbage) = core.store.take_garbage(is_full) else { continue };
         // A compaction keeps every row that a view still shows, such as that of a backup.
         while core.store.is_in_use(&garbage) {

@@ -14,7 +14,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio_util::sync::CancellationToken;
 
 use super::checks::Checks;
-use crate::health::AlarmCode;
+use crate::alarm_kinds::AlarmKind;
 use crate::node::core::Core;
 
 /// Interval between checks of the log's size.
@@ -82,7 +82,7 @@ pub(crate) async fn run(core: &Core, checks: &Checks, bytes_max: u64, shutdown: 
         sizes.record(last, begin_sum + core.store.counts().append_bytes);
         let bytes = sizes.bytes(first);
         checks.log_bytes.store(bytes, std::sync::atomic::Ordering::Relaxed);
-        let short = core.health.has(AlarmCode::NoSpace);
+        let short = core.health.has(AlarmKind::NoSpace);
         let allowance = if short { 0 } else { core.store.log_allowance() };
         let is_full = bytes_max > 0 && bytes > bytes_max + allowance;
         core.store.set_log_full(is_full || short);

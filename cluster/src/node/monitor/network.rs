@@ -13,8 +13,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::alarm_kinds::AlarmKind;
 use crate::causes::chain;
-use crate::health::AddedAlarm;
 use crate::node::core::Core;
 use crate::node::roles::RoleWatch;
 use crate::transport::peers::Lane;
@@ -55,7 +55,7 @@ pub(crate) async fn measure_round_trips(core: &Core) {
         let problem = to_quorum
             .and_then(|round_trip| too_slow(*round_trip, core.timing.election_timeout_max));
         slow_rounds = if problem.is_some() { slow_rounds + 1 } else { 0 };
-        core.health.set(AddedAlarm::SlowNetwork, problem.filter(|_| slow_rounds >= SLOW_ROUNDS));
+        core.health.set(AlarmKind::SlowNetwork, problem.filter(|_| slow_rounds >= SLOW_ROUNDS));
         if !others.is_empty() {
             sleep(INTERVAL).await;
         } else if !roles.changed().await {
@@ -103,14 +103,14 @@ pub(crate) async fn check_leader(core: &Core) {
                         member.name, member.peer_address
                     )
                 });
-                core.health.set(AddedAlarm::LeaderUnreachable, problem);
+                core.health.set(AlarmKind::LeaderUnreachable, problem);
             }
         };
         let changed = tokio::select! {
             changed = roles.changed() => changed,
             () = check => true,
         };
-        core.health.clear(AddedAlarm::LeaderUnreachable);
+        core.health.clear(AlarmKind::LeaderUnreachable);
         if !changed {
             return;
         }

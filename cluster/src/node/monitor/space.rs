@@ -18,9 +18,9 @@ use peat_gateway_state::ids::NodeId;
 use tokio_util::sync::CancellationToken;
 
 use super::checks::Checks;
+use crate::alarm_kinds::AlarmKind;
 use crate::blocking::blocking;
 use crate::config::StorageLimits;
-use crate::health::AlarmCode;
 use crate::node::core::Core;
 use crate::node::status;
 use crate::node::transfer::transfer_leadership;
@@ -50,7 +50,7 @@ pub(crate) async fn run(
     let mut polls: u32 = 0;
     loop {
         check_local(core, checks, &root, &limits).await;
-        if polls.is_multiple_of(POLLS_PER_QUERY) || core.health.has(AlarmCode::NoSpace) {
+        if polls.is_multiple_of(POLLS_PER_QUERY) || core.health.has(AlarmKind::NoSpace) {
             check_voters(core).await;
         }
         polls = polls.wrapping_add(1);
@@ -98,10 +98,10 @@ async fn check_local(core: &Core, checks: &Checks, root: &Path, limits: &Storage
         Err(_) => return,
     };
     checks.set_space(space);
-    let short = core.health.has(AlarmCode::NoSpace);
+    let short = core.health.has(AlarmKind::NoSpace);
     if space.free_bytes < limits.low_bytes {
         core.health.raise(
-            AlarmCode::NoSpace,
+            AlarmKind::NoSpace,
             // Whole MiB keep the alarm's text from changing with every write.
             format!(
                 "the data directory has {} MiB free, below {} MiB; free some space or enlarge the disk",
@@ -110,14 +110,14 @@ async fn check_local(core: &Core, checks: &Checks, root: &Path, limits: &Storage
             ),
         );
     } else if short && space.free_bytes >= limits.clear_bytes {
-        core.health.clear(AlarmCode::NoSpace);
+        core.health.clear(AlarmKind::NoSpace);
     }
 }
 
 /// On the leader, evaluates the free space of all voters' disks.
 async fn check_voters(core: &Core) {
     if core.leader() != Some(core.node_id()) {
-        core.health.clear(AlarmCode::QuorumNoSpace);
+        core.health.clear(AlarmKind::QuorumNoSpace);
         return;
     }
     let voters: Vec<u64> = {
@@ -128,16 +128,16 @@ async fn check_voters(core: &Core) {
     let mut members = status::members(core, QUERY_TIMEOUT).await;
     members.retain(|member| voters.contains(&member.node_id.0));
     match decide(core.node_id(), &members, voters.len()) {
-        Decision::Nothing => core.health.clear(AlarmCode::QuorumNoSpace),
+        Decision::Nothing => core.health.clear(AlarmKind::QuorumNoSpace),
         Decision::Reject(short) => core.health.raise(
-            AlarmCode::QuorumNoSpace,
+            AlarmKind::QuorumNoSpace,
             format!(
                 "the disks of {short} of {} voters are nearly full; free some space on them",
                 voters.len()
             ),
         ),
         Decision::Transfer(to) => {
-            core.health.clear(AlarmCode::QuorumNoSpace);
+            core.health.clear(AlarmKind::QuorumNoSpace);
             match transfer_leadership(core, Some(to), TRANSFER_TIMEOUT).await {
                 Ok(node) => {
                     tracing::warn!(%node, "the disk is nearly full; transferred leadership")
@@ -160,7 +160,7 @@ enum Decision {
 
 fn decide(own: NodeId, voters: &[NodeStatus], voters_count: usize) -> Decision {
     let short = |voter: &NodeStatus| {
-        voter.alarms.iter().any(|alarm| alarm.code == AlarmCode::NoSpace.name())
+        voter.alarms.iter().any(|alarm| alarm.code == AlarmKind::NoSpace.name())
     };
     let short_count = voters.iter().filter(|voter| short(voter)).count();
     let quorum = voters_count / 2 + 1;

@@ -16,8 +16,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::alarm_kinds::AlarmKind;
 use crate::error::LivenessError;
-use crate::health::AlarmCode;
 use crate::node::core::{Core, SharedCore};
 use crate::node::transfer::{resume_leading, stop_leading};
 
@@ -43,7 +43,7 @@ pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: Cancellati
                 last_slow = Some(Instant::now());
             }
             (None, Some(last)) if last.elapsed() >= RECOVERY => {
-                core.health.clear(AlarmCode::DiskStalled);
+                core.health.clear(AlarmKind::DiskStalled);
                 resume_leading(core);
                 last_slow = None;
             }
@@ -63,7 +63,7 @@ pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: Cancellati
 
 fn stalled(core: &SharedCore, elapsed: Duration, limit: Duration) {
     core.health.raise(
-        AlarmCode::DiskStalled,
+        AlarmKind::DiskStalled,
         format!(
             "a sync of the data directory has been running for {} ms, and the limit is {} ms; check the \
              disk; this node resumes serving when the disk recovers",

@@ -23,11 +23,11 @@ use tokio_util::sync::CancellationToken;
 use super::core::{Core, RETRY_DELAY, SHUTTING_DOWN};
 use super::find_leader::{FindLeader, LeaderFinder};
 use super::versions::Versions;
+use crate::alarm_kinds::AlarmKind;
 #[cfg(any(test, feature = "mutants"))]
 use crate::bugs::{Bug, is_injected};
 use crate::config::WriteLimits;
 use crate::error::ProposeError;
-use crate::health::AlarmCode;
 use crate::node::roles::RoleWatch;
 use crate::request::Committed;
 use attempt::Attempt;
@@ -222,7 +222,7 @@ impl Proposals<'_> {
 
     /// Returns this leader's rejection of a client command, if any.
     fn local_rejection(&self, envelope: &Bytes) -> Option<Attempt> {
-        let clock_wrong = || self.core.health.detail(AlarmCode::ClockWrong);
+        let clock_wrong = || self.core.health.detail(AlarmKind::ClockWrong);
         if let Some(reason) = self.core.health.unhealthy_reason().or_else(clock_wrong) {
             return Some(Attempt::Unavailable(reason));
         }

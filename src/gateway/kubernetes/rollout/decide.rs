@@ -1,5 +1,6 @@
 //! Decides which pods a rollout may restart. Makes no requests.
 
+use peat_gateway_cluster::internal::AlarmKind;
 use peat_gateway_cluster::{NodeStatus, Role};
 use peat_gateway_control::status::ClusterStatus;
 use peat_gateway_control::stopping::StopVerdict;
@@ -135,7 +136,9 @@ impl Snapshot {
                 member.reachable = false;
             }
             // With any other alarm a node still votes, and the rollout may be what clears the alarm.
-            member.alarms.retain(|alarm| peat_gateway_cluster::internal::is_disabling(&alarm.code));
+            member.alarms.retain(|alarm| {
+                AlarmKind::from_name(&alarm.code).is_some_and(AlarmKind::is_disabling)
+            });
         }
         cluster
     }
