@@ -1,7 +1,7 @@
 //! Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 
 pub use crate::alarm_kinds::AlarmKind;
-pub use crate::repair::describe_start_error;
+pub use crate::repair::startup::describe_start_error;
 
 /// Returns the highest log index that this node's disk had at startup, whether or not it was committed.
 pub fn index_at_startup(handle: &crate::Handle) -> u64 {

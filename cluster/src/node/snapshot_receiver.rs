@@ -22,8 +22,9 @@ use crate::raft::Vote;
 use crate::store::space::{Space, SpaceLimits, measure};
 use crate::store::{IncomingSnapshot, SnapshotData, Store, StoreError};
 use crate::transport::admission::LogRateLimiter;
-use crate::transport::snapshot::{decompress, internal};
+use crate::transport::snapshot::decompress;
 use crate::transport::snapshot_file;
+use crate::transport::snapshot_io::internal;
 use crate::wire::rpc;
 use crate::wire::stored::vote_to_stored;
 

@@ -40,7 +40,7 @@ use crate::error::StartError;
 use crate::health::Health;
 use crate::identity::Identity;
 use crate::raft::Member;
-use crate::repair::with_advice;
+use crate::repair::startup::with_advice;
 use crate::status::Leadership;
 use crate::store::{Store, removed};
 use crate::transport::listener;

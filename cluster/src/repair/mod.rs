@@ -9,14 +9,11 @@
 //! All such advice comes from [`advice`]. It never says to delete data. It says to abandon a directory only if the
 //! other members accept writes, and otherwise names the command that keeps the most.
 
-mod startup;
+pub(crate) mod startup;
 
 use std::path::Path;
 
 use crate::raft::StoredMembership;
-
-pub use startup::describe_start_error;
-pub(crate) use startup::with_advice;
 
 /// How a member is replaced. Removing it needs a quorum, so the first step fails if the others can't do without it.
 const REPLACE: &str =

@@ -19,7 +19,6 @@ use std::time::Duration;
 
 use super::random::Random;
 use crate::raft::LogId;
-use crate::store::tests::inspect::{self, Database};
 
 tokio::task_local! {
     /// The index of the host that the task runs on.
@@ -67,12 +66,8 @@ pub(super) fn sync_delay(host_index: usize) -> Duration {
     })
 }
 
-/// Records all writes to a database so far as durable.
-pub(crate) fn synced(database: &Database) {
-    if !super::active() {
-        return;
-    }
-    let (path, last) = inspect::written(database);
+/// Records all writes so far to the database at `path` as durable. `last` is its last log entry.
+pub(crate) fn synced(path: PathBuf, last: Option<LogId>) {
     LENGTHS.with_borrow_mut(|lengths| {
         for (file, length) in wal_files(&path).expect("could not list a database") {
             lengths.insert(file, length);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::history::{ClientRequest, ClientResponse};
 use super::host;
 use super::invariants::Violation;
+use super::plan::Lasting;
 use super::run::{Run, ScheduledEvent};
 
 /// How long the cluster may be unavailable on a local network.
@@ -14,31 +15,6 @@ const LOCAL_MS_MAX: u64 = 5_000;
 const DISTANT_MS_MAX: u64 = 20_000;
 /// The longest supported round trip.
 const ROUND_TRIP_MS_MAX: u64 = 300;
-
-/// A fault that lasts.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Lasting {
-    /// The leader keeps its link to one voter, and loses the others.
-    LeaderKeepsOneFollower,
-    /// Each link outside the majority is cut at random, in one direction or both.
-    RandomLinks,
-    /// All links have the longest supported round trip.
-    Distance,
-    /// They do, and the leader loses power.
-    DistanceAndCrash,
-    /// All links have twice that round trip. The cluster may stop, but must name the setting that helps.
-    ExcessiveDistance,
-}
-
-impl Lasting {
-    pub(super) const ALL: [Self; 5] = [
-        Self::LeaderKeepsOneFollower,
-        Self::RandomLinks,
-        Self::Distance,
-        Self::DistanceAndCrash,
-        Self::ExcessiveDistance,
-    ];
-}
 
 impl Run<'_> {
     /// Checks that the cluster serves and delivers while a fault lasts, and then that it recovers.

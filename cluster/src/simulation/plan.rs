@@ -1,6 +1,5 @@
 //! The plan of a run, and the kinds of faults.
 
-use super::liveness::Lasting;
 use super::random::Random;
 
 /// The parameters that are derived from the seed before the run begins.
@@ -38,6 +37,31 @@ impl Plan {
             lasting: Lasting::ALL.get(seed as usize % (2 * Lasting::ALL.len())).copied(),
         }
     }
+}
+
+/// A fault that lasts.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Lasting {
+    /// The leader keeps its link to one voter, and loses the others.
+    LeaderKeepsOneFollower,
+    /// Each link outside the majority is cut at random, in one direction or both.
+    RandomLinks,
+    /// All links have the longest supported round trip.
+    Distance,
+    /// They do, and the leader loses power.
+    DistanceAndCrash,
+    /// All links have twice that round trip. The cluster may stop, but must name the setting that helps.
+    ExcessiveDistance,
+}
+
+impl Lasting {
+    pub(super) const ALL: [Self; 5] = [
+        Self::LeaderKeepsOneFollower,
+        Self::RandomLinks,
+        Self::Distance,
+        Self::DistanceAndCrash,
+        Self::ExcessiveDistance,
+    ];
 }
 
 /// A kind of fault or operator action.

@@ -9,8 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::liveness::Lasting;
-use super::plan::Fault;
+use super::plan::{Fault, Lasting};
 use super::run::run;
 use crate::bugs::Bug;
 

@@ -45,6 +45,7 @@ mod machine;
 mod manifest;
 mod monitoring;
 mod open;
+mod page_cache;
 mod peer_acks;
 mod persist;
 mod quarantine;

@@ -65,7 +65,7 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), OpenError> {
     directory.check(synced.make_durable(), "write its `synced` file")?;
     step!(MarkSettled);
     #[cfg(test)]
-    crate::simulation::disk::synced(&database);
+    database.report_simulated_sync();
     if let Some(vote) = &log.vote {
         // The vote may exist only in the mark, which is overwritten once the log is synced.
         write_vote(&database, vote).map_err(corrupt)?;
@@ -79,7 +79,7 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), OpenError> {
         step!(HalfWritten, flushed.write_buffered());
         let synced = flushed.sync();
         #[cfg(test)]
-        crate::simulation::disk::synced(&flushed);
+        flushed.report_simulated_sync();
         synced
     });
     let flusher = directory.check(flusher, "start its flusher thread")?;
@@ -226,7 +226,7 @@ fn identify(
     directory.check(database.db.flush_wal(true), "sync its database")?;
     step!(IdentitySynced);
     #[cfg(test)]
-    crate::simulation::disk::synced(database);
+    database.report_simulated_sync();
     Ok((identity, synced, true))
 }
 

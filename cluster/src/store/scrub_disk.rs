@@ -8,21 +8,16 @@ use std::path::Path;
 
 use peat_gateway_state::Family;
 use rocksdb::{BlockBasedOptions, ColumnFamilyDescriptor, LogLevel, Options, ReadOptions};
-use rustix::fs::{Advice, Mode, OFlags};
+use rustix::fs::{Mode, OFlags};
 
 use super::Store;
 use super::error::StoreError;
 use super::layout::{DEFAULT, Db, META, state_column};
+use super::page_cache::forget_cached;
 use super::scrub::{ScrubFailure, ScrubThrottle, failed};
 
 /// Size of one read. Without the page cache, nothing else reads ahead.
 const READ_BYTES: usize = 1 << 20;
-
-/// Drops a file's pages from the page cache, so that the next read reaches the disk.
-pub(super) fn forget_cached(file: &File) {
-    // A file system that doesn't take the advice has no other way to be told.
-    rustix::fs::fadvise(file, 0, None, Advice::DontNeed).ok();
-}
 
 impl Store {
     /// Verifies the checksum of every block that holds a row.

@@ -22,6 +22,7 @@ pub(crate) mod peer_acks;
 pub(crate) mod peers;
 pub(crate) mod snapshot;
 pub(crate) mod snapshot_file;
+pub(crate) mod snapshot_io;
 pub(crate) mod tls;
 pub(crate) mod token;
 

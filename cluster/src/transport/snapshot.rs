@@ -23,7 +23,7 @@ use tonic::{Code, Status};
 
 use super::peers::{Lane, Peer};
 use super::snapshot_file;
-use crate::causes::chain;
+use super::snapshot_io::{blocking, internal};
 use crate::raft::{TypeConfig, Vote};
 use crate::store::{OutgoingSnapshot, SnapshotData};
 use crate::wire::stored::{vote_from_stored, vote_to_stored};
@@ -193,15 +193,4 @@ pub(crate) fn decompress(part: &[u8]) -> io::Result<Vec<u8>> {
     let mut rows = Vec::new();
     GzDecoder::new(part).take(DECOMPRESSED_BYTES_MAX).read_to_end(&mut rows)?;
     Ok(rows)
-}
-
-/// Runs disk I/O on a blocking thread.
-pub(super) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Status> + Send + 'static,
-) -> Result<T, Status> {
-    crate::blocking::blocking(work).await.map_err(internal)?
-}
-
-pub(crate) fn internal(error: impl std::error::Error + 'static) -> Status {
-    Status::internal(chain(&error))
 }

@@ -16,7 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::peers::{Lane, Peer};
-use super::snapshot::{blocking, internal};
+use super::snapshot_io::{blocking, internal};
 use crate::raft::{TypeConfig, Vote};
 use crate::store::OutgoingSnapshot;
 use crate::wire::rpc;

@@ -75,7 +75,7 @@ impl LogFile {
 
     /// Makes the next read come from the disk.
     pub(super) fn forget_cached(&self) {
-        crate::store::scrub_disk::forget_cached(&self.file);
+        crate::store::page_cache::forget_cached(&self.file);
     }
 
     /// Returns the error for a corrupt record at offset `at`.

@@ -1,12 +1,11 @@
 //! Lets the simulation inspect a store.
 
-use std::path::PathBuf;
-
 use peat_gateway_state::hash::StateHash;
 
 use crate::raft::{Entry, LogId, Vote};
+use crate::simulation;
 use crate::store::Store;
-pub(crate) use crate::store::layout::Database;
+use crate::store::layout::Database;
 use crate::store::reader::LogReader;
 
 /// The vote and the positions of a log.
@@ -47,8 +46,12 @@ impl Store {
     }
 }
 
-/// Returns the database's directory and its last entry, which is durable right after a sync.
-pub(crate) fn written(database: &Database) -> (PathBuf, Option<LogId>) {
-    let last = database.log_bounds().unwrap().last;
-    (database.db.path().to_owned(), last)
+impl Database {
+    /// Reports a completed sync to the simulated disk, if this thread runs a simulation.
+    pub(in crate::store) fn report_simulated_sync(&self) {
+        if simulation::active() {
+            let last = self.log_bounds().unwrap().last;
+            simulation::disk::synced(self.db.path().to_owned(), last);
+        }
+    }
 }

@@ -7,7 +7,7 @@ mod crash;
 mod directory;
 mod durability;
 mod flusher;
-pub(crate) mod inspect;
+mod inspect;
 mod persist;
 mod reading;
 mod reclaim;
