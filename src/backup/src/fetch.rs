@@ -6,15 +6,11 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use peat_gateway_config::BucketUrl;
-use peat_gateway_host::internal::block_on;
 use peat_gateway_keys::Keyring;
-use peat_gateway_keys::stream::{Decryptor, Header, MAGIC};
-use tokio::runtime::Handle;
+use peat_gateway_keys::stream::MAGIC;
 
+use super::encryption::{ENCRYPTED_EXTENSION, decrypt};
 use super::{bucket, create};
-
-/// Follows the name of a snapshot that is encrypted.
-pub(super) const ENCRYPTED_EXTENSION: &str = ".enc";
 
 /// Where an encrypted backup is.
 #[derive(Debug)]
@@ -87,12 +83,4 @@ impl Drop for Decrypted {
     fn drop(&mut self) {
         drop(fs::remove_dir_all(&self.folder));
     }
-}
-
-/// Reads the header, and returns the snapshot that follows it.
-pub(super) fn decrypt<R: Read>(mut from: R, keyring: &Keyring) -> io::Result<Decryptor<R>> {
-    let header = Header::read(&mut from)?;
-    let key =
-        block_on(&Handle::current(), Box::pin(header.open(keyring)))?.map_err(io::Error::other)?;
-    Ok(Decryptor::new(from, key))
 }

@@ -11,10 +11,12 @@
 //! and never affects the node. After a rollback of the node's disk, the snapshots that are ahead of it are kept; see
 //! `timeline`.
 
-#[cfg_attr(not(feature = "s3"), path = "no_bucket.rs")]
+#[cfg_attr(not(feature = "s3"), path = "no_bucket/mod.rs")]
 mod bucket;
 mod compat;
+mod encryption;
 mod fetch;
+mod file_time;
 mod metrics;
 mod names;
 mod retention;
@@ -43,15 +45,18 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 pub use fetch::{Decrypted, Encrypted};
+use file_time::unix_seconds;
 use metrics::Metrics;
+pub use peat_gateway_api_types::{BackupFailure, BackupFile, BackupStatus};
 pub use peat_gateway_host::private_file::{create, publish};
 use retention::Retention;
 pub use save::WriteSnapshot;
 use save::{Job, Saved, newest};
-pub use status::{BackupControl, BackupFailure, BackupFile, BackupStatus};
+pub use status::BackupControl;
 
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 pub mod internal {
+    pub use super::file_time::ListedFile;
     pub use super::side_files::SideFiles;
     pub use super::status::backups_ahead;
 }
@@ -304,13 +309,13 @@ impl Schedule {
             return Some(last_saved.elapsed());
         }
         let age = SystemTime::now().duration_since(newest).ok()?;
-        self.metrics.last_success.set(save::unix_seconds(newest));
+        self.metrics.last_success.set(unix_seconds(newest));
         Some(age)
     }
 
     fn record_success(&self, saved: &Saved, took: Duration) {
         self.metrics.saved.inc();
-        self.metrics.last_success.set(save::unix_seconds(SystemTime::now()));
+        self.metrics.last_success.set(unix_seconds(SystemTime::now()));
         self.metrics.last_duration.set(took.as_secs_f64());
         self.metrics.last_bytes.set(i64::try_from(saved.bytes).unwrap_or(i64::MAX));
         info!(

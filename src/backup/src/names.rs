@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use peat_gateway_state::ids::NodeId;
 
 use super::BackupFile;
-use super::save::unix_seconds;
+use super::file_time::unix_seconds;
 
 /// The files of one node and cluster.
 pub(super) struct OwnFiles {

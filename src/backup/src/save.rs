@@ -6,7 +6,7 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use peat_gateway_cluster::backup::{self, SnapshotError};
 use peat_gateway_state::ids::NodeId;
@@ -135,12 +135,6 @@ pub(super) fn newest(job: &Job) -> Option<SystemTime> {
     let files = job.own_files().list().ok()?;
     let newest = files.iter().rfind(|file| !job.retention.timeline().is_ahead(file))?;
     fs::metadata(job.directory.join(&newest.name)).ok()?.modified().ok()
-}
-
-/// Converts a time to Unix seconds.
-pub(super) fn unix_seconds(time: SystemTime) -> i64 {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
 }
 
 /// Whether two paths are on the same device.

@@ -7,11 +7,9 @@ use std::path::{Path, PathBuf};
 
 use peat_gateway_config::BucketUrl;
 
-use super::save::unix_seconds;
-use super::{bucket, create, publish};
-
-/// A file's name, and the Unix time in ms at which it was written.
-pub(super) type Listed = (String, u64);
+use super::bucket::files as bucket_files;
+use super::file_time::{ListedFile, unix_seconds};
+use super::{create, publish};
 
 /// A folder at the destination of backups. Every method blocks, and must be called within a Tokio runtime.
 #[derive(Clone, Debug)]
@@ -36,13 +34,13 @@ impl SideFiles {
         Self::Bucket(url)
     }
 
-    /// Lists the files, each with the Unix time in ms of its last write. A folder that doesn't exist has none.
+    /// Lists the files. A folder that doesn't exist has none.
     ///
     /// # Errors
     /// The destination can't be read.
-    pub fn list(&self) -> io::Result<Vec<(String, u64)>> {
+    pub fn list(&self) -> io::Result<Vec<ListedFile>> {
         let entries = match self {
-            Self::Bucket(url) => return bucket::list_files(url),
+            Self::Bucket(url) => return bucket_files::list(url),
             Self::Directory(folder) => match fs::read_dir(folder) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
                 entries => entries?,
@@ -53,10 +51,10 @@ impl SideFiles {
             let entry = entry?;
             // Another node may just have renamed its unfinished file.
             if let Ok(modified) = entry.metadata().and_then(|metadata| metadata.modified()) {
-                files.push((
-                    entry.file_name().to_string_lossy().into_owned(),
-                    unix_seconds(modified).unsigned_abs() * 1000,
-                ));
+                files.push(ListedFile {
+                    name: entry.file_name().to_string_lossy().into_owned(),
+                    modified_at: unix_seconds(modified).unsigned_abs() * 1000,
+                });
             }
         }
         Ok(files)
@@ -68,7 +66,7 @@ impl SideFiles {
     /// It can't be read.
     pub fn read(&self, name: &str) -> io::Result<Vec<u8>> {
         match self {
-            Self::Bucket(url) => bucket::read_file(url, name),
+            Self::Bucket(url) => bucket_files::read(url, name),
             Self::Directory(folder) => fs::read(folder.join(name)),
         }
     }
@@ -79,7 +77,7 @@ impl SideFiles {
     /// It can't be written.
     pub fn write(&self, name: &str, content: &[u8]) -> io::Result<()> {
         let folder = match self {
-            Self::Bucket(url) => return bucket::write_file(url, name, content),
+            Self::Bucket(url) => return bucket_files::write(url, name, content),
             Self::Directory(folder) => folder,
         };
         folder.parent().map(fs::create_dir_all).transpose()?;

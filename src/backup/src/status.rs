@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-pub use peat_gateway_api_types::{BackupFailure, BackupFile, BackupStatus};
+use peat_gateway_api_types::{BackupFailure, BackupFile, BackupStatus};
 use peat_gateway_config as config;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::NodeId;

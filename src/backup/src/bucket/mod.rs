@@ -7,6 +7,7 @@
 //! Nothing is written to the node's disk, so a backup also works while that disk is full.
 
 mod client;
+pub(super) mod files;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -24,11 +25,11 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::BackupFile;
-use super::fetch::{ENCRYPTED_EXTENSION, decrypt};
+use super::encryption::{ENCRYPTED_EXTENSION, decrypt};
 use super::names::OwnFiles;
 use super::retention::{MARKS_FOLDER, marked_names};
 use super::save::{Job, Saved};
-use super::side_files::{Listed, SideFiles};
+use super::side_files::SideFiles;
 use client::Client;
 
 /// Returns the job's node's snapshots, ordered by index. Blocks.
@@ -160,28 +161,4 @@ fn newest(objects: &[ObjectMeta], marked: &BTreeSet<String>) -> io::Result<Strin
             )))
         }
     }
-}
-
-pub(super) fn list_files(url: &BucketUrl) -> io::Result<Vec<Listed>> {
-    let describe = |object: ObjectMeta| {
-        Some((
-            object.location.filename()?.to_owned(),
-            object.last_modified.timestamp_millis().unsigned_abs(),
-        ))
-    };
-    Ok(Client::new(url, CancellationToken::new())?
-        .list()?
-        .into_iter()
-        .filter_map(describe)
-        .collect())
-}
-
-pub(super) fn read_file(url: &BucketUrl, name: &str) -> io::Result<Vec<u8>> {
-    let mut content = Vec::new();
-    Client::new(url, CancellationToken::new())?.download(name)?.read_to_end(&mut content)?;
-    Ok(content)
-}
-
-pub(super) fn write_file(url: &BucketUrl, name: &str, content: &[u8]) -> io::Result<()> {
-    Client::new(url, CancellationToken::new())?.upload(name, |to| to.write_all(content))
 }

@@ -96,7 +96,7 @@ impl RecoveryLog {
             files
                 .list()?
                 .iter()
-                .any(|(listed, _)| *listed == name)
+                .any(|listed| listed.name == name)
                 .then(|| files.read(&name))
                 .transpose()
         });

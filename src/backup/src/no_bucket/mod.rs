@@ -1,5 +1,7 @@
 //! Takes the place of `bucket` in a build without the feature `s3`.
 
+pub(super) mod files;
+
 use std::io::{self, Read};
 
 use peat_gateway_config::BucketUrl;
@@ -8,7 +10,6 @@ use peat_gateway_keys::Keyring;
 
 use super::BackupFile;
 use super::save::{Job, Saved};
-use super::side_files::Listed;
 
 fn unsupported() -> io::Error {
     io::Error::other(format!("a bucket {}", missing_feature("s3")))
@@ -26,17 +27,5 @@ pub(super) fn open<T>(
     _: &BucketUrl,
     _: impl FnOnce(&str, &mut dyn Read) -> io::Result<T>,
 ) -> io::Result<T> {
-    Err(unsupported())
-}
-
-pub(super) fn list_files(_: &BucketUrl) -> io::Result<Vec<Listed>> {
-    Err(unsupported())
-}
-
-pub(super) fn read_file(_: &BucketUrl, _: &str) -> io::Result<Vec<u8>> {
-    Err(unsupported())
-}
-
-pub(super) fn write_file(_: &BucketUrl, _: &str, _: &[u8]) -> io::Result<()> {
     Err(unsupported())
 }
