@@ -413,3 +413,25 @@ impl Handle {
         self.parts.peer_queries.query_one(&self.parts.core, id, query, timeout).await
     }
 }
+
+/// What the gateway's other crates need to know about this node's disk and clock.
+///
+/// Internal: not part of the API.
+#[doc(hidden)]
+impl Handle {
+    /// Returns the highest log index that this node's disk had at startup, whether or not it was committed.
+    pub fn index_at_startup(&self) -> u64 {
+        self.parts.index_at_startup
+    }
+
+    /// Returns the Unix time in ms by which old data is removed. It stands still while a jump of the clock is unresolved.
+    pub fn retention_time(&self) -> u64 {
+        self.parts.core.jumps.retention_time(&self.local_view())
+    }
+
+    /// Returns by how many ms the wall clock is ahead of [`Handle::retention_time`], which is 0 unless it has jumped.
+    pub fn clock_lead_ms(&self) -> u64 {
+        let wall_ms = self.parts.core.clocks.now_ms();
+        wall_ms.saturating_sub(self.retention_time())
+    }
+}

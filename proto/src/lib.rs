@@ -19,6 +19,13 @@ pub mod peat {
                 include!("gen/peat.gateway.cluster.v1.rs");
             }
         }
+        /// The transfer of snapshots between nodes. It is exported only from `internal`.
+        pub(crate) mod snapshot {
+            /// The package `peat.gateway.snapshot.v1`.
+            pub mod v1 {
+                include!("gen/peat.gateway.snapshot.v1.rs");
+            }
+        }
         /// On-disk formats of the consensus layer.
         pub mod stored {
             /// The package `peat.gateway.stored.v1`.
@@ -31,16 +38,7 @@ pub mod peat {
 
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 pub mod internal {
-    // Generated code looks for the other packages here.
-    use crate::peat::gateway::stored;
-
-    /// The transfer of snapshots between nodes.
-    pub mod snapshot {
-        /// The package `peat.gateway.snapshot.v1`.
-        pub mod v1 {
-            include!("gen/peat.gateway.snapshot.v1.rs");
-        }
-    }
+    pub use crate::peat::gateway::snapshot::v1 as snapshot;
 }
 
 pub use peat::gateway::cluster::v1 as cluster;

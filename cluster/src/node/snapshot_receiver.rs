@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use openraft::Snapshot;
 use peat_gateway_proto::cluster as proto;
-use peat_gateway_proto::internal::snapshot::v1::{SnapshotPart, SnapshotPartResponse};
+use peat_gateway_proto::internal::snapshot::{SnapshotPart, SnapshotPartResponse};
 use peat_gateway_proto::stored::SnapshotHeader;
 use tokio::time::{Instant, sleep};
 use tonic::{Status, Streaming};

@@ -33,7 +33,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use peat_gateway_cluster::Handle;
-use peat_gateway_cluster::internal::index_at_startup;
 use peat_gateway_config::{BucketUrl, Config};
 use peat_gateway_keys::Keyring;
 use peat_gateway_metrics::{catalog, register};
@@ -58,7 +57,6 @@ pub use status::BackupControl;
 pub mod internal {
     pub use super::file_time::ListedFile;
     pub use super::side_files::SideFiles;
-    pub use super::status::backups_ahead;
 }
 
 /// Why a held cluster saves no snapshots.
@@ -96,7 +94,7 @@ pub fn start_with_keys(
     };
     interval.set(i64::try_from(config.backup.interval_s).unwrap_or(i64::MAX));
     let shutdown = CancellationToken::new();
-    let retention = Retention::new(directory, &config.gateway.data_dir, index_at_startup(handle));
+    let retention = Retention::new(directory, &config.gateway.data_dir, handle.index_at_startup());
     let control = Arc::new(BackupControl::new(directory.clone(), &config.backup, retention));
     let schedule = Schedule {
         handle: handle.clone(),

@@ -76,6 +76,20 @@ impl BackupControl {
         }
     }
 
+    /// Returns this node's snapshots from a history that the cluster has lost, ordered by index. Blocks while reading the
+    /// directory.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn backups_ahead(&self, cluster_id: [u8; 16], node_id: NodeId) -> Vec<BackupFile> {
+        if !self.retention.is_in_service() {
+            return Vec::new();
+        }
+        let mut files = self.files(cluster_id, node_id);
+        files.retain(|file| self.retention.timeline().is_ahead(file));
+        files
+    }
+
     fn files(&self, cluster_id: [u8; 16], node_id: NodeId) -> Vec<BackupFile> {
         let uploaded = self.progress.borrow().uploaded.clone();
         // If the directory is unreadable, the next attempt fails and reports the reason.
@@ -126,19 +140,4 @@ impl BackupControl {
                 failure.map(|reason| BackupFailure { at: unix_ms(), reason: reason.clone() });
         });
     }
-}
-
-/// Returns this node's snapshots from a history that the cluster has lost, ordered by index. Blocks while reading the
-/// directory.
-pub fn backups_ahead(
-    control: &BackupControl,
-    cluster_id: [u8; 16],
-    node_id: NodeId,
-) -> Vec<BackupFile> {
-    if !control.retention.is_in_service() {
-        return Vec::new();
-    }
-    let mut files = control.files(cluster_id, node_id);
-    files.retain(|file| control.retention.timeline().is_ahead(file));
-    files
 }

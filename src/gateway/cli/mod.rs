@@ -24,7 +24,6 @@ use peat_gateway_cli::runtime::{
 };
 use peat_gateway_cli::{examples, output};
 use peat_gateway_cluster::StartError;
-use peat_gateway_cluster::internal::describe_start_error;
 use peat_gateway_config::{Config, Flags, Problems, Process, telemetry};
 use peat_gateway_leader::LeaderWork;
 use tokio::signal::unix::{SignalKind, signal};
@@ -114,7 +113,7 @@ impl From<ServeError> for Failure {
 /// Converts a node's error. If data was lost, this examines the directory to advise the operator, and blocks.
 fn node_failure(error: ServeError, data_dir: &Path) -> Failure {
     let ServeError::Node(start_error) = &error else { return error.into() };
-    let message = describe_start_error(start_error, data_dir);
+    let message = start_error.describe_with_advice(data_dir);
     Failure::new(Failure::from(error).exit(), message)
 }
 

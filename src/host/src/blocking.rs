@@ -1,12 +1,34 @@
-//! Lets a blocking thread wait for a future without outliving the runtime.
+//! Starts work on a blocking thread, and lets such a thread wait for a future without outliving the runtime.
 
+use std::any::Any;
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 
 use tokio::runtime::Handle;
+use tokio::task::{JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
+
+type Output = Box<dyn Any + Send>;
+
+/// Starts `work` on a blocking thread, and returns its result. Dropping the future doesn't stop the work.
+///
+/// Generic functions should call this instead of [`tokio::task::spawn_blocking`], which compiles Tokio's whole task
+/// implementation again for every closure type.
+///
+/// # Errors
+/// The work panicked, or the runtime shut down before it started.
+pub fn spawn_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> impl Future<Output = Result<T, JoinError>> + Send + 'static {
+    let task = spawn_boxed(Box::new(move || Box::new(work())));
+    async move { Ok(*task.await?.downcast().expect("the work returned this type")) }
+}
+
+fn spawn_boxed(work: Box<dyn FnOnce() -> Output + Send>) -> JoinHandle<Output> {
+    tokio::task::spawn_blocking(work)
+}
 
 /// Like [`Handle::block_on`], which panics if the future has a timer when the runtime shuts down.
 ///
@@ -76,5 +98,18 @@ mod tests {
             let result: io::Result<()> = waiting.join().expect("no timer panics");
             assert_eq!(result.unwrap_err().to_string(), "the node is stopping");
         }
+    }
+
+    #[tokio::test]
+    async fn work_starts_without_being_awaited_and_returns_its_result() {
+        let (started, has_started) = tokio::sync::oneshot::channel();
+        let task = spawn_blocking(move || started.send(()).map(|()| "result"));
+        has_started.await.unwrap();
+        assert_eq!(task.await.unwrap(), Ok("result"));
+    }
+
+    #[tokio::test]
+    async fn panic_is_returned_as_an_error() {
+        assert!(spawn_blocking::<()>(|| panic!("injected")).await.unwrap_err().is_panic());
     }
 }

@@ -1,6 +1,5 @@
 //! Implements [`Journal`] with this node's state and the leader's proposals.
 
-use peat_gateway_cluster::internal::clock_lead_ms;
 use peat_gateway_cluster::{Changes, ProposeError};
 use peat_gateway_host::internal::DeliveryMemory;
 use peat_gateway_keys::{Binding, SecretKind};
@@ -169,7 +168,7 @@ impl Journal for ReplicatedJournal {
         let settings = query::settings(&self.work.handle.local_view())?;
         Ok(match settings.map_or(u64::MAX, |settings| settings.journal_retention_ms) {
             0 => 0,
-            retention_ms => retention_ms.saturating_add(clock_lead_ms(&self.work.handle)),
+            retention_ms => retention_ms.saturating_add(self.work.handle.clock_lead_ms()),
         })
     }
 
@@ -178,7 +177,7 @@ impl Journal for ReplicatedJournal {
     }
 
     fn has_clock_jumped(&self) -> bool {
-        clock_lead_ms(&self.work.handle) > 0
+        self.work.handle.clock_lead_ms() > 0
     }
 
     fn supports_dead_letters(&self) -> Result<bool, ReadError> {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use peat_gateway_cluster::internal::retention_time;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{Extension, TrimAudit};
 use peat_gateway_state::ids::OrgId;
@@ -71,7 +70,7 @@ async fn step(
 
 /// Returns the number of a chain's last removed entry, and how many more may be removed.
 async fn removable(work: &LeaderWork, chain: Option<OrgId>) -> Result<(u64, u64), Failure> {
-    let now = retention_time(&work.handle);
+    let now = work.handle.retention_time();
     let read = work.read(move |view| {
         let floor = query::audit_floor(view, chain.as_ref())?.number;
         Ok((

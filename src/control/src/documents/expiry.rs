@@ -32,7 +32,7 @@ async fn pass(work: &LeaderWork) -> Activation {
         loop {
             let id = formation.clone();
             let start = after.clone();
-            let now = peat_gateway_cluster::internal::retention_time(&work.handle);
+            let now = work.handle.retention_time();
             let overdue = work.read(move |view| overdue(view, (&id.0, &id.1), start, now)).await?;
             // Without progress, this node's clock is ahead of the cluster's.
             if overdue.is_empty() || overdue == previous {

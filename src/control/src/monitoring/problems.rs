@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_api_types::OpenProblem;
 use peat_gateway_cluster::MemberResponse;
-use peat_gateway_host::internal::{Details, kind_named, nodes_down, since};
+use peat_gateway_host::internal::Details;
 use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry, Scope, TenantProblem};
 use serde::{Deserialize, Serialize};
 
@@ -102,7 +102,7 @@ impl Entry {
 
     /// Returns the operation that allows seeing the problem.
     pub(crate) fn operation(&self) -> Operation {
-        let permission = kind_named(&self.view.kind).guide.permission;
+        let permission = ProblemKind::named(&self.view.kind).guide.permission;
         match Operation::ALL.iter().find(|operation| operation.permission() == permission) {
             // Whoever monitors the cluster sees its problems, unless they name tokens.
             Some(&operation)
@@ -121,7 +121,7 @@ fn is_sentence(text: &str) -> bool {
 }
 
 fn stamped(registry: &ProblemRegistry, org: Option<&str>, mut problem: Problem) -> Problem {
-    problem.details.since = Some(since(registry, org, &problem));
+    problem.details.since = Some(registry.since(org, &problem));
     problem
 }
 
@@ -173,11 +173,12 @@ pub(crate) async fn of_members(
         let message = format!("the node doesn't respond: {}", member.answer.as_ref().err()?);
         Some((member.name.clone(), message))
     });
-    let mut down = nodes_down(registry, down.collect());
+    let mut down = registry.nodes_down(down.collect());
     let mut entries = Vec::new();
     for MemberResponse { node_id, name, answer } in members {
         let problems = answer.into_iter().flatten().map(|one| {
-            let mut problem = Problem::new(kind_named(&one.kind), one.message).about(one.subject);
+            let mut problem =
+                Problem::new(ProblemKind::named(&one.kind), one.message).about(one.subject);
             problem.details.title = one.title;
             problem.details.since = one.since;
             (problem, one.kind)
@@ -201,7 +202,7 @@ fn merged(entries: Vec<Entry>) -> Vec<Entry> {
     let mut groups = BTreeMap::<_, Vec<Entry>>::new();
     for entry in entries {
         let OpenProblem { kind, subject, node, message, .. } = &entry.view;
-        let cause = match kind_named(kind) {
+        let cause = match ProblemKind::named(kind) {
             ProblemKind::NODE_DOWN => node.clone(),
             // Each node says when it last saw the token.
             ProblemKind::ADMIN_TOKEN_USED => None,

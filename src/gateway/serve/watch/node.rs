@@ -3,7 +3,6 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use peat_gateway_api::ServerCertificate;
-use peat_gateway_backup::internal::backups_ahead;
 use peat_gateway_backup::{BackupFile, BackupStatus};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::internal::{kinds, spawn_blocking};
@@ -67,7 +66,7 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
     if let Some(backups) = backups
         && let Some(cluster_id) = handle.cluster_id()
     {
-        let ahead = backups_ahead(backups, cluster_id, handle.node_id());
+        let ahead = backups.backups_ahead(cluster_id, handle.node_id());
         problems.report(kinds::BACKUPS_AHEAD, describe_ahead(&ahead));
     }
 }

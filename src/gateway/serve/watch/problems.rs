@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use peat_gateway_control::internal::{problems_of_node, shared_problems};
-use peat_gateway_host::internal::all_kinds;
 use peat_gateway_host::periodic::Periodic;
+use peat_gateway_host::problems::ProblemKind;
 use peat_gateway_metrics::{Series, catalog};
 
 use super::Context;
@@ -21,7 +21,7 @@ pub(super) async fn watch(Context { registry, problems, .. }: Context) {
     let refresh = async move || {
         let shared = shared_problems(&problems);
         let own = problems_of_node(&problems);
-        counts.replace(all_kinds().map(|kind| {
+        counts.replace(ProblemKind::all_kinds().map(|kind| {
             let shared = shared.iter().filter(|one| one.is_open() && one.view.kind == kind.name);
             let own = own.iter().filter(|one| one.kind == kind);
             ([kind.name.to_owned()], (shared.count() + own.count()) as u64)

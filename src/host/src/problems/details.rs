@@ -28,27 +28,32 @@ pub struct Details {
 /// The [`Details::shared_cause`] of problems that follow from devices without a valid certificate.
 pub const INVALID_CERTIFICATES: &str = "invalid_certificates";
 
-/// Returns when a problem began, in Unix ms. `org` is given for what was reported with the organizations' problems.
-pub fn since(registry: &ProblemRegistry, org: Option<&str>, problem: &Problem) -> u64 {
-    problem.details.since.unwrap_or_else(|| {
-        let identity = (org.unwrap_or_default().to_owned(), problem.subject.clone());
-        let entries = registry.lock();
-        let seen = entries.first_seen.get(&(problem.kind.name, org.is_some()));
-        seen.and_then(|seen| seen.get(&identity).copied()).unwrap_or_else(unix_ms)
-    })
-}
-
-/// Returns the problem of each member that doesn't respond, by name, given its message. Remembers when each began.
-pub fn nodes_down(
-    registry: &ProblemRegistry,
-    messages: Vec<(String, String)>,
-) -> BTreeMap<String, Problem> {
-    let problem = |(node, message)| (node, Problem::new(ProblemKind::NODE_DOWN, message));
-    let mut down: BTreeMap<String, Problem> = messages.into_iter().map(problem).collect();
-    let by_node = down.iter().map(|(node, problem)| (node.as_str(), problem));
-    registry.lock().note(ProblemKind::NODE_DOWN, true, by_node);
-    for (node, problem) in &mut down {
-        problem.details.since = Some(since(registry, Some(node), problem));
+impl ProblemRegistry {
+    /// Returns when a problem began, in Unix ms. `org` is given for what was reported with the organizations' problems.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn since(&self, org: Option<&str>, problem: &Problem) -> u64 {
+        problem.details.since.unwrap_or_else(|| {
+            let identity = (org.unwrap_or_default().to_owned(), problem.subject.clone());
+            let entries = self.lock();
+            let seen = entries.first_seen.get(&(problem.kind.name, org.is_some()));
+            seen.and_then(|seen| seen.get(&identity).copied()).unwrap_or_else(unix_ms)
+        })
     }
-    down
+
+    /// Returns the problem of each member that doesn't respond, by name, given its message. Remembers when each began.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn nodes_down(&self, messages: Vec<(String, String)>) -> BTreeMap<String, Problem> {
+        let problem = |(node, message)| (node, Problem::new(ProblemKind::NODE_DOWN, message));
+        let mut down: BTreeMap<String, Problem> = messages.into_iter().map(problem).collect();
+        let by_node = down.iter().map(|(node, problem)| (node.as_str(), problem));
+        self.lock().note(ProblemKind::NODE_DOWN, true, by_node);
+        for (node, problem) in &mut down {
+            problem.details.since = Some(self.since(Some(node), problem));
+        }
+        down
+    }
 }

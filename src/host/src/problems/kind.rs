@@ -59,11 +59,6 @@ macro_rules! kinds {
     };
 }
 
-/// Returns all kinds.
-pub fn all_kinds() -> impl Iterator<Item = ProblemKind> {
-    ProblemKind::ALL.iter().chain(kinds::ALL).copied()
-}
-
 /// The kinds that aren't part of the Rust API. Most of them don't appear in `/health`.
 pub mod kinds {
     use super::{Guide, ProblemKind, Scope};
@@ -220,6 +215,22 @@ impl ProblemKind {
             "The name of a trusted proxy doesn't resolve", "check PEAT_TRUSTED_PROXIES and DNS";
     }
 
+    /// Returns all kinds, including those that [`Self::ALL`] lacks.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn all_kinds() -> impl Iterator<Item = Self> {
+        Self::ALL.iter().chain(kinds::ALL).copied()
+    }
+
+    /// Returns the kind that has this name, which a node of a later release may have reported.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn named(name: &str) -> Self {
+        Self::all_kinds().find(|kind| kind.name == name).unwrap_or_else(|| Self::node("unknown"))
+    }
+
     /// Whether a problem of this kind only counts problems that are also reported for each organization.
     pub fn is_summary(self) -> bool {
         matches!(
@@ -245,9 +256,4 @@ impl ProblemKind {
         };
         Self { name, scope: Scope::Node, guide }
     }
-}
-
-/// Returns the kind that has this name, which a node of a later release may have reported.
-pub fn kind_named(name: &str) -> ProblemKind {
-    all_kinds().find(|kind| kind.name == name).unwrap_or_else(|| ProblemKind::node("unknown"))
 }

@@ -22,11 +22,16 @@ macro_rules! catalog {
 }
 
 mod data;
-pub mod internal;
+mod further;
 mod node;
 
 pub use data::*;
 pub use node::*;
+
+/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
+pub mod internal {
+    pub use super::further::*;
+}
 
 /// A heading of the reference, and its metrics.
 pub type Section = (&'static str, &'static [crate::Definition]);
@@ -35,5 +40,5 @@ const ALL: &str = "All";
 
 /// Returns all metrics in the order of the reference.
 pub fn sections() -> Vec<Section> {
-    [NODE, DATA, internal::FURTHER].concat()
+    [NODE, DATA, further::FURTHER].concat()
 }

@@ -46,7 +46,7 @@ impl Journal for LeaderJournal {
     }
 
     fn retention_time(&self) -> u64 {
-        peat_gateway_cluster::internal::retention_time(&self.work.handle)
+        self.work.handle.retention_time()
     }
 
     fn join_group_commit(&self) -> Instant {

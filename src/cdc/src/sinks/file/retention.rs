@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use peat_gateway_cluster::internal::retention_time;
 use peat_gateway_cluster::{Consistency, Handle};
 use peat_gateway_host::internal::block_on;
 use peat_gateway_state::internal::is_held;
@@ -74,7 +73,7 @@ impl State for Handle {
     }
 
     fn now(&self) -> u64 {
-        retention_time(self)
+        self.retention_time()
     }
 }
 
