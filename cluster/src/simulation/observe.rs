@@ -93,7 +93,7 @@ pub(super) struct Events {
 
 /// Collects the changes found in one observation of a node.
 struct ObservedChanges<'s> {
-    appeared: &'s mut Vec<(usize, u64)>,
+    appeared: &'s mut Vec<HostEntry>,
     events: &'s mut Events,
     effects: &'s mut BTreeMap<(u64, u64), EntryEffect>,
 }
@@ -104,15 +104,22 @@ pub(super) struct ClusterObservation {
     pub(super) nodes: Vec<NodeObservation>,
     /// The committed log. Each entry comes from the first node that showed it as committed.
     pub(super) committed: BTreeMap<u64, Committed>,
-    /// Committed entries that differ between two nodes: the log index and the second node's host index.
-    pub(super) conflicts: Vec<(u64, usize)>,
-    /// Entries that appeared in a node's log since the last observation: host index and log index.
-    pub(super) appeared: Vec<(usize, u64)>,
+    /// Committed entries that differ between two nodes, in the log of the second one.
+    pub(super) conflicts: Vec<HostEntry>,
+    /// Entries that appeared in a node's log since the last observation.
+    pub(super) appeared: Vec<HostEntry>,
     pub(super) events: Events,
     /// The meaning of each entry, by index and term.
     effects: BTreeMap<(u64, u64), EntryEffect>,
     /// The first index that is missing from `committed`.
     pub(super) known_end: u64,
+}
+
+/// The position of an entry in one host's log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct HostEntry {
+    pub(super) host_index: usize,
+    pub(super) index: u64,
 }
 
 impl ClusterObservation {
@@ -164,7 +171,7 @@ impl ClusterObservation {
         for (index, logged) in new {
             match self.committed.get(&index) {
                 Some(known) if known.logged == logged => {}
-                Some(_) => self.conflicts.push((index, host_index)),
+                Some(_) => self.conflicts.push(HostEntry { host_index, index }),
                 None => {
                     let effect = self.effects[&(index, logged.term)].clone();
                     let committed = Committed { logged, effect, seen_at: host_index };
@@ -298,7 +305,7 @@ impl NodeObservation {
             let logged = Logged { term: entry.log_id.leader_id.term, digest: digest(&entry) };
             changes.effects.entry((index, logged.term)).or_insert_with(|| effect(&entry));
             self.log.insert(index, logged);
-            changes.appeared.push((self.host_index, index));
+            changes.appeared.push(HostEntry { host_index: self.host_index, index });
         }
     }
 }

@@ -96,6 +96,7 @@ pub use flusher::StorageCounts;
 pub(crate) use identity::NodeIdentity;
 pub(crate) use log::LogStore;
 pub(crate) use machine::Machine;
+pub(crate) use monitoring::{LogIndexes, SizeMark};
 pub use peat_gateway_host::open_files::sst_files_max;
 pub(crate) use peer_acks::{LoadedPeerAcks, PeerAcksFile};
 pub(crate) use snapshot::{IncomingSnapshot, OutgoingSnapshot, SnapshotData};

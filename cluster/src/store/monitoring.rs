@@ -21,6 +21,22 @@ pub(crate) struct BackgroundWork {
     pub are_writes_stopped: bool,
 }
 
+/// The ends of the log. If it is empty, `first` is greater than `last`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LogIndexes {
+    pub first: u64,
+    pub last: u64,
+}
+
+/// A sample of the log's cumulative size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SizeMark {
+    /// The last index that `sum` includes.
+    pub index: u64,
+    /// The size in bytes of the entries up to `index`.
+    pub sum: u64,
+}
+
 impl Store {
     /// Reads the state of RocksDB's flushes and compactions. Blocks.
     ///
@@ -78,15 +94,15 @@ impl Store {
         self.snapshots.kept_log.set_full(is_full);
     }
 
-    /// Returns the first and last index of the log. If the log is empty, the first is greater than the last.
-    pub(crate) fn log_bounds(&self) -> (u64, u64) {
+    /// Returns the indexes of the log's first and last entries.
+    pub(crate) fn log_bounds(&self) -> LogIndexes {
         let log = self.core.log();
         let last = log.last_id().map_or(0, |id| id.index);
-        (log.first.unwrap_or(last + 1), last)
+        LogIndexes { first: log.first.unwrap_or(last + 1), last }
     }
 
-    /// Returns pairs of an index and the log's cumulative size up to that index, in ascending order.
-    pub(crate) fn measure_log(&self) -> Vec<(u64, u64)> {
+    /// Returns samples of the log's cumulative size, in ascending order.
+    pub(crate) fn measure_log(&self) -> Vec<SizeMark> {
         let mut marks = Vec::new();
         let mut sum = 0;
         let mut marked = 0;
@@ -95,12 +111,12 @@ impl Store {
             sum += bytes;
             last = Some(index);
             if sum - marked >= MARK_BYTES {
-                marks.push((index, sum));
+                marks.push(SizeMark { index, sum });
                 marked = sum;
             }
         }
         if let Some(index) = last.filter(|_| sum > marked) {
-            marks.push((index, sum));
+            marks.push(SizeMark { index, sum });
         }
         marks
     }

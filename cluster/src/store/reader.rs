@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
 use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
@@ -121,7 +121,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
-        let (start, end) = half_open(&range);
+        let Range { start, end } = half_open(&range);
         self.read_checked(start, end, UNLIMITED).await
     }
 
@@ -154,7 +154,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (start, end) = half_open(&range);
+        let Range { start, end } = half_open(&range);
         chunks(self.clone(), start, end, |_| Ok(()))
     }
 
@@ -166,7 +166,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (start, end) = half_open(&range);
+        let Range { start, end } = half_open(&range);
         chunks(self.clone(), start, end, move |reader| match reader.vote() {
             Some(vote) if vote.leader_id == leader && vote.committed => Ok(()),
             other => Err(LeaderChanged::new(leader, other).into()),
@@ -194,7 +194,7 @@ fn chunks<E: From<io::Error> + Send + 'static>(
 }
 
 /// Converts a range of indexes to an inclusive start and an exclusive end.
-fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
+fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
     let start = match range.start_bound() {
         Bound::Included(index) => *index,
         Bound::Excluded(index) => index.saturating_add(1),
@@ -205,5 +205,5 @@ fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
         Bound::Excluded(index) => *index,
         Bound::Unbounded => u64::MAX,
     };
-    (start, end)
+    start..end
 }

@@ -135,9 +135,9 @@ impl Store {
         done: &mut ScrubStats,
     ) -> Result<(), ScrubFailure> {
         for segment in self.core.database.log.expected_segments().map_err(failed)? {
-            let (entries, bytes) = segment.check().map_err(failed)?;
-            done.log_entries += entries;
-            throttle.read(bytes)?;
+            let size = segment.check().map_err(failed)?;
+            done.log_entries += size.entries;
+            throttle.read(size.bytes)?;
         }
         Ok(())
     }

@@ -28,8 +28,10 @@ use crate::raft::{TypeConfig, Vote};
 use crate::store::{OutgoingSnapshot, SnapshotData};
 use crate::wire::stored::{vote_from_stored, vote_to_stored};
 
-/// The bounds of a part's uncompressed size. Its last row may exceed them.
-const PART_BYTES: (usize, usize) = (32 << 10, 4 << 20);
+/// Minimum target for a part's uncompressed size.
+const PART_BYTES_MIN: usize = 32 << 10;
+/// Maximum target for a part's uncompressed size. Its last row may exceed it.
+const PART_BYTES_MAX: usize = 4 << 20;
 /// Maximum size of a part once it is decompressed.
 const DECOMPRESSED_BYTES_MAX: u64 = 64 << 20;
 /// How long a part should take, besides a round trip.
@@ -67,7 +69,7 @@ pub(crate) async fn send(
         snapshot,
         part,
         part_timeout,
-        part_bytes: PART_BYTES.0,
+        part_bytes: PART_BYTES_MIN,
         fastest: Duration::MAX,
     };
     let log = |status: &Status| peer.log_snapshot_failure(status);
@@ -149,7 +151,7 @@ impl Transfer<'_> {
                 Ok(_) if elapsed < wanted * 2 => bytes,
                 _ => bytes / 2,
             };
-            self.part_bytes = next_bytes.clamp(PART_BYTES.0, PART_BYTES.1);
+            self.part_bytes = next_bytes.clamp(PART_BYTES_MIN, PART_BYTES_MAX);
             match result {
                 Err(status) if !is_rejection(&status) && Instant::now() < give_up_at => {
                     tracing::debug!(node = self.peer.node_id(), %status, "a snapshot transfer was interrupted; resuming");

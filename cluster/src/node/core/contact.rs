@@ -20,6 +20,15 @@ pub(crate) struct LeaderContact {
 #[derive(Default)]
 struct AtomicInstant(AtomicU64);
 
+/// The last moment at which a node knew of every commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct KnownCommits {
+    /// How long ago that was.
+    pub(crate) age: Duration,
+    /// The index that must be applied to reflect those commits.
+    pub(crate) index: u64,
+}
+
 impl LeaderContact {
     pub(crate) fn new() -> Self {
         Self {
@@ -51,10 +60,10 @@ impl LeaderContact {
         self.age_of(&self.received)
     }
 
-    /// Returns the age of the last processed heartbeat, and the commit index known by then.
-    pub(crate) fn known(&self) -> Option<(Duration, u64)> {
+    /// Returns what this node knew as of the last processed heartbeat.
+    pub(crate) fn known(&self) -> Option<KnownCommits> {
         let age = self.age_of(&self.processed)?;
-        Some((age, self.committed.load(Ordering::Acquire)))
+        Some(KnownCommits { age, index: self.committed.load(Ordering::Acquire) })
     }
 
     fn age_of(&self, instant: &AtomicInstant) -> Option<Duration> {
@@ -86,6 +95,6 @@ mod tests {
         assert_eq!(contact.known(), None);
         contact.record_processed(Instant::now(), 7);
         contact.record_processed(Instant::now(), 5);
-        assert_eq!(contact.known().expect("processed").1, 7);
+        assert_eq!(contact.known().expect("processed").index, 7);
     }
 }

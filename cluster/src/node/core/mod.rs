@@ -25,7 +25,7 @@ use crate::status::Leadership;
 use crate::store::{Machine, Store};
 use crate::transport::peers::Peers;
 use clocks::Clocks;
-use contact::LeaderContact;
+use contact::{KnownCommits, LeaderContact};
 use disk::ConfirmedDisk;
 use jumps::JumpDetector;
 
@@ -116,10 +116,10 @@ impl Core {
 
     /// Returns how long ago this node last knew of every commit, and the index that must be applied to
     /// reflect those commits.
-    pub(crate) fn known_commits(&self) -> Option<(Duration, u64)> {
+    pub(crate) fn known_commits(&self) -> Option<KnownCommits> {
         self.quorum_age()
             .filter(|_| self.has_applied_all())
-            .map(|age| (age, 0))
+            .map(|age| KnownCommits { age, index: 0 })
             .or_else(|| self.contact.known())
     }
 

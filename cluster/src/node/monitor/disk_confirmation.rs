@@ -76,13 +76,21 @@ pub(crate) struct Confirmation<'a> {
     pub(crate) exit: &'a Exit,
 }
 
+/// The members that can confirm this node's disk.
+struct OtherMembers {
+    /// Every member except this node, with its ID.
+    others: Vec<(u64, Member)>,
+    /// The number of voters in a quorum.
+    quorum: usize,
+}
+
 impl Confirmation<'_> {
     /// Polls the members until the disk is confirmed, and periodically after that.
     pub(crate) async fn run(&self, is_copy: bool) {
         let started = Instant::now();
         let mut confirmed_by = BTreeSet::new();
         loop {
-            let (others, quorum) = self.others();
+            let OtherMembers { others, quorum } = self.other_members();
             let pending: Vec<_> =
                 others.iter().filter(|(node, _)| !confirmed_by.contains(node)).collect();
             if self.query_all(&pending, &mut confirmed_by).await.is_err() {
@@ -111,7 +119,7 @@ impl Confirmation<'_> {
         self.core.update_election_eligibility();
         loop {
             tokio::time::sleep(CONFIRMED_ROUND_INTERVAL).await;
-            let (others, _) = self.others();
+            let OtherMembers { others, .. } = self.other_members();
             if self.query_all(&others.iter().collect::<Vec<_>>(), &mut confirmed_by).await.is_err()
             {
                 return;
@@ -119,15 +127,15 @@ impl Confirmation<'_> {
         }
     }
 
-    /// Returns the other members and the quorum size.
-    fn others(&self) -> (Vec<(u64, Member)>, usize) {
+    fn other_members(&self) -> OtherMembers {
         let metrics = self.core.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let nodes = metrics.membership_config.nodes();
         let others = nodes
             .filter(|(node, _)| **node != self.core.node_id().0)
             .map(|(node, member)| (*node, member.clone()));
-        (others.collect(), metrics.membership_config.voter_ids().count() / 2 + 1)
+        let quorum = metrics.membership_config.voter_ids().count() / 2 + 1;
+        OtherMembers { others: others.collect(), quorum }
     }
 
     /// Queries the members for the votes and acks that they recorded from this node, and tracks which members

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::checks::Checks;
 use crate::alarm_kinds::AlarmKind;
 use crate::node::core::Core;
+use crate::store::{LogIndexes, SizeMark};
 
 /// Interval between checks of the log's size.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,17 +26,16 @@ const MARKS_MAX: usize = 4_096;
 /// Cumulative sizes of the log in bytes, sampled at some indexes.
 #[derive(Debug, Default)]
 struct Sizes {
-    /// Pairs of the last index included in a sum, and that sum.
-    marks: VecDeque<(u64, u64)>,
+    marks: VecDeque<SizeMark>,
 }
 
 impl Sizes {
     fn record(&mut self, last: u64, sum: u64) {
         // After a truncation, marks at or above `last` describe entries that are gone.
-        while self.marks.back().is_some_and(|(index, _)| *index >= last) {
+        while self.marks.back().is_some_and(|mark| mark.index >= last) {
             self.marks.pop_back();
         }
-        self.marks.push_back((last, sum));
+        self.marks.push_back(SizeMark { index: last, sum });
         if self.marks.len() > MARKS_MAX {
             let mut keep = false;
             self.marks.retain(|_| {
@@ -47,19 +47,18 @@ impl Sizes {
 
     /// Drops the marks below the log's first entry, and returns the log's size in bytes.
     fn bytes(&mut self, first: u64) -> u64 {
-        while self.marks.get(1).is_some_and(|(index, _)| *index < first) {
+        while self.marks.get(1).is_some_and(|mark| mark.index < first) {
             self.marks.pop_front();
         }
-        let below =
-            self.marks.front().filter(|(index, _)| *index < first).map_or(0, |(_, sum)| *sum);
-        self.marks.back().map_or(0, |(_, sum)| sum.saturating_sub(below))
+        let below = self.marks.front().filter(|mark| mark.index < first).map_or(0, |mark| mark.sum);
+        self.marks.back().map_or(0, |mark| mark.sum.saturating_sub(below))
     }
 
     /// The last index to purge so that at most `bytes_max` are left.
     fn purge_to(&self, bytes_max: u64) -> Option<u64> {
-        let last_sum = self.marks.back()?.1;
+        let last_sum = self.marks.back()?.sum;
         let enough = |sum: u64| last_sum.saturating_sub(sum) <= bytes_max;
-        self.marks.iter().find(|(_, sum)| enough(*sum)).map(|(index, _)| *index)
+        self.marks.iter().find(|mark| enough(mark.sum)).map(|mark| mark.index)
     }
 }
 
@@ -67,7 +66,7 @@ impl Sizes {
 pub(crate) async fn run(core: &Core, checks: &Checks, bytes_max: u64, shutdown: CancellationToken) {
     let mut sizes = Sizes::default();
     let mut begin_sum = 0;
-    for (index, sum) in core.store.measure_log() {
+    for SizeMark { index, sum } in core.store.measure_log() {
         sizes.record(index, sum);
         begin_sum = sum;
     }
@@ -78,7 +77,7 @@ pub(crate) async fn run(core: &Core, checks: &Checks, bytes_max: u64, shutdown: 
             () = shutdown.cancelled() => return,
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
-        let (first, last) = core.store.log_bounds();
+        let LogIndexes { first, last } = core.store.log_bounds();
         sizes.record(last, begin_sum + core.store.counts().append_bytes);
         let bytes = sizes.bytes(first);
         checks.log_bytes.store(bytes, std::sync::atomic::Ordering::Relaxed);
@@ -121,7 +120,7 @@ async fn shrink(
 
 #[cfg(test)]
 mod tests {
-    use super::Sizes;
+    use super::{SizeMark, Sizes};
 
     #[test]
     fn sizes_count_bytes_between_the_first_and_last_entry() {
@@ -145,7 +144,7 @@ mod tests {
             sizes.record(index, index * 10);
         }
         assert!(sizes.marks.len() <= super::MARKS_MAX + 1);
-        assert_eq!(sizes.marks.back(), Some(&(10_000, 100_000)));
+        assert_eq!(sizes.marks.back(), Some(&SizeMark { index: 10_000, sum: 100_000 }));
         let purged = sizes.purge_to(1_000).unwrap();
         assert!(purged >= 9_900, "{purged}");
     }

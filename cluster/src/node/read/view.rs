@@ -30,10 +30,10 @@ pub(crate) async fn read(
         demanded = demanded.max(newest_index(core, rounds, deadline).await?);
     } else if let Some(limit) = consistency.max_staleness {
         match core.known_commits() {
-            Some((age, committed)) if age <= limit => demanded = demanded.max(committed),
+            Some(known) if known.age <= limit => demanded = demanded.max(known.index),
             known => {
                 return Err(ReadIndexError::Stale {
-                    age_ms: known.map_or(u64::MAX, |(age, _)| age.as_millis() as u64),
+                    age_ms: known.map_or(u64::MAX, |known| known.age.as_millis() as u64),
                     limit_ms: limit.as_millis() as u64,
                 });
             }

@@ -38,7 +38,7 @@ async fn cluster_loading_snapshot() -> (Cluster, usize, impl Sized + Send) {
     let others = [(behind + 1) % 3, (behind + 2) % 3];
     for other in others {
         let log = cluster.handle(other).parts.core.store.clone();
-        let first = || if log.log_bounds().0 > KEPT { Ok(()) } else { Err(log.log_bounds()) };
+        let first = || if log.log_bounds().first > KEPT { Ok(()) } else { Err(log.log_bounds()) };
         wait("the node has purged entries", first).await;
     }
     // The node starts alone, so that no snapshot arrives before loading is paused.
@@ -76,7 +76,7 @@ async fn one_snapshot_suffices_despite_concurrent_writes() {
     write_many(&cluster, leader, "after").await;
     let log = cluster.handle(leader).parts.core.store.clone();
     wait("the leader has purged entries", || match log.log_bounds() {
-        (first, last) if last - first <= 3 * KEPT => Ok(()),
+        bounds if bounds.last - bounds.first <= 3 * KEPT => Ok(()),
         bounds => Err(bounds),
     })
     .await;

@@ -90,10 +90,10 @@ async fn log_is_purged_by_size_before_reaching_the_entry_limit() {
     }
     for handle in cluster.running() {
         wait("the log is short", || {
-            let (first, last) = handle.parts.core.store.log_bounds();
+            let bounds = handle.parts.core.store.log_bounds();
             let bytes = handle.health().log_bytes;
-            let short = first > 1 && bytes <= BYTES_MAX;
-            if short { Ok(()) } else { Err((first, last, bytes)) }
+            let short = bounds.first > 1 && bytes <= BYTES_MAX;
+            if short { Ok(()) } else { Err((bounds, bytes)) }
         })
         .await;
     }

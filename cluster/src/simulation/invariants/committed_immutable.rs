@@ -2,7 +2,7 @@
 
 use super::Invariant;
 use crate::simulation::history::History;
-use crate::simulation::observe::ClusterObservation;
+use crate::simulation::observe::{ClusterObservation, HostEntry};
 
 pub(super) struct CommittedImmutable;
 
@@ -12,7 +12,7 @@ impl Invariant for CommittedImmutable {
     }
 
     fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
-        let Some((index, host_index)) = seen.conflicts.first() else { return Ok(()) };
+        let Some(HostEntry { host_index, index }) = seen.conflicts.first() else { return Ok(()) };
         let committed = &seen.committed[index];
         Err(format!(
             "entry {index} is committed on node {} as {:?} and on node {host_index} as {:?}",

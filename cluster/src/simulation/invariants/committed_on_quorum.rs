@@ -11,10 +11,16 @@ use crate::simulation::observe::{ClusterObservation, NodeObservation};
 
 #[derive(Default)]
 pub(super) struct CommittedOnQuorum {
-    /// By host index: the term in which the node was leader at the last observation, and its commit index.
-    led: BTreeMap<usize, (u64, u64)>,
+    /// By host index: the state of a node that was leader at the last observation.
+    led: BTreeMap<usize, Led>,
     /// By host index: the voters at the last observation, which may have decided the commit.
     voters: BTreeMap<usize, Vec<BTreeSet<u64>>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Led {
+    term: u64,
+    commit_index: u64,
 }
 
 impl Invariant for CommittedOnQuorum {
@@ -30,9 +36,10 @@ impl Invariant for CommittedOnQuorum {
                 self.led.remove(&node.host_index);
                 continue;
             };
-            let led = self.led.insert(node.host_index, (node.term, committed.index));
+            let now = Led { term: node.term, commit_index: committed.index };
+            let led = self.led.insert(node.host_index, now);
             // Commits of earlier terms, and an unchanged commit index, were already checked.
-            if committed.leader_id.term != node.term || led == Some((node.term, committed.index)) {
+            if committed.leader_id.term != node.term || led == Some(now) {
                 continue;
             }
             let index = committed.index;

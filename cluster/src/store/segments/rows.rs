@@ -86,6 +86,13 @@ pub(in crate::store) struct ExpectedSegment {
     _reader: Arc<()>,
 }
 
+/// How much a verified segment holds.
+#[derive(Debug)]
+pub(in crate::store) struct SegmentSize {
+    pub entries: u64,
+    pub bytes: u64,
+}
+
 impl ExpectedSegment {
     pub(super) fn of(segment: &Segment) -> Self {
         Self {
@@ -97,11 +104,11 @@ impl ExpectedSegment {
         }
     }
 
-    /// Reads and verifies the entire segment. Returns its entry count and size in bytes.
+    /// Reads and verifies the entire segment.
     ///
     /// # Errors
     /// The segment could not be read, or differs from what was written.
-    pub(in crate::store) fn check(&self) -> Result<(u64, u64), StoreError> {
+    pub(in crate::store) fn check(&self) -> Result<SegmentSize, StoreError> {
         self.file.forget_cached();
         let bytes = self.file.read_up_to(self.end.end)?;
         if Header::decode(&bytes) != Ok(Some(self.header)) {
@@ -111,6 +118,6 @@ impl ExpectedSegment {
         if records.end_position(self.header.number) != self.end {
             return Err(self.file.corrupt(records.end));
         }
-        Ok((self.entries as u64, bytes.len() as u64))
+        Ok(SegmentSize { entries: self.entries as u64, bytes: bytes.len() as u64 })
     }
 }

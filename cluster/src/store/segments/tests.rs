@@ -319,7 +319,7 @@ fn every_flipped_bit_of_the_log_is_found_by_reading_all_of_it() {
     segments.write(&LogWrite { committed: Some(log_id(1, 50)), ..LogWrite::default() }).unwrap();
     segments.sync().unwrap();
     let expected = segments.expected_segments().unwrap();
-    let entries: u64 = expected.iter().map(|segment| segment.check().unwrap().0).sum();
+    let entries: u64 = expected.iter().map(|segment| segment.check().unwrap().entries).sum();
     assert!(expected.len() >= 2 && entries == 60);
     let (path, end) = segments.tail();
     let intact = fs::read(&path).unwrap();
