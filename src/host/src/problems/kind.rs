@@ -215,7 +215,7 @@ impl ProblemKind {
             "The name of a trusted proxy doesn't resolve", "check PEAT_TRUSTED_PROXIES and DNS";
     }
 
-    /// Returns all kinds, including those that [`Self::ALL`] lacks.
+    /// Returns all kinds.
     ///
     /// Internal: not part of the API.
     #[doc(hidden)]
