@@ -30,39 +30,11 @@ pub use crate::record::presence::PRESENCE_ACTOR;
 pub use crate::record::recovery::{RecoveryFact, RecoveryLog, RecoveryRecord, RestoreState};
 pub use crate::record::response::{with_response, without_response};
 pub use crate::record::uptime::Uptime;
-
-/// The cluster version since which a sink can have the option `deletion_reasons`.
-pub const DELETION_REASONS_FROM: u16 = 10;
-/// The cluster version since which `apply` derives its guards from the commands' descriptions: a moving organization
-/// accepts revocations, audit entries have true names, and an erasure removes the responses that may quote the document.
-pub const DESCRIPTIONS_FROM: u16 = 10;
-/// The cluster version since which a formation has settings that are stored by name.
-pub const FORMATION_SETTINGS_FROM: u16 = 10;
-/// The cluster version since which a notified problem has a link, and says how it ended.
-pub const PROBLEM_ENDINGS_FROM: u16 = 10;
-
-/// The cluster version since which a large deletion frees its rows in steps.
-pub const DELETION_STEPS_FROM: u16 = 10;
-
-/// The cluster version since which a jump of the clock is recorded, and can be undone.
-pub const CLOCK_JUMPS_FROM: u16 = 10;
-
-/// The cluster version since which a device's keys are linked, and its link and its versions are recorded in more detail.
-pub const DEVICE_KEYS_FROM: u16 = 10;
-
-/// The cluster version since which an erasure is applied at once, and leaves a permanent record.
-pub const ERASURE_RECORDS_FROM: u16 = 10;
-
-/// The cluster version since which nodes keep a recovery log, and a restore reuses no sequence of a lost organization or
-/// document, withholds rotated secrets, and can block its release.
-pub const RECOVERY_LOG_FROM: u16 = 10;
-
-/// The cluster version since which the leader stores when it has observed a formation.
-pub const UPTIME_FROM: u16 = 10;
-
-/// The cluster version since which a size limit can cover kept versions, a trim can pass the gap that a restore leaves in
-/// a document's sequences, and a deleted organization's audit chain has a retention.
-pub const RETENTION_FROM: u16 = 10;
+pub use crate::version_gates::{
+    CLOCK_JUMPS_FROM, DELETION_REASONS_FROM, DELETION_STEPS_FROM, DESCRIPTIONS_FROM,
+    DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, FORMATION_SETTINGS_FROM, POSITION_FIELDS_FROM,
+    PROBLEM_ENDINGS_FROM, RECOVERY_LOG_FROM, RETENTION_FROM, SINK_ROUTES_FROM, UPTIME_FROM,
+};
 
 /// The code of a rejection because a deletion is still in progress.
 pub const DELETION_IN_PROGRESS: &str = crate::outcome::code::DELETION_IN_PROGRESS;
@@ -77,10 +49,6 @@ pub const fn raised_at_least(number: u64) -> u64 {
     crate::apply::restore::raised_at_least(number)
 }
 
-/// The cluster version since which a new sink uses the node's proxy, a change of its format needs a backfill or a
-/// dismissal, and it can have the options for routes, partitions, server-side encryption and OAuth extensions.
-pub const SINK_ROUTES_FROM: u16 = 10;
-
 /// Converts a row of the old cluster. Every row must be converted, in any order, before the restoration's first step.
 ///
 /// # Errors
@@ -93,6 +61,3 @@ pub fn convert_row<'v>(
 ) -> Result<std::borrow::Cow<'v, [u8]>, crate::ReadError> {
     restoration.convert(space, key, value)
 }
-
-/// The cluster version since which a collection policy can name the fields of a position.
-pub const POSITION_FIELDS_FROM: u16 = 10;

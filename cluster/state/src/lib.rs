@@ -17,6 +17,7 @@
 //! * [`keys`]: the only module that constructs row keys.
 //! * [`record`]: the stored values.
 //! * [`command`]: the closed set of commands.
+//! * `version_gates`: the cluster version that enables each feature.
 //! * `description`: what each command does and needs, from which the guards derive.
 //! * [`outcome`]: the result of a command: success with a value, or rejection with a reason.
 //! * [`rejection`]: the message IDs of rejections, and their texts.
@@ -41,6 +42,7 @@ pub mod record;
 pub mod rejection;
 mod snapshot_error;
 pub mod space;
+mod version_gates;
 
 pub use apply::{Applied, EntryPosition, apply};
 pub use command::{Actor, Command, Envelope};

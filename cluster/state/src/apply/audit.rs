@@ -10,12 +10,12 @@ use crate::codec;
 use crate::command::{Actor, Command, Origin};
 use crate::description::{Audit, RESOURCE_NAME_DETAIL, Request, resource_name};
 use crate::ids::{Hash32, OrgId};
-use crate::internal::DESCRIPTIONS_FROM;
 use crate::keys;
 use crate::query;
 use crate::record::{AuditAction, AuditDetail, AuditEntry, AuditHead};
 use crate::rejection::Verdict;
 use crate::space::{ReadError, Space};
+use crate::version_gates::DESCRIPTIONS_FROM;
 
 /// The result of an audit entry whose action succeeded.
 pub(super) const DONE: &str = "done";

@@ -5,13 +5,13 @@ use super::audit::{DONE, NewEntry, append_detailed};
 use super::work::{ApplyContext, Decided, reject};
 use crate::audit::chain_target;
 use crate::command::{AUDIT_AGE_MS_MIN, Actor, SetAuditRetention, TrimAudit};
-use crate::internal::RETENTION_FROM;
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
 use crate::query::{self, AuditFault};
 use crate::record::{AuditDetail, AuditHead};
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::RETENTION_FROM;
 
 /// Maximum number of entries that one command removes.
 const TRIMMED_ENTRIES_MAX: u64 = 4096;

@@ -5,10 +5,11 @@
 use super::overlay::Overlay;
 use super::work::{ApplyContext, Decided, reject};
 use super::{clock_reset, idempotency};
-use crate::internal::{ChangeClock, ClockJump, clock_jump};
+use crate::command::maintenance::{ChangeClock, ClockJump};
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
 use crate::query;
+use crate::query::maintenance::clock_jump;
 use crate::record::ClusterKey;
 use crate::rejection::Message;
 use crate::space::{ReadError, Space};

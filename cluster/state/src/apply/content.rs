@@ -3,9 +3,9 @@
 use super::documents::lifecycle;
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
 use super::{erased, journal, sink_row};
+use crate::command::recovery::RecordUptime;
 use crate::command::{ChangeDocument, SetApplicationKey, SetPolicies, SetSinkDecoding};
 use crate::ids::Hash32;
-use crate::internal::{ERASURE_RECORDS_FROM, RecordUptime};
 use crate::outcome::Outcome;
 use crate::record::{
     ALTERNATIVES_MAX, CollectionPolicies, CollectionPolicy, DOCUMENT_REQUESTS_MAX, Document,
@@ -13,6 +13,7 @@ use crate::record::{
 };
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::ERASURE_RECORDS_FROM;
 use crate::{keys, query};
 
 /// Maximum number of dismissed versions per document. A new one evicts the oldest.

@@ -5,12 +5,12 @@ use super::{cursors, sink_row, version};
 use crate::codec::take_text;
 use crate::command::{COVERAGE_FROM, CoverageUpdate, ReportCoverage};
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
-use crate::internal::SINK_ROUTES_FROM;
 use crate::outcome::Outcome;
 use crate::record::{
     BackfillScope, Coverage, DeadLetter, EventKind, PendingRepair, Sink, SinkFilter, SkipReason,
 };
 use crate::space::Space;
+use crate::version_gates::SINK_ROUTES_FROM;
 use crate::{keys, query};
 
 /// Starts the record of a new sink, whose first event follows the sequence `start`.

@@ -7,8 +7,8 @@ use crate::codec::{self, take_text};
 use crate::command::COVERAGE_FROM;
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, OrgId};
-use crate::internal::restore_state;
 use crate::keys::KeyRange;
+use crate::query::restore::restore_state;
 use crate::record::{
     DeletionReason, Document, Erasure, EventKind, EventRun, Images, JournalRow, Provenance,
     RunEvent,

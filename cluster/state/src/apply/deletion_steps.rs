@@ -11,12 +11,14 @@
 use super::deleted_formations;
 use super::work::{ApplyContext, Decided, echo, reject};
 use crate::ids::{AppId, OrgId};
-use crate::internal::{DELETION_STEPS_FROM, PendingDeletion, is_being_deleted};
 use crate::keys::{self, KeyRange, OwnedRow};
 use crate::outcome::Outcome;
-use crate::query::{self, maintenance::pending_deletions};
+use crate::query;
+use crate::query::maintenance::{is_being_deleted, pending_deletions};
+use crate::record::pending_deletion::PendingDeletion;
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::DELETION_STEPS_FROM;
 
 /// The key spaces of documents, in the order of their removal. A document whose head remains is therefore whole.
 const OF_FORMATION: [Space; 7] = [

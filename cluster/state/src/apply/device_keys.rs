@@ -3,10 +3,10 @@
 use super::links;
 use super::work::{ApplyContext, Decided, reject};
 use crate::ids::{AppId, OrgId, PublicKey};
-use crate::internal::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
 use crate::keys::{self, device_keys as rows};
 use crate::query;
 use crate::query::device_keys::{current_key, device_keys, former_keys};
+use crate::record::device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
 use crate::rejection::Message;
 use crate::space::Space;
 

@@ -9,8 +9,10 @@ use super::documents::lifecycle;
 use super::work::{ApplyContext, Decided, echo, reject};
 use super::{content, deleted_formations, journal};
 use crate::ids::{AppId, DocumentKey, OrgId};
-use crate::internal::{ErasedDocument, ErasureTerms, erased_document, is_held};
 use crate::outcome::Outcome;
+use crate::query::recovery::erased_document;
+use crate::query::restore::{all_formations, is_held};
+use crate::record::erased::{ErasedDocument, ErasureTerms};
 use crate::record::{
     DOCUMENT_REQUESTS_MAX, DeletionReason, Document, DocumentAction, DocumentRequests,
     FormationStatus,
@@ -140,7 +142,7 @@ pub(super) fn accept(
 
 /// Writes the records of the documents that were erased before cluster version 10, as far as they are remembered.
 pub(super) fn remember_all(work: &mut ApplyContext<'_>) -> Decided<()> {
-    for formation in crate::internal::all_formations(&work.rows)? {
+    for formation in all_formations(&work.rows)? {
         let owner = (&formation.org_id, &formation.app_id);
         let mut deleted = Vec::new();
         if query::document_totals(&work.rows, owner.0, owner.1)?.deleted > 0 {

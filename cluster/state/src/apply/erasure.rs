@@ -8,11 +8,11 @@ use super::work::{ApplyContext, Decided};
 use super::{dead_letters, sink_history, sink_row, version};
 use crate::command::ContinueErasure;
 use crate::ids::OrgId;
-use crate::internal::{DESCRIPTIONS_FROM, ERASURE_RECORDS_FROM};
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
 use crate::record::{Erasure, JournalRow};
 use crate::space::{Reader as _, Space};
+use crate::version_gates::{DESCRIPTIONS_FROM, ERASURE_RECORDS_FROM};
 use crate::{codec, query};
 
 /// Maximum number of journal rows that one step reads.

@@ -1,9 +1,10 @@
 //! Stores a formation's settings in one row, which is deleted with the formation.
 
 use super::work::{ApplyContext, Decided};
-use crate::internal::{ChangeFormationSettings, formation_settings};
+use crate::command::formation_settings::ChangeFormationSettings;
 use crate::keys;
 use crate::outcome::Outcome;
+use crate::query::formation_settings::formation_settings;
 use crate::space::Space;
 
 pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangeFormationSettings) -> Decided {

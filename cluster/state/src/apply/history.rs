@@ -12,13 +12,13 @@ use crate::command::{
 };
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, OrgId};
-use crate::internal::RETENTION_FROM;
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{EventKind, Floor, StoredChange, event_id};
 use crate::rejection::Message;
 use crate::space::{Reader as _, Space};
+use crate::version_gates::RETENTION_FROM;
 
 /// Stores the leader's measurement.
 pub(super) fn report_usage(work: &mut ApplyContext<'_>, command: &ReportHistoryUsage) -> Decided {

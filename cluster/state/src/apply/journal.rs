@@ -18,10 +18,10 @@ use crate::command::{
 };
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
-use crate::internal::{ERASURE_RECORDS_FROM, ErasedDocument};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
+use crate::record::erased::ErasedDocument;
 use crate::record::{
     Arrival, CollectionPolicies, Deletion, DeletionReason, DocumentRequests, Erasure, EventKind,
     EventRun, Formation, FormationStatus, Images, JournalRow, Organization, Provenance, RunEvent,
@@ -29,6 +29,7 @@ use crate::record::{
 };
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::ERASURE_RECORDS_FROM;
 
 /// What one command adds to the journal.
 struct Batch {

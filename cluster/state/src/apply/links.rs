@@ -4,11 +4,12 @@ use super::contacts;
 use super::work::{ApplyContext, Decided, found, reject};
 use crate::command::{ChangeLinks, LinkChange, PEERS_PER_COMMAND_MAX, ReportLinks};
 use crate::ids::{AppId, OrgId, PublicKey};
-use crate::internal::{DEVICE_KEYS_FROM, device_keys};
 use crate::outcome::Outcome;
+use crate::query::device_keys::device_keys;
 use crate::record::{DeviceLinkSettings, LinkReport, Peer};
 use crate::rejection::Message;
 use crate::space::{Reader as _, Space};
+use crate::version_gates::DEVICE_KEYS_FROM;
 use crate::{keys, query};
 
 /// Stores the reports of known peers, which bounds their number.

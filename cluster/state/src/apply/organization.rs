@@ -8,19 +8,17 @@ use crate::command::{
     CreateOrganization, DeleteOrganization, QuotaChanges, SetHistoryRetention, UpdateOrganization,
 };
 use crate::ids::{DISPLAY_NAME_BYTES_MAX, OrgId, check_name};
-use crate::internal::{RECOVERY_LOG_FROM, RETENTION_FROM, restore_state};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
+use crate::query::restore::restore_state;
 use crate::record::{
     HISTORY_AGE_MS_MIN, HISTORY_BYTES_MIN, HistoryRetention, Organization, OrganizationQuotas,
     OrganizationRow,
 };
 use crate::rejection::Message;
 use crate::space::{ReadError, Reader, Space};
-
-/// The first cluster version in which organization IDs must be unique regardless of case.
-const NAMES_FROM: u16 = 6;
+use crate::version_gates::{NAMES_FROM, RECOVERY_LOG_FROM, RETENTION_FROM};
 
 /// Creates an organization. A re-created organization continues its predecessor's sequences and audit chain.
 pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateOrganization) -> Decided {

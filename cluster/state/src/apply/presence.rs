@@ -5,8 +5,10 @@ use super::{device_keys, journal};
 use crate::command::{ChangePresence, PEERS_PER_COMMAND_MAX, PresenceChange, ReportPresence};
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, PublicKey};
-use crate::internal::{KeyChange, current_key, presence_after_removal};
 use crate::outcome::Outcome;
+use crate::query::device_keys::current_key;
+use crate::query::presence::presence_after_removal;
+use crate::record::device_keys::KeyChange;
 use crate::record::presence::PRESENCE_ACTOR;
 use crate::record::{
     CONTACT_INTERVAL_MS_MIN, DevicePresence, EventKind, EventRun, Images, POLICY_TEXT_BYTES_MAX,

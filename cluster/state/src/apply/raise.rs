@@ -5,13 +5,13 @@ use super::{audit, documents, formation, settings, slots};
 use crate::command::{
     ACCESS_FROM, Actor, COVERAGE_FROM, DELIVERY_FROM, POLICIES_FROM, RECOVERY_FROM, RaiseVersion,
 };
-use crate::internal::{ERASURE_RECORDS_FROM, SINK_ROUTES_FROM};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{AuditAction, ClusterSettings};
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::{ERASURE_RECORDS_FROM, SINK_ROUTES_FROM, SLOTS_FROM};
 
 /// Raises the version; never lowers it.
 pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseVersion) -> Decided {
@@ -29,7 +29,7 @@ pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseV
     if passed.contains(&DELIVERY_FROM) {
         documents::number_all(work)?;
     }
-    if passed.contains(&slots::SLOTS_FROM) {
+    if passed.contains(&SLOTS_FROM) {
         slots::assign_all(&mut work.rows, command.version)?;
         work.effects.formations = true;
     }

@@ -2,16 +2,17 @@
 
 use super::work::{ApplyContext, Decided, reject};
 use super::{enrollment, erased};
-use crate::internal::{
-    ChangeRecovery, RECOVERY_LOG_FROM, RecoveryFact, RecoveryRecord, RestoreState, is_held,
-    lacks_record, recovery_destinations, reopened_rotations, restore_state,
-};
+use crate::command::recovery::ChangeRecovery;
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
 use crate::query;
+use crate::query::recovery::{lacks_record, recovery_destinations};
+use crate::query::restore::{is_held, reopened_rotations, restore_state};
+use crate::record::recovery::{RecoveryFact, RecoveryRecord, RestoreState};
 use crate::record::{ClusterKey, ClusterOrigin};
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::RECOVERY_LOG_FROM;
 
 /// Maximum number of destinations that are remembered. A new one evicts the oldest.
 const DESTINATIONS_MAX: usize = 16;

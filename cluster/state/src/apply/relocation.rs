@@ -6,13 +6,13 @@ use super::work::{ApplyContext, Decided, echo, reject};
 use crate::command::{ChangeAccess, Command, ConfirmStop, Extension, MoveOrganization, MoveStep};
 use crate::description::{Audit, Effect, Request};
 use crate::ids::OrgId;
-use crate::internal::DESCRIPTIONS_FROM;
 use crate::keys::OwnedRow;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{Relocation, RelocationPhase as Phase};
 use crate::rejection::Message;
 use crate::space::{ReadError, Space};
+use crate::version_gates::DESCRIPTIONS_FROM;
 
 /// Applies an operator's step.
 pub(super) fn step(work: &mut ApplyContext<'_>, command: MoveOrganization) -> Decided {

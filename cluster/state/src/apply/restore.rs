@@ -22,17 +22,17 @@ use super::work::Entry;
 use crate::codec::{self, take_text};
 use crate::command::Actor;
 use crate::ids::{Hash32, OrgId};
-use crate::internal::{
-    RECOVERY_LOG_FROM, RestoreState, is_held, recovery_destinations, reopened_rotations,
-    restore_state,
-};
 use crate::keys;
 use crate::query;
+use crate::query::recovery::recovery_destinations;
+use crate::query::restore::{is_held, reopened_rotations, restore_state};
+use crate::record::recovery::RestoreState;
 use crate::record::{
     ApiToken, AuditAction, Certificate, ClusterKey, ClusterOrigin, Cursor, Directory, Document,
     EnrollmentToken, OrganizationCounters,
 };
 use crate::space::{ReadError, Reader, Space};
+use crate::version_gates::RECOVERY_LOG_FROM;
 
 /// The amount that a restore adds to a number that is ahead of its clock. It exceeds what a cluster writes
 /// between a backup and its loss.

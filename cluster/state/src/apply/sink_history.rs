@@ -3,9 +3,9 @@
 use super::work::{ApplyContext, Decided, truncated};
 use super::{cursors, version};
 use crate::command::DELIVERY_FROM;
-use crate::internal::without_response;
 use crate::keys;
 use crate::query;
+use crate::record::response::without_response;
 use crate::record::{ATTEMPTS_KEPT, Attempt, DeliveryFailure, Sink};
 use crate::space::Space;
 

@@ -10,9 +10,7 @@ use crate::keys;
 use crate::query;
 use crate::record::{Formation, MESH_SLOTS_MAX, MeshIdOwner};
 use crate::space::{ReadError, Reader, Space};
-
-/// The first cluster version in which formations have slots.
-pub(super) const SLOTS_FROM: u16 = 5;
+use crate::version_gates::SLOTS_FROM;
 
 /// Assigns the lowest free slot to a new formation; `None` if none is free or the cluster version has no slots.
 pub(super) fn take(rows: &mut Overlay<'_>, owner: &MeshIdOwner) -> Result<Option<u16>, ReadError> {

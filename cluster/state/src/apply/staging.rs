@@ -14,10 +14,7 @@ use crate::keys;
 use crate::outcome::Outcome;
 use crate::rejection::Message;
 use crate::space::{ReadError, Reader, Space};
-
-/// The first cluster version in which a rejected command deletes its staged parts. In earlier
-/// versions the parts stay until the next leader's first entry.
-const CLEANUP_FROM: u16 = 4;
+use crate::version_gates::CLEANUP_FROM;
 
 /// Returns the keys of the parts that a command refers to.
 pub(super) fn referenced_parts(command: &Command) -> Vec<Vec<u8>> {

@@ -10,9 +10,10 @@ use super::restore::{Facts, Visit};
 use super::work::Entry;
 use crate::codec::{self, take_text};
 use crate::ids::OrgId;
-use crate::internal::{RestoreState, restore_state};
 use crate::keys::{self, KeyRange, OwnedRow};
 use crate::query;
+use crate::query::restore::restore_state;
+use crate::record::recovery::RestoreState;
 use crate::record::{
     AuditAction, ClusterKey, MeshIdOwner, Relocation, RelocationPhase, RoleBinding, Successor,
 };

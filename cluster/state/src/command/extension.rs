@@ -5,7 +5,6 @@ use minicbor::{Decode, Encode};
 use super::formation_settings::ChangeFormationSettings;
 use super::maintenance::{ChangeClock, ContinueDeletion};
 use super::recovery::{ChangeRecovery, RecordUptime};
-use super::version::{COVERAGE_FROM, LINKS_FROM, POLICIES_FROM, PRESENCE_FROM, RECOVERY_FROM};
 use super::{
     ChangeCoverage, ChangeDirectory, ChangeDocument, ChangeLinks, ChangePresence, ChangeTrust,
     Command, ConfirmStop, ContinueErasure, MoveOrganization, NotifierUpdate, Relearn,
@@ -13,10 +12,10 @@ use super::{
     SetAuditRetention, SetNotifier, SetPolicies, SetSinkDecoding, TrimAudit, TrimPastVersions,
     TrustChange,
 };
-use crate::internal::{
-    CLOCK_JUMPS_FROM, DELETION_STEPS_FROM, DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM,
-    FORMATION_SETTINGS_FROM, POSITION_FIELDS_FROM, PROBLEM_ENDINGS_FROM, RECOVERY_LOG_FROM,
-    RETENTION_FROM, UPTIME_FROM,
+use crate::version_gates::{
+    CLOCK_JUMPS_FROM, COVERAGE_FROM, DELETION_STEPS_FROM, DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM,
+    FORMATION_SETTINGS_FROM, LINKS_FROM, POLICIES_FROM, POSITION_FIELDS_FROM, PRESENCE_FROM,
+    PROBLEM_ENDINGS_FROM, RECOVERY_FROM, RECOVERY_LOG_FROM, RETENTION_FROM, UPTIME_FROM,
 };
 
 /// The content of [`Command::Extension`].

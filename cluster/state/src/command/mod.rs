@@ -104,7 +104,8 @@ pub use settings::{
     RejectionRecord, UpdateSettings,
 };
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
-pub use version::{
+
+pub use crate::version_gates::{
     ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, COVERAGE_FROM, DELIVERY_FROM, DIVERGENCE_FROM,
     FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, LIFECYCLE_FROM, LINKS_FROM,
     MESSAGE_IDS_FROM, ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, PRESENCE_FROM, RECOVERY_FROM,

@@ -45,7 +45,7 @@
 //! 5. A change to how `apply` handles existing commands must be gated on the cluster version stored in
 //!    the state. It must use a version that no build has yet, released or not, because nodes with
 //!    different builds apply the same entries, and a node reapplies some entries after restarting with a
-//!    different build.
+//!    different build. The constants that name these versions are in `version_gates.rs`.
 //!
 //! Never change a command's minimum version afterward: the logs of running clusters depend on it.
 
@@ -54,60 +54,15 @@ use super::{
     SinkUpdate, StartJob, UpdateFormation,
 };
 use crate::record::{GuardedAction, Peer, SinkFilter, SinkKind, SinkStart, keyless_subject};
+use crate::version_gates::FETCHED_FROM;
 
-/// The oldest possible cluster version, which every build supports.
-pub const FIRST_VERSION: u16 = 4;
-/// The first cluster version in which formations specify which mesh nodes they accept changes from.
-pub const ACCESS_FROM: u16 = 6;
-/// The first cluster version in which a restored cluster can be released.
-pub const RELEASE_FROM: u16 = 6;
-/// The first cluster version in which sinks have dead letters and states, and catch up by content.
-pub const DELIVERY_FROM: u16 = 6;
-/// The first cluster version with identity providers, roles, API tokens and sessions.
-pub const IDENTITY_FROM: u16 = 7;
-/// The first cluster version in which documents can be diverged and events name their sender.
-pub const DIVERGENCE_FROM: u16 = 8;
-/// The first cluster version with shared keys, records of uncertified devices, and sinks that unwrap
-/// peat-node's content.
-pub const PEAT_NODE_FROM: u16 = 8;
-/// The first cluster version in which idempotency records store a rejection's message ID and parameters
-/// instead of its text.
-pub const MESSAGE_IDS_FROM: u16 = 8;
-/// The first cluster version in which events can carry document images, for the `state` payload and redaction.
-pub const IMAGES_FROM: u16 = 8;
-/// The first cluster version in which sinks have checkpoints and warnings, can be repaired and verified, count
-/// their deliveries, and name the event of each attempt.
-pub const REPAIR_FROM: u16 = 8;
-/// The first cluster version in which formations can use the shared port.
-pub const SHARED_PORT_FROM: u16 = 8;
-/// The first cluster version with revalidation of sessions, offboarding and SCIM.
-pub const LIFECYCLE_FROM: u16 = 8;
-/// The first cluster version in which documents have checkpoints and organizations have history retention.
-pub const CHECKPOINTS_FROM: u16 = 8;
-/// The first cluster version that stores what is fetched from a provider's servers.
-const FETCHED_FROM: u16 = 8;
-/// The first cluster version that can import the store of the single-node gateway.
-pub const IMPORT_FROM: u16 = 8;
-/// The first cluster version with the NATS ingress, and with enrollment requests that have no key.
-pub const INGRESS_FROM: u16 = 8;
-/// The first cluster version in which formations adopt certificates and allow unsigned enrollment, and in which an
-/// upgrade from version 4 leaves the configured port with the formation that uses it.
-pub const ADOPTION_FROM: u16 = 8;
-/// The first cluster version in which requests carry the caller's stable identity, and the two-person rule covers
-/// deletions of formations and sinks and changes to access.
-pub const ORIGIN_FROM: u16 = 8;
-/// The first cluster version that stores the measurements and settings of links to devices.
-pub const LINKS_FROM: u16 = 9;
-/// The first cluster version in which the quota counts live documents, deletions have reasons and are forgotten, and
-/// formations have collection policies and application keys. It also has erasure and audit retention.
-pub const POLICIES_FROM: u16 = 9;
-/// The first cluster version with sink options, records of what sinks lack, and bound event IDs.
-pub const COVERAGE_FROM: u16 = 9;
-/// The first cluster version in which formations rotate their credentials, expired devices can return, a restored
-/// cluster relearns from the mesh, and SCIM fails closed.
-pub const RECOVERY_FROM: u16 = 9;
-/// The first cluster version with the presence of devices, and notifiers.
-pub const PRESENCE_FROM: u16 = 9;
+#[doc(hidden)]
+pub use crate::version_gates::{
+    ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, COVERAGE_FROM, DELIVERY_FROM, DIVERGENCE_FROM,
+    FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, INGRESS_FROM, LIFECYCLE_FROM,
+    LINKS_FROM, MESSAGE_IDS_FROM, ORIGIN_FROM, PEAT_NODE_FROM, POLICIES_FROM, PRESENCE_FROM,
+    RECOVERY_FROM, RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
+};
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.

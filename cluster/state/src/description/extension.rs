@@ -10,13 +10,13 @@ use super::{
     AuditName as Name, Change, Description, Operation, Target, change, client, leader, of_owner,
     quoted,
 };
+use crate::command::maintenance::ChangeClock as Clock;
+use crate::command::recovery::ChangeRecovery as Recovery;
 use crate::command::{
     ChangeTrust, CoverageChange, DirectoryChange, Extension, LinkChange, MoveStep, Relearned,
     RotationStart, TrustChange,
 };
-use crate::internal::{
-    ChangeClock as Clock, ChangeRecovery as Recovery, RecoveryFact, RecoveryRecord,
-};
+use crate::record::recovery::{RecoveryFact, RecoveryRecord};
 use crate::record::{AuditAction as Action, DocumentAction, Revocation};
 use crate::rejection::truncated;
 

@@ -1,11 +1,13 @@
 //! Reads of unfinished deletions, and of a jump of the clock.
 
 use super::{record, relocation, scan_records};
+use crate::command::maintenance::ClockJump;
 use crate::ids::{AppId, OrgId};
-use crate::internal::{ClockJump, PendingDeletion};
 use crate::keys::OwnedRow;
+use crate::record::pending_deletion::PendingDeletion;
 use crate::record::uptime::Uptime;
 use crate::space::{ReadError, Reader, Space};
+use crate::version_gates::SINK_ROUTES_FROM;
 
 pub(crate) fn pending_deletions(
     reader: &dyn Reader,
@@ -70,7 +72,7 @@ pub fn limits_versions(reader: &dyn Reader, org: &OrgId) -> Result<bool, ReadErr
 /// The state can't be read.
 pub fn proxied_sinks_from(reader: &dyn Reader) -> Result<u64, ReadError> {
     let version = super::settings(reader)?.map_or(0, |settings| settings.version);
-    if version < crate::internal::SINK_ROUTES_FROM {
+    if version < SINK_ROUTES_FROM {
         return Ok(u64::MAX);
     }
     Ok(record(reader, Space::Cluster, &crate::keys::proxied_sinks_from())?.unwrap_or(0))

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use super::device_keys::current_key;
 use super::{record, records, scan_records};
 use crate::ids::{AppId, OrgId, PublicKey};
-use crate::internal::{DEVICE_KEYS_FROM, current_key};
 use crate::keys;
 use crate::record::{CONTACT_HOURS, ContactHour, DevicePresence, Expectation, PresenceSettings};
 use crate::space::{ReadError, Reader, Space};
+use crate::version_gates::DEVICE_KEYS_FROM;
 
 /// Returns a formation's presence settings.
 pub fn presence_settings(

@@ -3,10 +3,10 @@
 use crate::apply::work::{ApplyContext, Decided, reject};
 use crate::codec::Key;
 use crate::ids::Hash32;
-use crate::internal::CLOCK_JUMPS_FROM;
 use crate::keys::OwnedRow;
 use crate::rejection::Message;
 use crate::space::{Reader, Space};
+use crate::version_gates::CLOCK_JUMPS_FROM;
 
 /// Maximum number of expired rows purged per new row. Greater than one, so that a backlog shrinks.
 const PURGED_PER_ROW_MAX: usize = 4;

@@ -13,16 +13,17 @@ use super::chain::set_mark;
 use super::overlay::Overlay;
 use super::version;
 use super::work::truncated;
+use crate::command::maintenance::ChangeClock;
 use crate::command::{
     ChangeAccess, ChangeLifecycle, Command, Entitlement, Extension, IDENTITY_FROM, LinkChange,
     MoveStep, Origin, StartJob,
 };
 use crate::description::{AuditName, OPERATION_DETAIL};
-use crate::internal::DESCRIPTIONS_FROM;
 use crate::outcome::Outcome;
 use crate::record::{AuditDetail, AuditMark, DocumentAction};
 use crate::rejection::Verdict;
 use crate::space::ReadError;
+use crate::version_gates::DESCRIPTIONS_FROM;
 
 /// The name of the detail that holds a formation's policy.
 const POLICY: &str = "enrollment_policy";
@@ -226,7 +227,7 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
                 .map(|(name, value)| AuditDetail::new(name, or_default(value)))
                 .collect()
         }
-        Extension::ChangeClock(crate::internal::ChangeClock::RecordJump(jump)) => {
+        Extension::ChangeClock(ChangeClock::RecordJump(jump)) => {
             vec![AuditDetail::new("from", jump.from), AuditDetail::new("to", jump.to)]
         }
         Extension::SendDeletions(_) => vec![detail("deletions", "sent".to_owned())],

@@ -1,8 +1,9 @@
 //! The details of requests about rotations, relearning, the recovery log and the trust in a directory.
 
+use crate::command::recovery::ChangeRecovery;
 use crate::command::{Command, DirectoryChange, Extension, Relearned, TrustChange};
-use crate::internal::{ChangeRecovery, RecoveryFact};
 use crate::record::AuditDetail;
+use crate::record::recovery::RecoveryFact;
 
 pub(super) fn of_directory(change: &DirectoryChange) -> Vec<AuditDetail> {
     match change {

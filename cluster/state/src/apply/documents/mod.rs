@@ -9,15 +9,14 @@ use super::work::{ApplyContext, Decided, reject};
 use crate::codec;
 use crate::command::POLICIES_FROM;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
-use crate::internal::{DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, erased_document, restore_state};
 use crate::keys;
 use crate::query;
+use crate::query::recovery::erased_document;
+use crate::query::restore::restore_state;
 use crate::record::{ALTERNATIVES_MAX, Arrival, Deletion, Divergence, Document, StoredChange};
 use crate::rejection::Message;
 use crate::space::{Reader, Space};
-
-/// The first cluster version in which a snapshot re-creates a deleted document.
-const REVIVED_FROM: u16 = 5;
+use crate::version_gates::{DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, REVIVED_FROM};
 
 /// The contents of a [`crate::command::EventBody::Extension`].
 pub(super) struct Extension {

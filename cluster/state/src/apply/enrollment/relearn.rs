@@ -8,11 +8,11 @@ use super::{FormationScope, check_node_id, check_reason, deadlines, issue::store
 use crate::apply::work::{ApplyContext, Decided, echo, reject, truncated};
 use crate::command::{Relearn, Relearned, SignedCertificate};
 use crate::ids::PublicKey;
-use crate::internal::RECOVERY_LOG_FROM;
 use crate::outcome::Outcome;
 use crate::record::{AdmissionBasis, EnrollmentCounters, Revocation};
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::RECOVERY_LOG_FROM;
 use crate::{keys, query};
 
 /// The reason of a revocation that a newer certificate implies: a node ID gets another key only after one.

@@ -4,11 +4,11 @@ use super::{FormationScope, deadlines, issue::stored, tokens};
 use crate::apply::work::{ApplyContext, Decided, reject, truncated};
 use crate::apply::{device_keys, formation};
 use crate::command::{ChangeTrust, Reissue, RotationStart, TrustChange};
-use crate::internal::DEVICE_KEYS_FROM;
 use crate::outcome::Outcome;
 use crate::record::{Certificate, EnrollmentPolicy, EnrollmentToken, Formation, Rotation};
 use crate::rejection::Message;
 use crate::space::Space;
+use crate::version_gates::DEVICE_KEYS_FROM;
 use crate::{keys, query};
 
 pub(in crate::apply) fn change_trust(
