@@ -75,7 +75,7 @@ impl Applier {
             });
             position.applied = Some(id);
         }
-        let released_bytes = peat_gateway_state::internal::released_bytes(&overlay);
+        let released_bytes = overlay.released_bytes();
         let rows = overlay.finish(&mut position.hash);
         let rows_changed = !rows.is_empty();
         // Hold the lock until the batch is published, so that a tap's change records always match its view.

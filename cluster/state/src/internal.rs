@@ -12,8 +12,8 @@ pub use crate::keys::kinds::row_kind;
 pub use crate::query::device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use crate::query::formation_settings::formation_settings;
 pub use crate::query::maintenance::{
-    clock_jump, deleting_organizations, is_being_deleted, limits_versions, proxied_sinks_from,
-    uptime,
+    DELETION_IN_PROGRESS, clock_jump, deleting_organizations, is_being_deleted, limits_versions,
+    proxied_sinks_from, uptime,
 };
 pub use crate::query::presence::presence_after_removal;
 pub use crate::query::recovery::{
@@ -27,6 +27,7 @@ pub use crate::record::device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, Key
 pub use crate::record::erased::{ErasedDocument, ErasureTerms};
 pub use crate::record::pending_deletion::PendingDeletion;
 pub use crate::record::presence::PRESENCE_ACTOR;
+pub use crate::record::raise::raised_at_least;
 pub use crate::record::recovery::{RecoveryFact, RecoveryLog, RecoveryRecord, RestoreState};
 pub use crate::record::response::{with_response, without_response};
 pub use crate::record::uptime::Uptime;
@@ -35,29 +36,3 @@ pub use crate::version_gates::{
     DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, FORMATION_SETTINGS_FROM, POSITION_FIELDS_FROM,
     PROBLEM_ENDINGS_FROM, RECOVERY_LOG_FROM, RETENTION_FROM, SINK_ROUTES_FROM, UPTIME_FROM,
 };
-
-/// The code of a rejection because a deletion is still in progress.
-pub const DELETION_IN_PROGRESS: &str = crate::outcome::code::DELETION_IN_PROGRESS;
-
-/// Returns the size of the rows that were deleted in an overlay together with their organization or formation.
-pub fn released_bytes(overlay: &crate::apply::Overlay<'_>) -> u64 {
-    overlay.released_bytes
-}
-
-/// Returns a number that a restore raises `number` to, or beyond.
-pub const fn raised_at_least(number: u64) -> u64 {
-    crate::apply::restore::raised_at_least(number)
-}
-
-/// Converts a row of the old cluster. Every row must be converted, in any order, before the restoration's first step.
-///
-/// # Errors
-/// The row can't be decoded as its key space's record type.
-pub fn convert_row<'v>(
-    restoration: &mut crate::apply::restore::Restoration,
-    space: crate::Space,
-    key: &[u8],
-    value: &'v [u8],
-) -> Result<std::borrow::Cow<'v, [u8]>, crate::ReadError> {
-    restoration.convert(space, key, value)
-}

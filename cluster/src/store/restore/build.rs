@@ -11,7 +11,6 @@ use peat_gateway_state::apply::restore::{Facts, Restoration};
 use peat_gateway_state::apply::{Overlay, transit};
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::internal::convert_row;
 use peat_gateway_state::{ReadError, Space, codec};
 use prost::Message;
 use rocksdb::WriteBatch;
@@ -135,7 +134,7 @@ pub(crate) fn build(
             carried = carried.take().or_else(|| transit::announced(space, own_key, value));
             let value = match carried {
                 Some(_) => value.into(),
-                None => convert_row(&mut restoration, space, own_key, value).map_err(unreadable)?,
+                None => restoration.convert(space, own_key, value).map_err(unreadable)?,
             };
             hash.add(space, own_key, &value);
             rows += 1;

@@ -29,7 +29,7 @@ pub struct Overlay<'v> {
     rows: Rows,
     bytes: usize,
     /// Size of the rows that were deleted with their organization or formation.
-    pub(crate) released_bytes: u64,
+    pub(super) released_bytes: u64,
 }
 
 /// Changed rows by space and key.
@@ -90,6 +90,14 @@ impl<'v> Overlay<'v> {
     /// Creates an empty overlay on top of a view.
     pub fn new(base: &'v dyn Reader) -> Self {
         Self { base, rows: BTreeMap::new(), bytes: 0, released_bytes: 0 }
+    }
+
+    /// Returns the size of the rows that were deleted together with their organization or formation.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn released_bytes(&self) -> u64 {
+        self.released_bytes
     }
 
     /// Writes a row.

@@ -26,6 +26,7 @@ use crate::keys;
 use crate::query;
 use crate::query::recovery::recovery_destinations;
 use crate::query::restore::{is_held, reopened_rotations, restore_state};
+use crate::record::raise::raised_at_least;
 use crate::record::recovery::RestoreState;
 use crate::record::{
     ApiToken, AuditAction, Certificate, ClusterKey, ClusterOrigin, Cursor, Directory, Document,
@@ -34,11 +35,8 @@ use crate::record::{
 use crate::space::{ReadError, Reader, Space};
 use crate::version_gates::RECOVERY_LOG_FROM;
 
-/// The amount that a restore adds to a number that is ahead of its clock. It exceeds what a cluster writes
-/// between a backup and its loss.
-pub const RAISE: u64 = 1_000_000_000;
-/// Numbers from this one on continue from the time of a restore, in microseconds.
-const TIME_BASED_MIN: u64 = 1_000_000_000_000_000;
+pub use crate::record::raise::RAISE;
+
 /// The highest time that a restore continues from, whatever its clock says. JSON numbers are exact up to 2⁵³.
 const TIME_BASED_MAX: u64 = 8_000_000_000_000_000;
 /// Number of cursors or certificates processed per step.
@@ -93,12 +91,6 @@ pub struct Backup {
 /// Returns `None` on overflow, which takes eighteen billion restores.
 pub fn raised(number: u64) -> Option<u64> {
     number.checked_add(RAISE)
-}
-
-/// Returns a number that a restore raises `number` to, or beyond. Restores may follow each other within seconds, so
-/// one that is already based on time advances by less than [`RAISE`].
-pub(crate) const fn raised_at_least(number: u64) -> u64 {
-    number.saturating_add(if number < TIME_BASED_MIN { RAISE } else { 1_000_000 })
 }
 
 fn raised_to(number: u64, floor: u64) -> Option<u64> {
@@ -185,7 +177,14 @@ impl Restoration {
         raised_to(self.facts.from_index, self.floor()).unwrap_or(u64::MAX)
     }
 
-    pub(crate) fn convert<'v>(
+    /// Converts a row of the old cluster. Every row must be converted, in any order, before the first step.
+    ///
+    /// # Errors
+    /// The row can't be decoded as its key space's record type.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn convert<'v>(
         &mut self,
         space: Space,
         key: &[u8],

@@ -4,10 +4,14 @@ use super::{record, relocation, scan_records};
 use crate::command::maintenance::ClockJump;
 use crate::ids::{AppId, OrgId};
 use crate::keys::OwnedRow;
+use crate::outcome::code;
 use crate::record::pending_deletion::PendingDeletion;
 use crate::record::uptime::Uptime;
 use crate::space::{ReadError, Reader, Space};
 use crate::version_gates::SINK_ROUTES_FROM;
+
+/// The code of a rejection because a deletion is still in progress.
+pub const DELETION_IN_PROGRESS: &str = code::DELETION_IN_PROGRESS;
 
 pub(crate) fn pending_deletions(
     reader: &dyn Reader,

@@ -1,9 +1,9 @@
 //! Reads of what a restore has left for the cluster and its operators to do.
 
 use super::{certificate, node_of_key, record, rotation, scan_records};
-use crate::apply::restore::RAISE;
 use crate::ids::{AppId, OrgId, PublicKey};
 use crate::keys::{self, OwnedRow};
+use crate::record::raise::RAISE;
 use crate::record::recovery::RestoreState;
 use crate::record::{Certificate, Cursor, Formation};
 use crate::space::{ReadError, Reader, Space};

@@ -38,6 +38,7 @@ pub(crate) mod pending_deletion;
 mod policy;
 pub(crate) mod presence;
 mod provider;
+pub(crate) mod raise;
 pub(crate) mod recovery;
 mod relocation;
 pub(crate) mod response;

@@ -8,7 +8,6 @@ use peat_gateway_state::command::{
 };
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::internal::convert_row;
 use peat_gateway_state::internal::{ChangeRecovery, cursor_lag, is_held};
 use peat_gateway_state::query::{self, AuditVerdict};
 use peat_gateway_state::record::*;
@@ -46,10 +45,9 @@ fn restore(rows: &Rows, facts: Facts) -> Restored {
     let mut restored = Rows::default();
     let mut restoration = Restoration::new(facts);
     each_row::<ReadError>(rows, &mut |space, key, value| {
-        restored.0.insert(
-            (space, key.to_vec()),
-            convert_row(&mut restoration, space, key, value)?.into_owned(),
-        );
+        restored
+            .0
+            .insert((space, key.to_vec()), restoration.convert(space, key, value)?.into_owned());
         Ok(())
     })
     .expect("rows are read");

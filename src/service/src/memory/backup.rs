@@ -6,7 +6,6 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::restore::{self, Backup, Facts, Restoration};
 use peat_gateway_state::apply::transit;
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::internal::convert_row;
 use peat_gateway_state::{Actor, Command, ReadError, Reader, Space, query};
 
 use super::{Memory, State, TERM};
@@ -67,7 +66,7 @@ impl Lifecycle for Memory {
             carried = carried.take().or_else(|| transit::announced(space, key, value));
             let value = match carried {
                 Some(_) => value.into(),
-                None => convert_row(&mut restoration, space, key, value)?,
+                None => restoration.convert(space, key, value)?,
             };
             new.hash.add(space, key, &value);
             Arc::make_mut(&mut new.rows.0).insert((space, key.to_vec()), value.into_owned());
