@@ -9,7 +9,7 @@ use crate::command::maintenance::{ChangeClock, ClockJump};
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
 use crate::query;
-use crate::query::maintenance::clock_jump;
+use crate::query::maintenance::{clock_jump, retention_time};
 use crate::record::ClusterKey;
 use crate::rejection::Message;
 use crate::space::{ReadError, Space};
@@ -28,11 +28,6 @@ pub(super) fn advance(overlay: &mut Overlay<'_>, time_ms: u64) -> Result<u64, Re
         overlay.put_record(Space::Cluster, keys::cluster(ClusterKey::Clock), &clock)?;
     }
     Ok(clock.now)
-}
-
-/// Returns the time by which old rows are removed when the clock shows `now`.
-pub(super) fn retention_time(overlay: &Overlay<'_>, now: u64) -> Result<u64, ReadError> {
-    Ok(clock_jump(overlay)?.map_or(now, |jump| jump.from.min(now)))
 }
 
 pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangeClock) -> Decided {

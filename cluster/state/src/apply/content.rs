@@ -1,12 +1,16 @@
 //! Stores collection policies, requests about single documents, application keys and the decoding of sinks.
 
 use super::documents::lifecycle;
+use super::erased::{self, Owner};
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use super::{erased, journal, sink_row};
+use super::{deleted_formations, journal, sink_row};
 use crate::command::recovery::RecordUptime;
 use crate::command::{ChangeDocument, SetApplicationKey, SetPolicies, SetSinkDecoding};
-use crate::ids::Hash32;
+use crate::ids::{DocumentKey, Hash32};
 use crate::outcome::Outcome;
+use crate::query::recovery::erased_document;
+use crate::query::restore::is_held;
+use crate::record::erased::{ErasedDocument, ErasureTerms};
 use crate::record::{
     ALTERNATIVES_MAX, CollectionPolicies, CollectionPolicy, DOCUMENT_REQUESTS_MAX, Document,
     DocumentAction, Formation, FormationStatus, POLICIES_MAX, Sink,
@@ -52,7 +56,7 @@ pub(super) fn record_uptime(work: &mut ApplyContext<'_>, command: &RecordUptime)
 pub(super) fn change_document(work: &mut ApplyContext<'_>, command: ChangeDocument) -> Decided {
     let ChangeDocument { org_id, app_id, document, action, terms } = &command;
     if *action == DocumentAction::Erase && work.has_version(ERASURE_RECORDS_FROM)? {
-        return erased::request(
+        return request_erasure(
             work,
             (org_id, app_id),
             document,
@@ -92,6 +96,59 @@ pub(super) fn change_document(work: &mut ApplyContext<'_>, command: ChangeDocume
     }
     lifecycle::write_requests(work, (org_id, app_id), &requests)?;
     wake_observer(work, formation)
+}
+
+/// Applies an operator's request to erase a document.
+fn request_erasure(
+    work: &mut ApplyContext<'_>,
+    owner @ (org, app): Owner<'_>,
+    document: &DocumentKey,
+    ErasureTerms { allows_unknown, last_version }: ErasureTerms,
+) -> Decided {
+    work.parent_organization(org)?;
+    if !allows_unknown && erased_document(&work.rows, owner, document)?.is_none() {
+        work.parent_formation(org, app)?;
+        if query::document(&work.rows, org, app, document)?.is_none() {
+            return reject(Message::DocumentNotFound { document: echo(document.as_str()) });
+        }
+    }
+    erase(
+        work,
+        owner,
+        document,
+        ErasedDocument { erased_at: work.entry.now, last_version, ..ErasedDocument::default() },
+    )?;
+    Ok(Outcome::Done)
+}
+
+/// Erases a document, whether or not it, its formation or its organization exists.
+pub(super) fn erase(
+    work: &mut ApplyContext<'_>,
+    owner @ (org, app): Owner<'_>,
+    document: &DocumentKey,
+    erased: ErasedDocument,
+) -> Decided<()> {
+    if query::erasures(&work.rows, org)?.len() >= DOCUMENT_REQUESTS_MAX {
+        return reject(Message::TooManyDocumentRequests);
+    }
+    erased::remember(work, owner, document, erased)?;
+    work.effects.configuration = true;
+    let Some(formation) = query::formation(&work.rows, org, app)? else {
+        return deleted_formations::erase(work, owner, document);
+    };
+    let is_observed = formation.status == FormationStatus::Active && !is_held(&work.rows)?;
+    journal::append_erasure(work, formation, document)?;
+    if is_observed {
+        let mut requests = query::document_requests(&work.rows, org, app)?;
+        requests.pending.insert(document.clone(), (DocumentAction::Erase, work.entry.index));
+        if requests.pending.len() > DOCUMENT_REQUESTS_MAX {
+            return reject(Message::TooManyDocumentRequests);
+        }
+        lifecycle::write_requests(work, owner, &requests)?;
+        let formation = work.parent_formation(org, app)?;
+        wake_observer(work, formation)?;
+    }
+    Ok(())
 }
 
 /// Records that all versions but the chosen one are unwanted. Returns its heads unless it is the current one.

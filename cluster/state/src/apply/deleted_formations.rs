@@ -2,7 +2,7 @@
 //! latest when another formation takes the same ID.
 
 use super::work::{ApplyContext, Decided};
-use super::{deletion_steps, erasure, version};
+use super::{erasure, version};
 use crate::codec::{self, take_text};
 use crate::command::COVERAGE_FROM;
 use crate::hash::sha256;
@@ -55,16 +55,6 @@ pub(super) fn record(
         )?;
     }
     Ok(())
-}
-
-/// Ends the predecessor of a formation that is being created, so that their documents don't mix in any sink.
-pub(super) fn replace(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
-    let key = keys::deleted_formation(org, app);
-    if work.rows.record::<u64>(Space::EventIndex, &key)?.is_none() {
-        return Ok(());
-    }
-    work.rows.delete(Space::EventIndex, key)?;
-    deletion_steps::send_deletions(work, org, app)
 }
 
 /// Journals the first deletions in a range, and returns the last one's key if more may follow. They may exceed the

@@ -57,6 +57,20 @@ pub(super) fn send_deletions(work: &mut ApplyContext<'_>, org: &OrgId, app: &App
     advance(work, org, Some(app), |deletion| deletion.sends_after = Some(Vec::new()))
 }
 
+/// Ends the predecessor of a formation that is being created, so that their documents don't mix in any sink.
+pub(super) fn end_predecessor(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    app: &AppId,
+) -> Decided<()> {
+    let key = keys::deleted_formation(org, app);
+    if work.rows.record::<u64>(Space::EventIndex, &key)?.is_none() {
+        return Ok(());
+    }
+    work.rows.delete(Space::EventIndex, key)?;
+    send_deletions(work, org, app)
+}
+
 /// Does the next step of an organization's deletions.
 pub(super) fn continue_deletion(work: &mut ApplyContext<'_>, org: &OrgId) -> Decided {
     let pending = pending_deletions(&work.rows, org)?;

@@ -1,80 +1,20 @@
-//! Erases a document at once, and keeps the permanent record of that (ADR 0062). Since cluster version 10.
+//! Keeps the permanent record of each erased document (ADR 0062). Since cluster version 10.
 //!
 //! ```text
 //!   request ──► record, deletion ──► journal rewritten in steps
 //!      └──► pending until the observer's own deletion: the events that it has in flight are dropped
 //! ```
 
-use super::documents::lifecycle;
-use super::work::{ApplyContext, Decided, echo, reject};
-use super::{content, deleted_formations, journal};
+use super::work::{ApplyContext, Decided};
 use crate::ids::{AppId, DocumentKey, OrgId};
-use crate::outcome::Outcome;
 use crate::query::recovery::erased_document;
-use crate::query::restore::{all_formations, is_held};
-use crate::record::erased::{ErasedDocument, ErasureTerms};
-use crate::record::{
-    DOCUMENT_REQUESTS_MAX, DeletionReason, Document, DocumentAction, DocumentRequests,
-    FormationStatus,
-};
-use crate::rejection::Message;
+use crate::query::restore::all_formations;
+use crate::record::erased::ErasedDocument;
+use crate::record::{DeletionReason, Document, DocumentAction, DocumentRequests};
 use crate::space::Space;
 use crate::{keys, query};
 
-type Owner<'o> = (&'o OrgId, &'o AppId);
-
-/// Applies an operator's request.
-pub(super) fn request(
-    work: &mut ApplyContext<'_>,
-    owner @ (org, app): Owner<'_>,
-    document: &DocumentKey,
-    ErasureTerms { allows_unknown, last_version }: ErasureTerms,
-) -> Decided {
-    work.parent_organization(org)?;
-    if !allows_unknown && erased_document(&work.rows, owner, document)?.is_none() {
-        work.parent_formation(org, app)?;
-        if query::document(&work.rows, org, app, document)?.is_none() {
-            return reject(Message::DocumentNotFound { document: echo(document.as_str()) });
-        }
-    }
-    erase(
-        work,
-        owner,
-        document,
-        ErasedDocument { erased_at: work.entry.now, last_version, ..ErasedDocument::default() },
-    )?;
-    Ok(Outcome::Done)
-}
-
-/// Erases a document, whether or not it, its formation or its organization exists.
-pub(super) fn erase(
-    work: &mut ApplyContext<'_>,
-    owner @ (org, app): Owner<'_>,
-    document: &DocumentKey,
-    erased: ErasedDocument,
-) -> Decided<()> {
-    if query::erasures(&work.rows, org)?.len() >= DOCUMENT_REQUESTS_MAX {
-        return reject(Message::TooManyDocumentRequests);
-    }
-    remember(work, owner, document, erased)?;
-    work.effects.configuration = true;
-    let Some(formation) = query::formation(&work.rows, org, app)? else {
-        return deleted_formations::erase(work, owner, document);
-    };
-    let is_observed = formation.status == FormationStatus::Active && !is_held(&work.rows)?;
-    journal::append_erasure(work, formation, document)?;
-    if is_observed {
-        let mut requests = query::document_requests(&work.rows, org, app)?;
-        requests.pending.insert(document.clone(), (DocumentAction::Erase, work.entry.index));
-        if requests.pending.len() > DOCUMENT_REQUESTS_MAX {
-            return reject(Message::TooManyDocumentRequests);
-        }
-        lifecycle::write_requests(work, owner, &requests)?;
-        let formation = work.parent_formation(org, app)?;
-        content::wake_observer(work, formation)?;
-    }
-    Ok(())
-}
+pub(super) type Owner<'o> = (&'o OrgId, &'o AppId);
 
 /// Writes the record, with what earlier erasures and the document's head record add to `new`. Once per entry.
 pub(super) fn remember(

@@ -3,7 +3,7 @@
 use super::overlay::Overlay;
 use super::slots;
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use super::{cascade, deleted_formations, deletion_steps, sink_row};
+use super::{cascade, deletion_steps, sink_row};
 use crate::command::{CreateFormation, DeleteFormation, UpdateFormation};
 use crate::ids::{AppId, OrgId, check_name};
 use crate::keys;
@@ -57,7 +57,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateFormation) -> D
     let key = keys::formation(&org_id, &app_id);
     let owner = MeshIdOwner { org_id: org_id.clone(), app_id: app_id.clone() };
     work.rows.put_record(Space::OrganizationCounters, keys::organization(&org_id), &counters)?;
-    deleted_formations::replace(work, &org_id, &app_id)?;
+    deletion_steps::end_predecessor(work, &org_id, &app_id)?;
     work.rows.put_record(Space::MeshId, keys::mesh_id(&mesh_id), &owner)?;
     work.rows.put_record(Space::Genesis, key, &genesis)?;
     let mesh_slot = match &shared_port_key {

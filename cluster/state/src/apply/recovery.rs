@@ -1,7 +1,7 @@
 //! Replays the recovery log in a restored cluster, and decides whether that may be released (ADR 0007).
 
 use super::work::{ApplyContext, Decided, reject};
-use super::{enrollment, erased};
+use super::{content, enrollment};
 use crate::command::recovery::ChangeRecovery;
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
@@ -45,7 +45,7 @@ fn replay(work: &mut ApplyContext<'_>, record: RecoveryRecord) -> Decided<()> {
     let formation = (&record.org_id, &record.app_id);
     match record.fact {
         RecoveryFact::Erasure(document, erasure) => {
-            erased::erase(work, formation, &document, erasure)
+            content::erase(work, formation, &document, erasure)
         }
         RecoveryFact::Rotation(rotation, genesis, previous) => {
             enrollment::replay::rotation(work, formation, &rotation, (&genesis, previous.as_ref()))

@@ -95,7 +95,7 @@ impl ApplyContext<'_> {
 
     /// Returns the time by which old rows are removed, which stands still while a jump of the clock is unresolved.
     pub(super) fn retention_time(&self) -> Result<u64, ReadError> {
-        super::clock::retention_time(&self.rows, self.entry.now)
+        query::maintenance::retention_time(&self.rows, self.entry.now)
     }
 
     /// Returns the last-change metadata for records that this command writes; `None` while the cluster may

@@ -3,6 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
+use super::ChangeLifecycle;
 use crate::ids::{Hash32, OrgId, ScopedId};
 use crate::record::{Grant, Grantee, GuardedAction, Holder, SealedSecret, SessionBasis, TimedHash};
 
@@ -94,7 +95,7 @@ pub enum ChangeAccess {
     DeleteApproval(#[n(0)] ScopedId),
     /// Revalidates, offboards or provisions people. Since cluster version 8.
     #[n(30)]
-    Lifecycle(#[n(0)] super::ChangeLifecycle),
+    Lifecycle(#[n(0)] ChangeLifecycle),
     /// Stores what was fetched from a provider's servers, without changing the provider's revision.
     /// Rejected with: `precondition_failed`, `invalid_settings`.
     #[n(25)]
@@ -153,6 +154,12 @@ impl ChangeAccess {
 impl From<ChangeAccess> for super::Command {
     fn from(change: ChangeAccess) -> Self {
         Self::ChangeAccess(Box::new(change))
+    }
+}
+
+impl From<ChangeLifecycle> for super::Command {
+    fn from(change: ChangeLifecycle) -> Self {
+        ChangeAccess::Lifecycle(change).into()
     }
 }
 

@@ -4,6 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
 use crate::ids::{OrgId, SinkId};
+use crate::record::coverage::RepairFrom;
 use crate::record::{Attempt, DeliveryFailure, HaltCause};
 
 /// Records a sink status update.
@@ -72,19 +73,4 @@ pub enum SinkUpdate {
     /// Replaces the sink's warnings. Requires version 8.
     #[n(5)]
     Warnings(#[n(0)] Vec<String>),
-}
-
-/// Where delivery resumes in order to repair a destination. If the journal no longer has the events after that
-/// position, the sink catches up by content.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum RepairFrom {
-    /// After this sequence, up to which the destination is intact.
-    #[n(0)]
-    After(#[n(0)] u64),
-    /// Where the sink started.
-    #[n(1)]
-    Origin,
-    /// With a snapshot of every document.
-    #[n(2)]
-    Snapshot,
 }

@@ -2,7 +2,6 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{ChangeAccess, Command};
 use crate::ids::{Hash32, OrgId, ScopedId};
 use crate::record::{EntryContent, EntryKind, Person, SealedSecret, SessionBasis};
 
@@ -162,11 +161,5 @@ impl ChangeLifecycle {
             | Self::PutEntry(PutEntry { provider: id, .. })
             | Self::DeleteEntry { provider: id, .. } => id.org.as_ref(),
         }
-    }
-}
-
-impl From<ChangeLifecycle> for Command {
-    fn from(change: ChangeLifecycle) -> Self {
-        ChangeAccess::Lifecycle(change).into()
     }
 }

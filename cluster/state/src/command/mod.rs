@@ -42,7 +42,6 @@ mod sink;
 pub mod version;
 
 use minicbor::{Decode, Encode};
-use serde::Serialize;
 
 pub use access::{
     ChangeAccess, CreateApiToken, EndProviderSessions, OpenSession, PutProvider, RotateApiToken,
@@ -63,7 +62,7 @@ pub use dead_letter::{
     DeadLetterReport, DiscardDeadLetters, REPORT_ENTRIES_MAX, RedriveDeadLetters, RejectedEvent,
     SettleDeadLetters, StagedDeadLetter,
 };
-pub use delivery::{RepairFrom, ReportSink, SinkUpdate};
+pub use delivery::{ReportSink, SinkUpdate};
 pub use enrollment::{
     CreateToken, DeleteToken, DenyEnrollment, ReopenEnrollment, RequestEnrollment, RevokeToken,
 };
@@ -105,6 +104,8 @@ pub use settings::{
 };
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 
+pub use crate::record::actor::Actor;
+pub use crate::record::coverage::RepairFrom;
 pub use crate::version_gates::{
     ACCESS_FROM, ADOPTION_FROM, CHECKPOINTS_FROM, COVERAGE_FROM, DELIVERY_FROM, DIVERGENCE_FROM,
     FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM, IMPORT_FROM, LIFECYCLE_FROM, LINKS_FROM,
@@ -187,24 +188,6 @@ impl Envelope {
         self.idempotency = idempotency;
         self
     }
-}
-
-/// The caller that issued a command, as shown in the audit log.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
-pub struct Actor {
-    /// `admin`, `loopback`, `node:<id>`, or a name with its provider in brackets.
-    #[n(0)]
-    pub principal: String,
-    /// The client's address without port; empty for nodes.
-    #[n(1)]
-    pub source: String,
-    /// The request's `x-request-id`; empty for leader-only commands.
-    #[n(2)]
-    pub request_id: String,
-    /// How a user signed in, or the type of credential a device presented. Only set since [`IDENTITY_FROM`].
-    #[n(3)]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub method: Option<String>,
 }
 
 /// A client's idempotency key. Requests with the same key must be identical.

@@ -2,10 +2,10 @@
 
 use std::ops::Range;
 
-use super::{audit_floor, organization, organization_row, record, scan_records};
+use super::{organization, organization_row, record, scan_records};
 use crate::audit::entry_hash;
 use crate::ids::OrgId;
-use crate::keys;
+use crate::keys::{self, OwnedRow};
 use crate::record::{AuditAction, AuditEntry, AuditHead};
 use crate::space::{ReadError, Reader, Space};
 
@@ -67,6 +67,12 @@ pub fn audit_head(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<AuditHea
         return Ok(head);
     }
     Ok(record(reader, Space::AuditHead, &keys::audit_head(chain))?.unwrap_or_default())
+}
+
+/// Returns the last entry that retention has removed, to which the first remaining one links. Its number is 0 if there
+/// is none.
+pub fn audit_floor(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<AuditHead, ReadError> {
+    Ok(record(reader, Space::Cluster, &OwnedRow::AuditFloor.key(chain))?.unwrap_or_default())
 }
 
 /// Returns at most `limit` entries of a chain, newest first, with numbers below `before`.

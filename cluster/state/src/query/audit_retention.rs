@@ -1,11 +1,12 @@
 //! Reads of the audit log's retention.
 
 use super::{
-    audit_mark, audit_number_at, creation_entry, forwarding, has_organization, record, scan_records,
+    audit_floor, audit_mark, audit_number_at, creation_entry, forwarding, has_organization, record,
+    scan_records,
 };
 use crate::ids::OrgId;
 use crate::keys::OwnedRow;
-use crate::record::{AuditHead, AuditMark};
+use crate::record::AuditMark;
 use crate::space::{ReadError, Reader, Space};
 
 /// Returns the age in ms at which a chain's entries are removed; `None` if they are all kept.
@@ -30,12 +31,6 @@ pub fn audit_retentions(reader: &dyn Reader) -> Result<Vec<(Option<OrgId>, u64)>
         },
     )?;
     Ok(found)
-}
-
-/// Returns the last entry that retention has removed, to which the first remaining one links. Its number is 0 if there
-/// is none.
-pub fn audit_floor(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<AuditHead, ReadError> {
-    Ok(record(reader, Space::Cluster, &OwnedRow::AuditFloor.key(chain))?.unwrap_or_default())
 }
 
 /// Returns the number of the first remaining entry of the organization that currently has this ID; `None` if there is

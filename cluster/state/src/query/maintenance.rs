@@ -57,6 +57,11 @@ pub fn clock_jump(reader: &dyn Reader) -> Result<Option<ClockJump>, ReadError> {
     record(reader, Space::Cluster, &OwnedRow::ClockJump.key(None))
 }
 
+/// Returns the time by which old rows are removed when the clock shows `now`.
+pub(crate) fn retention_time(reader: &dyn Reader, now: u64) -> Result<u64, ReadError> {
+    Ok(clock_jump(reader)?.map_or(now, |jump| jump.from.min(now)))
+}
+
 /// Returns when a formation was observed; `None` unless a policy has needed that.
 pub fn uptime(
     reader: &dyn Reader,

@@ -44,12 +44,10 @@ pub use access::{
     provider_secret, scoped, sessions_of, sessions_of_person, two_person_rule_index,
 };
 pub use audit::{
-    AuditFault, AuditVerdict, audit_entries, audit_entry, audit_head, audit_number_at,
+    AuditFault, AuditVerdict, audit_entries, audit_entry, audit_floor, audit_head, audit_number_at,
     audited_organizations, creation_entry, scan_audit, verify_audit,
 };
-pub use audit_retention::{
-    audit_floor, audit_retention, audit_retentions, first_own_entry, removable_audit,
-};
+pub use audit_retention::{audit_retention, audit_retentions, first_own_entry, removable_audit};
 pub use cluster::{
     clock, epoch, idempotency_record, is_initialized, origin, relearning_since, restored_head,
     settings,

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 use serde::Serialize;
 
 use super::PersonId;
-use crate::command::Actor;
+use super::actor::Actor;
 use crate::ids::{AppId, Hash32, MeshNodeId, OrgId};
 
 /// The action that an audit entry records.

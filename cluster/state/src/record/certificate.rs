@@ -10,8 +10,7 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::Attestation;
-use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey, TokenId};
+use crate::ids::{AppId, Hash32, MeshNodeId, OrgId, PublicKey, TokenId};
 
 /// A mesh node's level in the hierarchy. The numbers match the mesh's wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
@@ -91,6 +90,26 @@ impl AdmissionBasis {
             AdmissionBasis::Adopted => "adopted",
         }
     }
+}
+
+/// The identity and rule that admitted a device. The credential and its claims aren't stored.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Attestation {
+    /// The organization's provider that issued the credential.
+    #[n(0)]
+    pub idp_id: String,
+    /// The user or machine that the credential identifies.
+    #[n(1)]
+    pub name: String,
+    /// The type of credential: `oidc`, `saml` or `certificate`.
+    #[n(2)]
+    pub method: String,
+    /// The hash used to reject a replay of the credential.
+    #[n(3)]
+    pub proof_hash: Hash32,
+    /// The rule that admitted the device.
+    #[n(4)]
+    pub rule_id: String,
 }
 
 /// The newest certificate of a mesh node.

@@ -11,7 +11,6 @@
 use minicbor::{Decode, Encode};
 
 use super::{Cursor, Document, EventKind, SinkFilter};
-use crate::command::RepairFrom;
 use crate::ids::{AppId, DocumentKey};
 
 /// Maximum number of skips per sink. Beyond it, the two oldest are merged, which only adds to what counts as missing.
@@ -168,6 +167,21 @@ pub struct Backfill {
     /// The number of documents sent so far.
     #[n(4)]
     pub sent: u64,
+}
+
+/// Where delivery resumes in order to repair a destination. If the journal no longer has the events after that
+/// position, the sink catches up by content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum RepairFrom {
+    /// After this sequence, up to which the destination is intact.
+    #[n(0)]
+    After(#[n(0)] u64),
+    /// Where the sink started.
+    #[n(1)]
+    Origin,
+    /// With a snapshot of every document.
+    #[n(2)]
+    Snapshot,
 }
 
 /// A loss that a sink has found, with the contents of a [`crate::command::SinkUpdate::Lost`].

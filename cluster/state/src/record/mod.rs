@@ -1,12 +1,13 @@
 //! Stored records, one file per topic. Every type here has golden bytes in `tests/golden`.
 
 mod account;
+pub(crate) mod actor;
 mod approval;
 mod audit;
 mod certificate;
 mod checkpoint;
 mod cluster;
-mod coverage;
+pub(crate) mod coverage;
 mod credential;
 mod dead_letter;
 mod deletion;
@@ -54,8 +55,8 @@ pub use account::{Account, Offboarded, SessionBasis};
 pub use approval::{APPROVAL_LIFE_MS, APPROVALS_MAX, Approval, GuardedAction};
 pub use audit::{AuditAction, AuditDetail, AuditEntry, AuditHead, AuditMark};
 pub use certificate::{
-    AdmissionBasis, CERTIFICATE_BYTES_MAX, CERTIFICATE_RETENTION_MS, Certificate, REASON_BYTES_MAX,
-    Revocation, Tier, permission, renew_after,
+    AdmissionBasis, Attestation, CERTIFICATE_BYTES_MAX, CERTIFICATE_RETENTION_MS, Certificate,
+    REASON_BYTES_MAX, Revocation, Tier, permission, renew_after,
 };
 pub use checkpoint::Checkpoint;
 pub use cluster::{
@@ -147,8 +148,7 @@ pub use role::{
 };
 pub use rotation::Rotation;
 pub use rule::{
-    AdmissionRule, Attestation, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX,
-    RuleGrant, RuleTerms,
+    AdmissionRule, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX, RuleGrant, RuleTerms,
 };
 pub use sealing::{KeyRewrap, NodeKeys};
 pub use secret::SealedSecret;

@@ -4,7 +4,7 @@
 use minicbor::{Decode, Encode};
 
 use super::{Stamp, Tier};
-use crate::ids::{AppId, Hash32, ScopedId};
+use crate::ids::{AppId, ScopedId};
 
 /// Maximum number of rules per organization; more are rejected.
 pub const RULES_MAX: usize = 256;
@@ -74,24 +74,4 @@ pub struct RuleGrant {
     /// The certificate's validity period, in ms; `None` uses the formation's setting.
     #[n(2)]
     pub certificate_validity_ms: Option<u64>,
-}
-
-/// The identity and rule that admitted a device. The credential and its claims aren't stored.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Attestation {
-    /// The organization's provider that issued the credential.
-    #[n(0)]
-    pub idp_id: String,
-    /// The user or machine that the credential identifies.
-    #[n(1)]
-    pub name: String,
-    /// The type of credential: `oidc`, `saml` or `certificate`.
-    #[n(2)]
-    pub method: String,
-    /// The hash used to reject a replay of the credential.
-    #[n(3)]
-    pub proof_hash: Hash32,
-    /// The rule that admitted the device.
-    #[n(4)]
-    pub rule_id: String,
 }
