@@ -9,7 +9,6 @@ use peat_gateway_proto::stored as proto;
 use peat_gateway_state::apply::transit;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::internal::row_kind;
 use peat_gateway_state::record::{
     ClusterClock, ClusterKey, ClusterOrigin, ClusterSettings, Relocation,
 };
@@ -90,7 +89,7 @@ fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspectio
     let mut seen = Progress { rows: 0, rows_total: header.rows };
     progress(seen);
     reader.each_row(|_, space, key, value| {
-        let (rows, bytes) = spaces.entry((space, row_kind(space, &key[1..]))).or_default();
+        let (rows, bytes) = spaces.entry((space, space.row_kind(&key[1..]))).or_default();
         *rows += 1;
         *bytes += (key.len() + value.len()) as u64;
         if space == Space::Cluster {

@@ -5,10 +5,8 @@ pub use crate::command::maintenance::{ChangeClock, ClockJump, ContinueDeletion};
 pub use crate::command::recovery::{ChangeRecovery, RecordUptime};
 pub use crate::description::{
     Approval, Audit, AuditName, Change, Description, Effect, OPERATION_DETAIL, Operation,
-    Permission, Proposer, RESOURCE_NAME_DETAIL, Request, Target, audit_name, describe, quoted,
-    resource_name,
+    Permission, Proposer, RESOURCE_NAME_DETAIL, Request, Target, quoted, resource_name,
 };
-pub use crate::keys::kinds::row_kind;
 pub use crate::query::device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use crate::query::formation_settings::formation_settings;
 pub use crate::query::maintenance::{

@@ -6,7 +6,7 @@ use std::time::Duration;
 use peat_gateway_cluster::{Changes, Consistency, KeyDepth, NodeStatus, Tap};
 use peat_gateway_state::command::{Guard, IDENTITY_FROM, Idempotency, ORIGIN_FROM, Origin};
 use peat_gateway_state::ids::{Hash32, NodeId};
-use peat_gateway_state::internal::{DELETION_IN_PROGRESS, describe, is_being_deleted};
+use peat_gateway_state::internal::{DELETION_IN_PROGRESS, is_being_deleted};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, query};
 use sha2::{Digest, Sha256};
@@ -77,7 +77,7 @@ impl Store {
     /// Proposes a client command, subject to its permission and the two-person rule. A rejection is returned as an
     /// error.
     pub async fn propose(&self, call: &Call, command: Command) -> Result<Reply<Outcome>, Error> {
-        let request = describe(&command).request();
+        let request = command.describe().request();
         let request = request.ok_or_else(|| Error::internal("only the leader proposes this"))?;
         let needed = authorize_request(&*self.cluster, &call.caller, request).await?;
         let guard = needed.clone().filter(|needed| !needed.is_demanded_by_apply);

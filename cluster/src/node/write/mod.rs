@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use peat_gateway_state::command::ENVELOPE_BYTES_MAX;
-use peat_gateway_state::internal::describe;
 use peat_gateway_state::{Envelope, codec};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -203,7 +202,7 @@ impl Proposals<'_> {
         if leader.term() != fence.term {
             return Err(ProposeError::NotLeader);
         }
-        if !describe(&envelope.command).effect.is_accepted_on_full_disk()
+        if !envelope.command.describe().effect.is_accepted_on_full_disk()
             && let Some(reason) = self.core.health.no_space()
         {
             return Err(ProposeError::NoSpace(reason));
@@ -228,7 +227,7 @@ impl Proposals<'_> {
         }
         let reason = self.core.health.no_space()?;
         let is_allowed = codec::decode_exact::<Envelope>(envelope)
-            .is_ok_and(|envelope| describe(&envelope.command).effect.is_accepted_on_full_disk());
+            .is_ok_and(|envelope| envelope.command.describe().effect.is_accepted_on_full_disk());
         (!is_allowed).then_some(Attempt::NoSpace(reason))
     }
 }

@@ -78,7 +78,7 @@ use crate::codec;
 use crate::command::{
     Actor, Command, Envelope, Extension, FIRST_VERSION, Fence, Idempotency, Origin,
 };
-use crate::description::{Description, Effect, Proposer, describe};
+use crate::description::{Description, Effect, Proposer};
 use crate::outcome::{Outcome, RejectionKind};
 use crate::query;
 use crate::rejection::{Message, Verdict};
@@ -281,7 +281,7 @@ fn request(
     if let IdempotencyLookup::Replayed { verdict, index } = known {
         return Ok(Unrendered { verdict, index, effects: Effects::default() });
     }
-    let Description { effect, proposer: Proposer::Client(described) } = describe(&command) else {
+    let Description { effect, proposer: Proposer::Client(described) } = command.describe() else {
         unreachable!("a command without a fence is a client request")
     };
     let subject = audit::Subject::of(overlay, &command, &described, origin, reason)?;

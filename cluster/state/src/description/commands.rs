@@ -21,7 +21,7 @@ use crate::record::{AuditAction as Action, FormationStatus, GuardedAction, SinkS
 use crate::rejection::truncated;
 
 /// Returns what a command does, and what it needs.
-pub fn describe(command: &Command) -> Description<'_> {
+pub(super) fn describe(command: &Command) -> Description<'_> {
     use Command::*;
     let platform = |path: &str| Target::new(None, path);
     match command {

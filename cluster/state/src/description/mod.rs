@@ -18,8 +18,7 @@ mod name;
 mod permission;
 mod target;
 
-pub use commands::describe;
-pub use name::{AuditName, OPERATION_DETAIL, audit_name};
+pub use name::{AuditName, OPERATION_DETAIL};
 pub use permission::Operation;
 pub use target::{RESOURCE_NAME_DETAIL, Target, resource_name};
 
@@ -185,11 +184,19 @@ pub enum Change<'c> {
 }
 
 impl Command {
+    /// Returns what the command does, and what it needs.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn describe(&self) -> Description<'_> {
+        commands::describe(self)
+    }
+
     /// Returns the fence of a leader-only command, or `None` for a client request.
     ///
     /// `ClaimEpoch` and `InitializeCluster` are also leader-only. They carry a term but no epoch yet.
     pub fn fence(&self) -> Option<Fence> {
-        describe(self).fence()
+        self.describe().fence()
     }
 
     /// Whether only the leader may propose the command, which is then never forwarded.

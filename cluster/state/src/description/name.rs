@@ -89,9 +89,14 @@ pub(crate) fn of_owner(owner: Option<&OrgId>) -> AuditAction {
     owner.map_or(AuditAction::UpdateSettings, |_| AuditAction::UpdateOrganization)
 }
 
-/// Returns an entry's true name, if its action is a more general one.
-pub fn audit_name(entry: &AuditEntry) -> Option<AuditName> {
-    entry.detail(OPERATION_DETAIL).map_or_else(|| before_version_10(entry), AuditName::parse)
+impl AuditEntry {
+    /// Returns the entry's true name, if its action is a more general one.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn true_name(&self) -> Option<AuditName> {
+        self.detail(OPERATION_DETAIL).map_or_else(|| before_version_10(self), AuditName::parse)
+    }
 }
 
 /// Recognizes an older entry by its details, so that a search doesn't silently miss it. These entries never change.

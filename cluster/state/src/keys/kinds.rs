@@ -3,9 +3,14 @@
 use crate::codec::take_text;
 use crate::space::Space;
 
-/// Returns the name of a row's kind, which is its key space's unless it only shares that space.
-pub fn row_kind(space: Space, key: &[u8]) -> &'static str {
-    guest(space, key).unwrap_or_else(|| space.name())
+impl Space {
+    /// Returns the name of a row's kind, which is this key space's unless the row only shares it.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn row_kind(self, key: &[u8]) -> &'static str {
+        guest(self, key).unwrap_or_else(|| self.name())
+    }
 }
 
 fn guest(space: Space, key: &[u8]) -> Option<&'static str> {

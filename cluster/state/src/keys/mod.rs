@@ -11,7 +11,7 @@ mod coverage;
 pub(crate) mod device_keys;
 mod directory;
 mod documents;
-pub(crate) mod kinds;
+mod kinds;
 mod notification;
 mod presence;
 pub(crate) mod recovery;

@@ -1,8 +1,6 @@
 //! Walks every command through every condition that a guard distinguishes (ADR 0070).
 
-use peat_gateway_state::internal::{
-    Approval, Audit, Effect, Permission, Request, audit_name, describe,
-};
+use peat_gateway_state::internal::{Approval, Audit, Effect, Permission, Request};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{AuditAction, AuditEntry, ClusterKey, ClusterOrigin};
 use peat_gateway_state::{Command, Outcome, Space, codec, keys, query};
@@ -16,7 +14,7 @@ fn each_request(mut check: impl FnMut(&Command, Effect, Request<'_>)) {
     let commands = all_commands();
     let mut count = 0;
     for command in &commands {
-        let description = describe(command);
+        let description = command.describe();
         let effect = description.effect;
         if let Some(request) = description.request() {
             check(command, effect, request);
@@ -155,7 +153,8 @@ fn an_audit_entry_has_the_true_name_even_if_the_request_is_rejected() {
         let new = after.rows.of(Space::Audit).into_iter().filter(|row| !old.contains(row));
         let mut entries = new.map(|(_, value)| codec::decode_exact::<AuditEntry>(value).unwrap());
         assert!(
-            entries.any(|entry| entry.effective_action() == action && audit_name(&entry) == Some(name)),
+            entries
+                .any(|entry| entry.effective_action() == action && entry.true_name() == Some(name)),
             "{command:?}"
         );
     });

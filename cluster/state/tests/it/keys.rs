@@ -53,7 +53,6 @@ proptest! {
 #[test]
 fn a_row_that_shares_a_key_space_has_its_own_kind() {
     use peat_gateway_state::Space;
-    use peat_gateway_state::internal::row_kind;
 
     use crate::support::make::{app, org, sink_id};
     let org = org("acme");
@@ -66,7 +65,7 @@ fn a_row_that_shares_a_key_space_has_its_own_kind() {
         (Space::SinkHistory, keys::sink_decoding(&org, &sink), "sink_decoding"),
         (Space::SinkHistory, keys::sink(&org, &sink), Space::SinkHistory.name()),
     ] {
-        assert_eq!(row_kind(space, &key), kind);
+        assert_eq!(space.row_kind(&key), kind);
     }
 }
 

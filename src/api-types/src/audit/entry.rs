@@ -3,7 +3,7 @@
 
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::ids::{Hash32, OrgId};
-use peat_gateway_state::internal::{OPERATION_DETAIL, audit_name};
+use peat_gateway_state::internal::OPERATION_DETAIL;
 use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{Actor, codec};
 use serde::{Deserialize, Serialize};
@@ -146,7 +146,7 @@ impl AuditEntryView {
     pub fn operation(&self) -> String {
         let Ok(entry) = self.clone().into_entry() else { return self.action.clone() };
         let newer = || entry.detail(OPERATION_DETAIL).map(str::to_owned);
-        let name = audit_name(&entry).map(|name| name.word().to_owned()).or_else(newer);
+        let name = entry.true_name().map(|name| name.word().to_owned()).or_else(newer);
         name.unwrap_or_else(|| action_name(entry.effective_action()))
     }
 

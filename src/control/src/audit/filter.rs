@@ -1,6 +1,6 @@
 //! Decides which audit entries a search matches.
 
-use peat_gateway_state::internal::{AuditName, RESOURCE_NAME_DETAIL, audit_name, resource_name};
+use peat_gateway_state::internal::{AuditName, RESOURCE_NAME_DETAIL, resource_name};
 use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{ReadError, Reader};
 
@@ -66,7 +66,7 @@ impl Filter {
         let is_rejected = !matches!(entry.result.as_str(), "done" | "decided");
         let has_action = (actions.is_empty() && self.names.is_empty())
             || actions.contains(&entry.effective_action())
-            || audit_name(entry).is_some_and(|name| self.names.contains(&name));
+            || entry.true_name().is_some_and(|name| self.names.contains(&name));
         let is_candidate = has_action
             && app.as_ref().is_none_or(|app| formation_of(&entry.target) == Some(app))
             && result.as_ref().is_none_or(|result| {

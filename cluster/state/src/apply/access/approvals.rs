@@ -4,7 +4,7 @@
 use super::{parties, rows};
 use crate::apply::work::{ApplyContext, Decided, found, reject};
 use crate::command::{Actor, Command, Guard};
-use crate::description::{Approval as Needed, Request, describe};
+use crate::description::{Approval as Needed, Request};
 use crate::ids::{OrgId, ScopedId};
 use crate::outcome::Outcome;
 use crate::record::{APPROVALS_MAX, Approval, GuardedAction, Identity, Provider, REASON_BYTES_MAX};
@@ -28,7 +28,7 @@ pub(in crate::apply) fn consume_approval(
     {
         consume(work, actor, org, action)?;
     }
-    let Some(Request { target, approval: Needed::InApply(act), .. }) = describe(command).request()
+    let Some(Request { target, approval: Needed::InApply(act), .. }) = command.describe().request()
     else {
         return Ok(());
     };

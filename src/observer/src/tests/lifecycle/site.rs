@@ -16,7 +16,6 @@ use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::apply::restore::each_row;
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
-use peat_gateway_state::internal::row_kind;
 use peat_gateway_state::record::{Peer, Revocation};
 use peat_gateway_state::{Actor, Command, Outcome, ReadError, Reader, VERSION, query};
 use prometheus::Registry;
@@ -167,7 +166,7 @@ impl Site {
     pub(super) fn row_kinds(&self) -> BTreeSet<&'static str> {
         let mut kinds = BTreeSet::new();
         each_row::<ReadError>(&*self.view(), &mut |space, key, _| {
-            kinds.insert(row_kind(space, key));
+            kinds.insert(space.row_kind(key));
             Ok(())
         })
         .unwrap();
