@@ -10,7 +10,7 @@ use crate::rejection::Message;
 /// Replaces the base and the changes that a saved form covers.
 pub(super) fn compact(work: &mut ApplyContext<'_>, command: CompactDocument) -> Decided {
     let CompactDocument { org_id, app_id, document, through, saved, .. } = command;
-    let saved = staging::take_saved(work, (&org_id, &app_id, &document), saved)?;
+    let saved = staging::take_saved(work, &org_id, &app_id, &document, saved)?;
     let mut open = OpenDocument::open(work, &org_id, &app_id, &document)?;
     if !open.existed {
         return reject(Message::DocumentNotFound { document: echo(document.as_str()) });

@@ -10,12 +10,12 @@ const MINUTE_MS: u64 = 60_000;
 /// Maximum number of minutes that one report marks. The leader reports a connection every minute.
 const REPORTED_MINUTES_MAX: u64 = 60;
 
-type Device<'d> = (&'d OrgId, &'d AppId, &'d PublicKey);
-
 /// Marks the minutes in which a device was connected between two of its records.
 pub(super) fn record_connection(
     work: &mut ApplyContext<'_>,
-    device: Device<'_>,
+    org: &OrgId,
+    app: &AppId,
+    device: &PublicKey,
     before: Option<&Peer>,
     after: &Peer,
 ) -> Decided<()> {
@@ -26,7 +26,7 @@ pub(super) fn record_connection(
     for hour in first / 60..=last / 60 {
         let minutes = (first..=last).filter(|minute| minute / 60 == hour);
         let bits = minutes.fold(0, |bits, minute| bits | 1 << (minute % 60));
-        update(work, device, hour, |row| row.minutes |= bits)?;
+        update(work, org, app, device, hour, |row| row.minutes |= bits)?;
     }
     Ok(())
 }
@@ -34,7 +34,9 @@ pub(super) fn record_connection(
 /// Adds the traffic between two of a device's reports to the current hour.
 pub(super) fn record_traffic(
     work: &mut ApplyContext<'_>,
-    device: Device<'_>,
+    org: &OrgId,
+    app: &AppId,
+    device: &PublicKey,
     before: &LinkReport,
     after: &LinkReport,
 ) -> Decided<()> {
@@ -44,7 +46,7 @@ pub(super) fn record_traffic(
     let add = |total: &mut u64, counter: fn(&LinkReport) -> u64| {
         *total = total.saturating_add(counter(after).saturating_sub(counter(before)));
     };
-    update(work, device, work.entry.now / (60 * MINUTE_MS), |row| {
+    update(work, org, app, device, work.entry.now / (60 * MINUTE_MS), |row| {
         add(&mut row.connections, |report| report.connections);
         add(&mut row.received_bytes, |report| report.received_bytes);
         add(&mut row.sent_bytes, |report| report.sent_bytes);
@@ -56,7 +58,9 @@ pub(super) fn record_traffic(
 
 fn update(
     work: &mut ApplyContext<'_>,
-    (org, app, device): Device<'_>,
+    org: &OrgId,
+    app: &AppId,
+    device: &PublicKey,
     hour: u64,
     change: impl FnOnce(&mut ContactHour),
 ) -> Decided<()> {

@@ -1,12 +1,11 @@
 //! Stores collection policies, requests about single documents, application keys and the decoding of sinks.
 
 use super::documents::lifecycle;
-use super::erased::{self, Owner};
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use super::{deleted_formations, journal, sink_row};
+use super::{deleted_formations, erased, journal, sink_row};
 use crate::command::recovery::RecordUptime;
 use crate::command::{ChangeDocument, SetApplicationKey, SetPolicies, SetSinkDecoding};
-use crate::ids::{DocumentKey, Hash32};
+use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::outcome::Outcome;
 use crate::query::recovery::erased_document;
 use crate::query::restore::is_held;
@@ -35,7 +34,7 @@ pub(super) fn set_policies(work: &mut ApplyContext<'_>, command: SetPolicies) ->
     )?;
     if !policies.iter().any(CollectionPolicy::counts_time) {
         // The leader stops updating the record, so it would later count all that time as an outage.
-        work.rows.delete(Space::Peer, keys::recovery::uptime((&org_id, &app_id)))?;
+        work.rows.delete(Space::Peer, keys::recovery::uptime(&org_id, &app_id))?;
     }
     let policies =
         CollectionPolicies { policies, revision: work.entry.index, changed_at: work.entry.now };
@@ -47,7 +46,7 @@ pub(super) fn record_uptime(work: &mut ApplyContext<'_>, command: &RecordUptime)
     let RecordUptime { org_id, app_id, uptime, .. } = command;
     let policies = query::collection_policies(&work.rows, org_id, app_id)?.policies;
     if policies.iter().any(CollectionPolicy::counts_time) {
-        work.rows.put_record(Space::Peer, keys::recovery::uptime((org_id, app_id)), uptime)?;
+        work.rows.put_record(Space::Peer, keys::recovery::uptime(org_id, app_id), uptime)?;
     }
     Ok(Outcome::Done)
 }
@@ -56,12 +55,7 @@ pub(super) fn record_uptime(work: &mut ApplyContext<'_>, command: &RecordUptime)
 pub(super) fn change_document(work: &mut ApplyContext<'_>, command: ChangeDocument) -> Decided {
     let ChangeDocument { org_id, app_id, document, action, terms } = &command;
     if *action == DocumentAction::Erase && work.has_version(ERASURE_RECORDS_FROM)? {
-        return request_erasure(
-            work,
-            (org_id, app_id),
-            document,
-            terms.clone().unwrap_or_default(),
-        );
+        return request_erasure(work, org_id, app_id, document, terms.clone().unwrap_or_default());
     }
     let formation = work.parent_formation(org_id, app_id)?;
     let record = query::document(&work.rows, org_id, app_id, document)?;
@@ -85,7 +79,7 @@ pub(super) fn change_document(work: &mut ApplyContext<'_>, command: ChangeDocume
                 return Ok(Outcome::Done);
             }
             if heads.is_some() {
-                erased::accept(work, (org_id, app_id), document)?;
+                erased::accept(work, org_id, app_id, document)?;
             }
             DocumentAction::Resolve(heads)
         }
@@ -94,19 +88,20 @@ pub(super) fn change_document(work: &mut ApplyContext<'_>, command: ChangeDocume
     if requests.pending.len() > DOCUMENT_REQUESTS_MAX {
         return reject(Message::TooManyDocumentRequests);
     }
-    lifecycle::write_requests(work, (org_id, app_id), &requests)?;
+    lifecycle::write_requests(work, org_id, app_id, &requests)?;
     wake_observer(work, formation)
 }
 
 /// Applies an operator's request to erase a document.
 fn request_erasure(
     work: &mut ApplyContext<'_>,
-    owner @ (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
     ErasureTerms { allows_unknown, last_version }: ErasureTerms,
 ) -> Decided {
     work.parent_organization(org)?;
-    if !allows_unknown && erased_document(&work.rows, owner, document)?.is_none() {
+    if !allows_unknown && erased_document(&work.rows, org, app, document)?.is_none() {
         work.parent_formation(org, app)?;
         if query::document(&work.rows, org, app, document)?.is_none() {
             return reject(Message::DocumentNotFound { document: echo(document.as_str()) });
@@ -114,7 +109,8 @@ fn request_erasure(
     }
     erase(
         work,
-        owner,
+        org,
+        app,
         document,
         ErasedDocument { erased_at: work.entry.now, last_version, ..ErasedDocument::default() },
     )?;
@@ -124,17 +120,18 @@ fn request_erasure(
 /// Erases a document, whether or not it, its formation or its organization exists.
 pub(super) fn erase(
     work: &mut ApplyContext<'_>,
-    owner @ (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
     erased: ErasedDocument,
 ) -> Decided<()> {
     if query::erasures(&work.rows, org)?.len() >= DOCUMENT_REQUESTS_MAX {
         return reject(Message::TooManyDocumentRequests);
     }
-    erased::remember(work, owner, document, erased)?;
+    erased::remember(work, org, app, document, erased)?;
     work.effects.configuration = true;
     let Some(formation) = query::formation(&work.rows, org, app)? else {
-        return deleted_formations::erase(work, owner, document);
+        return deleted_formations::erase(work, org, app, document);
     };
     let is_observed = formation.status == FormationStatus::Active && !is_held(&work.rows)?;
     journal::append_erasure(work, formation, document)?;
@@ -144,7 +141,7 @@ pub(super) fn erase(
         if requests.pending.len() > DOCUMENT_REQUESTS_MAX {
             return reject(Message::TooManyDocumentRequests);
         }
-        lifecycle::write_requests(work, owner, &requests)?;
+        lifecycle::write_requests(work, org, app, &requests)?;
         let formation = work.parent_formation(org, app)?;
         wake_observer(work, formation)?;
     }

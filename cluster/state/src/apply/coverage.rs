@@ -16,7 +16,8 @@ use crate::{keys, query};
 /// Starts the record of a new sink, whose first event follows the sequence `start`.
 pub(super) fn create(
     work: &mut ApplyContext<'_>,
-    (org, sink): (&OrgId, &SinkId),
+    org: &OrgId,
+    sink: &SinkId,
     filter: &SinkFilter,
     start: u64,
 ) -> Decided<()> {
@@ -26,11 +27,11 @@ pub(super) fn create(
     let mut coverage =
         Coverage { filter: filter.clone(), filter_after: start, ..Coverage::default() };
     coverage.skip(SkipReason::StartedLater, 0, start, work.entry.now);
-    write(work, (org, sink), &coverage)
+    write(work, org, sink, &coverage)
 }
 
 /// Deletes the records of a sink that is being deleted.
-pub(super) fn delete(work: &mut ApplyContext<'_>, (org, sink): (&OrgId, &SinkId)) -> Decided<()> {
+pub(super) fn delete(work: &mut ApplyContext<'_>, org: &OrgId, sink: &SinkId) -> Decided<()> {
     if !is_recorded(work)? {
         return Ok(());
     }
@@ -65,13 +66,14 @@ pub(super) fn record_move(
     coverage.skip(SkipReason::Seek, from, to, work.entry.now);
     coverage.repair = None;
     forget_discards(work, sink, &|_, _, sequence| sequence > to)?;
-    write(work, (&sink.org_id, &sink.sink_id), &coverage)
+    write(work, &sink.org_id, &sink.sink_id, &coverage)
 }
 
 /// Records dead letters that are about to be discarded, in the order of their sequences.
 pub(super) fn record_discards(
     work: &mut ApplyContext<'_>,
-    (org, id): (&OrgId, &SinkId),
+    org: &OrgId,
+    id: &SinkId,
     letters: &[DeadLetter],
 ) -> Decided<()> {
     if letters.is_empty() || !is_recorded(work)? {
@@ -87,7 +89,7 @@ pub(super) fn record_discards(
     let mut coverage = query::coverage(&work.rows, &sink)?;
     if !coverage.backfills.is_empty() {
         coverage.restart_backfills();
-        write(work, (org, id), &coverage)?;
+        write(work, org, id, &coverage)?;
         sink_row::reopen(work, sink)?;
     }
     Ok(())
@@ -147,7 +149,7 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportCoverage) -> De
             coverage.repair = Some(PendingRepair::new(revision, pending.from, reason, checkpoint));
         }
     }
-    write(work, (&org_id, &sink_id), &coverage)?;
+    write(work, &org_id, &sink_id, &coverage)?;
     Ok(Outcome::Done)
 }
 
@@ -178,7 +180,8 @@ fn is_recorded(work: &ApplyContext<'_>) -> Decided<bool> {
 
 pub(super) fn write(
     work: &mut ApplyContext<'_>,
-    (org, sink): (&OrgId, &SinkId),
+    org: &OrgId,
+    sink: &SinkId,
     coverage: &Coverage,
 ) -> Decided<()> {
     Ok(work.rows.put_record(Space::SinkHistory, keys::sink_coverage(org, sink), coverage)?)

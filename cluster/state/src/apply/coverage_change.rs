@@ -29,7 +29,7 @@ pub(super) fn apply(
             // A repair has to restore what the backfill sends, which precedes the sink's start.
             let mut cursor = query::cursor(&work.rows, &org_id, &sink_id)?.unwrap_or_default();
             cursor.origin = Some(0);
-            cursors::write(work, (&org_id, &sink_id), cursor)?;
+            cursors::write(work, &org_id, &sink_id, cursor)?;
         }
         CoverageChange::Dismiss => {
             coverage.backfills.clear();
@@ -42,7 +42,7 @@ pub(super) fn apply(
             coverage = decide_repair(work, actor, &sink, pending, is_confirmed)?;
         }
     }
-    coverage::write(work, (&org_id, &sink_id), &coverage)?;
+    coverage::write(work, &org_id, &sink_id, &coverage)?;
     sink_row::reopen(work, sink)?;
     Ok(Outcome::Done)
 }
@@ -70,6 +70,6 @@ fn decide_repair(
     cursor.round = Some(work.entry.index);
     cursor.checkpoint = checkpoint;
     cursor.trouble = None;
-    cursors::write(work, (&sink.org_id, &sink.sink_id), cursor)?;
+    cursors::write(work, &sink.org_id, &sink.sink_id, cursor)?;
     Ok(coverage)
 }

@@ -33,7 +33,8 @@ pub(super) fn commit(work: &mut ApplyContext<'_>, command: CommitCursors) -> Dec
         let delivered = delivered.max(stored.delivered);
         write(
             work,
-            (&org_id, &sink_id),
+            &org_id,
+            &sink_id,
             Cursor { acknowledged, ahead, epoch, checkpoint, delivered, ..stored },
         )?;
     }
@@ -48,7 +49,8 @@ pub(super) fn bounded(checkpoint: Option<String>) -> Option<String> {
 /// Stores a cursor with the entry's time.
 pub(super) fn write(
     work: &mut ApplyContext<'_>,
-    (org, sink): (&OrgId, &SinkId),
+    org: &OrgId,
+    sink: &SinkId,
     mut cursor: Cursor,
 ) -> Decided<()> {
     cursor.updated_at = work.entry.now;
@@ -97,7 +99,7 @@ pub(super) fn catch_up_with_trimming(
     if version::current(&work.rows)? < DELIVERY_FROM {
         cursor.acknowledged = counters.journal_trimmed;
         absorb(&mut cursor);
-        return write(work, (org, sink), cursor);
+        return write(work, org, sink, cursor);
     }
     cursor.missed = Some((cursor.acknowledged + 1, counters.journal_trimmed));
     if Some(cursor.acknowledged) < counters.numbered_through && !cursor.is_catching_up() {
@@ -108,7 +110,7 @@ pub(super) fn catch_up_with_trimming(
         cursor.round = Some(work.entry.index);
     }
     cursor.by_content_through = Some(counters.journal_last);
-    write(work, (org, sink), cursor)
+    write(work, org, sink, cursor)
 }
 
 /// Marks an event as acknowledged. If the cursor can't hold another range, it is left unchanged, because

@@ -45,12 +45,12 @@ pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleDeadLetters) ->
         };
         if query::dead_letter(&work.rows, &org_id, &sink_id, sequence)?.is_none() {
             let Some(row) = row else { continue };
-            add_dead_letter(work, (&org_id, &sink_id), event, &row, &mut count)?;
+            add_dead_letter(work, &org_id, &sink_id, event, &row, &mut count)?;
         }
         cursors::acknowledge(&mut cursor, sequence);
     }
     for sequence in delivered {
-        remove(work, (&org_id, &sink_id), sequence, &mut count)?;
+        remove(work, &org_id, &sink_id, sequence, &mut count)?;
     }
     for event in refused {
         let stored = query::dead_letter(&work.rows, &org_id, &sink_id, event.sequence)?;
@@ -60,11 +60,11 @@ pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleDeadLetters) ->
         letter.answer = truncate_response(&event.answer);
         letter.answer_headers = event.answer_headers.map(ResponseHeader::bounded);
         letter.refused_at = Some(work.entry.now);
-        write(work, (&org_id, &sink_id), &letter)?;
+        write(work, &org_id, &sink_id, &letter)?;
     }
     cursor.letters = Some(count).filter(|count| count.letters > 0);
     cursor.epoch = fence.epoch.unwrap_or(cursor.epoch);
-    cursors::write(work, (&org_id, &sink_id), cursor)?;
+    cursors::write(work, &org_id, &sink_id, cursor)?;
     Ok(Outcome::Done)
 }
 
@@ -75,13 +75,12 @@ pub(super) fn redrive(
     command: &RedriveDeadLetters,
 ) -> Decided {
     let RedriveDeadLetters { org_id, sink_id, choice } = command;
-    let of = (org_id, sink_id);
     jobs::finish_redrives(work, org_id)?;
     let mut sequences = Vec::new();
-    for mut letter in selected(work, of, choice)? {
+    for mut letter in selected(work, org_id, sink_id, choice)? {
         if letter.state == DeadLetterState::Refused {
             letter.state = DeadLetterState::Due;
-            write(work, of, &letter)?;
+            write(work, org_id, sink_id, &letter)?;
             sequences.push(letter.sequence);
         }
     }
@@ -94,7 +93,7 @@ pub(super) fn redrive(
             JobTask::Redrive { sink_id: sink_id.clone(), sequences },
         )?;
     }
-    decided(work, of, count)
+    decided(work, org_id, sink_id, count)
 }
 
 /// Deletes dead letters.
@@ -103,33 +102,33 @@ pub(super) fn discard(work: &mut ApplyContext<'_>, command: &DiscardDeadLetters)
     if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX {
         return reject(Message::DiscardReasonLength);
     }
-    let of = (org_id, sink_id);
-    let letters = selected(work, of, choice)?;
-    coverage::record_discards(work, of, &letters)?;
-    remove_all(work, of, &letters)
+    let letters = selected(work, org_id, sink_id, choice)?;
+    coverage::record_discards(work, org_id, sink_id, &letters)?;
+    remove_all(work, org_id, sink_id, &letters)
 }
 
 /// Deletes these dead letters of a sink.
 pub(super) fn remove_all(
     work: &mut ApplyContext<'_>,
-    of: (&OrgId, &SinkId),
+    org: &OrgId,
+    sink_id: &SinkId,
     letters: &[DeadLetter],
 ) -> Decided {
-    jobs::finish_redrives(work, of.0)?;
-    let mut cursor = query::cursor(&work.rows, of.0, of.1)?.unwrap_or_default();
+    jobs::finish_redrives(work, org)?;
+    let mut cursor = query::cursor(&work.rows, org, sink_id)?.unwrap_or_default();
     let mut count = cursor.letters.unwrap_or_default();
     for letter in letters {
-        remove(work, of, letter.sequence, &mut count)?;
+        remove(work, org, sink_id, letter.sequence, &mut count)?;
     }
     cursor.letters = Some(count).filter(|count| count.letters > 0);
-    cursors::write(work, of, cursor)?;
-    decided(work, of, letters.len() as u64)
+    cursors::write(work, org, sink_id, cursor)?;
+    decided(work, org, sink_id, letters.len() as u64)
 }
 
 /// Completes a redrive or a discard. Either frees capacity, so a sink that was suspended at its dead-letter
 /// limit resumes.
-fn decided(work: &mut ApplyContext<'_>, of: (&OrgId, &SinkId), letters: u64) -> Decided {
-    let sink = sink_row::existing(work, of.0, of.1)?;
+fn decided(work: &mut ApplyContext<'_>, org: &OrgId, sink_id: &SinkId, letters: u64) -> Decided {
+    let sink = sink_row::existing(work, org, sink_id)?;
     if letters > 0 && sink.halt.is_some_and(|halt| halt.cause == HaltCause::LettersFull) {
         sink::resume(work, sink)?;
     }
@@ -143,13 +142,14 @@ fn staged_row(
     staged: &StagedDeadLetter,
 ) -> Decided<JournalRow> {
     let StagedDeadLetter { app_id, document, id, parts } = staged;
-    let bytes = staging::take(work, (org, app_id, document), id, *parts)?;
+    let bytes = staging::take(work, org, app_id, document, id, *parts)?;
     codec::decode_exact(&bytes).or_else(|_| reject(Message::StagedRowMalformed { id: *id }))
 }
 
 fn selected(
     work: &ApplyContext<'_>,
-    (org, sink): (&OrgId, &SinkId),
+    org: &OrgId,
+    sink: &SinkId,
     choice: &DeadLetterSelector,
 ) -> Decided<Vec<DeadLetter>> {
     sink_row::existing(work, org, sink)?;
@@ -175,7 +175,8 @@ fn event_row(
 
 fn add_dead_letter(
     work: &mut ApplyContext<'_>,
-    of: (&OrgId, &SinkId),
+    org: &OrgId,
+    sink_id: &SinkId,
     event: RejectedEvent,
     row: &JournalRow,
     count: &mut DeadLetterCount,
@@ -184,12 +185,12 @@ fn add_dead_letter(
     let bytes = encoded.len() as u64;
     if !count.has_room(bytes) {
         return reject(Message::DeadLettersFull {
-            org: of.0.clone(),
-            sink: of.1.clone(),
+            org: org.clone(),
+            sink: sink_id.clone(),
             count: count.letters,
         });
     }
-    let Some((sequence, mut stored)) = row.clone().into_events(of.0, event.sequence).next() else {
+    let Some((sequence, mut stored)) = row.clone().into_events(org, event.sequence).next() else {
         return Ok(());
     };
     stored.bind_id(sequence, query::bound_ids_from(&work.rows)?);
@@ -209,27 +210,35 @@ fn add_dead_letter(
         refused_at: was_tried.then_some(work.entry.now),
         bytes,
     };
-    work.rows.put(Space::LetterEvent, keys::dead_letter(of.0, of.1, sequence), encoded)?;
-    write(work, of, &letter)
+    work.rows.put(Space::LetterEvent, keys::dead_letter(org, sink_id, sequence), encoded)?;
+    write(work, org, sink_id, &letter)
 }
 
 fn remove(
     work: &mut ApplyContext<'_>,
-    of: (&OrgId, &SinkId),
+    org: &OrgId,
+    sink_id: &SinkId,
     sequence: u64,
     count: &mut DeadLetterCount,
 ) -> Decided<()> {
-    let Some(letter) = query::dead_letter(&work.rows, of.0, of.1, sequence)? else { return Ok(()) };
+    let Some(letter) = query::dead_letter(&work.rows, org, sink_id, sequence)? else {
+        return Ok(());
+    };
     for space in [Space::Letter, Space::LetterEvent] {
-        work.rows.delete(space, keys::dead_letter(of.0, of.1, sequence))?;
+        work.rows.delete(space, keys::dead_letter(org, sink_id, sequence))?;
     }
     count.letters = count.letters.saturating_sub(1);
     count.bytes = count.bytes.saturating_sub(letter.bytes);
     Ok(())
 }
 
-fn write(work: &mut ApplyContext<'_>, of: (&OrgId, &SinkId), letter: &DeadLetter) -> Decided<()> {
-    let key = keys::dead_letter(of.0, of.1, letter.sequence);
+fn write(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    sink_id: &SinkId,
+    letter: &DeadLetter,
+) -> Decided<()> {
+    let key = keys::dead_letter(org, sink_id, letter.sequence);
     Ok(work.rows.put_record(Space::Letter, key, letter)?)
 }
 

@@ -22,7 +22,8 @@ const ROW_EVENTS_MAX: usize = 256;
 /// Records the live ones among the first documents in a range, which are about to be removed.
 pub(super) fn record(
     work: &mut ApplyContext<'_>,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     range: &KeyRange,
     rows_max: u64,
 ) -> Decided<()> {
@@ -85,7 +86,8 @@ pub(super) fn send_deletions(
 /// Removes the journaled content of a deleted formation's document. Sinks that still have the document get its deletion.
 pub(super) fn erase(
     work: &mut ApplyContext<'_>,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
 ) -> Decided<()> {
     if !query::has_organization(&work.rows, org)? {

@@ -126,10 +126,12 @@ fn advance(
     } else {
         Budget { rows: u64::MAX, bytes: u64::MAX }
     };
-    if let Some(from) = deletion.rows.take() {
-        deletion.rows = remove_rows(work, (org, app), from, &mut budget)?;
+    if let Some((first_space, after)) = deletion.rows.take() {
+        deletion.rows = remove_rows(work, org, app, first_space, after, &mut budget)?;
     }
-    if let (None, Some(app), Some(after)) = (&deletion.rows, app, &deletion.sends_after)
+    if deletion.rows.is_none()
+        && let Some(app) = app
+        && let Some(after) = &deletion.sends_after
         && (!has_steps || query::relocation(&work.rows, org)?.is_none())
     {
         let range = resume(keys::leftover_range(org, app), after);
@@ -148,18 +150,22 @@ fn advance(
 /// Removes rows from a position on, and returns the next position if the budget is used up.
 fn remove_rows(
     work: &mut ApplyContext<'_>,
-    (org, app): (&OrgId, Option<&AppId>),
-    (first, mut after): (u8, Vec<u8>),
+    org: &OrgId,
+    app: Option<&AppId>,
+    first_space: u8,
+    mut after: Vec<u8>,
     budget: &mut Budget,
 ) -> Decided<Option<(u8, Vec<u8>)>> {
     let whole =
         app.map_or_else(|| keys::organization_range(org), |app| keys::formation_range(org, app));
     let spaces =
         OF_FORMATION.into_iter().chain(OF_ORGANIZATION.into_iter().filter(|_| app.is_none()));
-    for space in spaces.skip_while(|space| space.byte() != first) {
+    for space in spaces.skip_while(|space| space.byte() != first_space) {
         let range = resume(whole.clone(), &std::mem::take(&mut after));
-        if let (Space::Document, Some(app)) = (space, app) {
-            deleted_formations::record(work, (org, app), &range, budget.rows)?;
+        if space == Space::Document
+            && let Some(app) = app
+        {
+            deleted_formations::record(work, org, app, &range, budget.rows)?;
         }
         // Exactly the heads that were just recorded are removed.
         let bytes_max = if space == Space::Document { u64::MAX } else { budget.bytes };

@@ -25,7 +25,7 @@ pub(super) fn report(work: &mut ApplyContext<'_>, actor: &Actor, command: Report
             if matches!(news, SinkUpdate::LacksImages(_)) && cursor.is_catching_up() {
                 cursor.missed = Some((cursor.acknowledged + 1, cursor.needs_journal_after()));
             }
-            cursors::write(work, (&org_id, &sink_id), cursor)?;
+            cursors::write(work, &org_id, &sink_id, cursor)?;
         }
         SinkUpdate::Lost { round, from, reason, checkpoint } => {
             repair::start(work, actor, &sink, repair::Loss { round, from, reason, checkpoint })?;

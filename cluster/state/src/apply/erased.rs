@@ -14,22 +14,21 @@ use crate::record::{DeletionReason, Document, DocumentAction, DocumentRequests};
 use crate::space::Space;
 use crate::{keys, query};
 
-pub(super) type Owner<'o> = (&'o OrgId, &'o AppId);
-
 /// Writes the record, with what earlier erasures and the document's head record add to `new`. Once per entry.
 pub(super) fn remember(
     work: &mut ApplyContext<'_>,
-    owner @ (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
     new: ErasedDocument,
 ) -> Decided<()> {
-    let earlier = erased_document(&work.rows, owner, document)?.unwrap_or_default();
+    let earlier = erased_document(&work.rows, org, app, document)?.unwrap_or_default();
     if earlier.index == work.entry.index {
         return Ok(());
     }
     let head = query::document(&work.rows, org, app, document)?.unwrap_or_default();
     let deletion =
-        query::document_notes(&work.rows, owner, document)?.deletion.filter(|_| head.deleted);
+        query::document_notes(&work.rows, (org, app), document)?.deletion.filter(|_| head.deleted);
     let deleted_version =
         deletion.filter(|one| one.tombstone.is_none()).and_then(|one| one.last_version);
     let mut erased = ErasedDocument {
@@ -44,7 +43,7 @@ pub(super) fn remember(
     work.effects.revocations = true;
     Ok(work.rows.put_record(
         Space::Cluster,
-        keys::recovery::erased_document(owner, document),
+        keys::recovery::erased_document(org, app, document),
         &erased,
     )?)
 }
@@ -52,7 +51,8 @@ pub(super) fn remember(
 /// Whether a document is erased, and the observer may still send events that it made before it knew.
 pub(super) fn awaits_observer(
     work: &ApplyContext<'_>,
-    owner: Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     requests: &DocumentRequests,
     document: &DocumentKey,
 ) -> Decided<bool> {
@@ -60,17 +60,19 @@ pub(super) fn awaits_observer(
         return Ok(false);
     };
     // A request from before the upgrade is still the observer's to carry out.
-    Ok(erased_document(&work.rows, owner, document)?.is_some_and(|erased| erased.index >= *index))
+    Ok(erased_document(&work.rows, org, app, document)?
+        .is_some_and(|erased| erased.index >= *index))
 }
 
 /// Records that an operator has chosen a version that was withheld.
 pub(super) fn accept(
     work: &mut ApplyContext<'_>,
-    owner: Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
 ) -> Decided<()> {
-    if let Some(erased) = erased_document(&work.rows, owner, document)? {
-        let key = keys::recovery::erased_document(owner, document);
+    if let Some(erased) = erased_document(&work.rows, org, app, document)? {
+        let key = keys::recovery::erased_document(org, app, document);
         work.rows.put_record(
             Space::Cluster,
             key,
@@ -83,20 +85,28 @@ pub(super) fn accept(
 /// Writes the records of the documents that were erased before cluster version 10, as far as they are remembered.
 pub(super) fn remember_all(work: &mut ApplyContext<'_>) -> Decided<()> {
     for formation in all_formations(&work.rows)? {
-        let owner = (&formation.org_id, &formation.app_id);
+        let org = &formation.org_id;
+        let app = &formation.app_id;
         let mut deleted = Vec::new();
-        if query::document_totals(&work.rows, owner.0, owner.1)?.deleted > 0 {
-            query::scan_documents(&work.rows, owner, "", None, &mut |document, head: Document| {
-                deleted.extend(head.deleted.then_some((document, head.last_modified)));
-                true
-            })?;
+        if query::document_totals(&work.rows, org, app)?.deleted > 0 {
+            query::scan_documents(
+                &work.rows,
+                (org, app),
+                "",
+                None,
+                &mut |document, head: Document| {
+                    deleted.extend(head.deleted.then_some((document, head.last_modified)));
+                    true
+                },
+            )?;
         }
         for (document, erased_at) in deleted {
-            let deletion = query::document_notes(&work.rows, owner, &document)?.deletion;
+            let deletion = query::document_notes(&work.rows, (org, app), &document)?.deletion;
             if deletion.is_some_and(|deletion| deletion.reason == DeletionReason::Erased) {
                 remember(
                     work,
-                    owner,
+                    org,
+                    app,
                     &document,
                     ErasedDocument { erased_at, ..ErasedDocument::default() },
                 )?;

@@ -51,7 +51,7 @@ fn step(work: &mut ApplyContext<'_>, org: &OrgId, erasures: Vec<Erasure>) -> Dec
     let mut finished = Vec::new();
     let mut left = Vec::new();
     for erasure in current {
-        let is_finished = past::erase(work, ((org, &erasure.app_id), &erasure.document))?
+        let is_finished = past::erase(work, org, &erasure.app_id, &erasure.document)?
             && done_through >= erasure.sequence
             && purge_changes(work, org, &erasure)?;
         if is_finished { &mut finished } else { &mut left }
@@ -145,7 +145,7 @@ fn clear_sinks(work: &mut ApplyContext<'_>, org: &OrgId, erasures: &[Erasure]) -
             sink_row::reopen(work, sink)?;
         }
         if !letters.is_empty() {
-            dead_letters::remove_all(work, (org, &id), &letters)?;
+            dead_letters::remove_all(work, org, &id, &letters)?;
         }
     }
     Ok(())

@@ -31,7 +31,7 @@ pub(super) fn report_usage(work: &mut ApplyContext<'_>, command: &ReportHistoryU
 /// Replaces a document's checkpoint with a newer one.
 pub(super) fn checkpoint(work: &mut ApplyContext<'_>, command: CheckpointDocument) -> Decided {
     let CheckpointDocument { org_id, app_id, document, through, heads, saved, .. } = command;
-    let saved = staging::take_saved(work, (&org_id, &app_id, &document), saved)?;
+    let saved = staging::take_saved(work, &org_id, &app_id, &document, saved)?;
     let mut open = existing(work, &org_id, &app_id, &document)?;
     let record = &open.record;
     if record.deleted {
@@ -74,11 +74,10 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, command: TrimHistory) -> Decided
             if !fits || heads.is_empty() || !open.has_changes(work, &heads)? {
                 return stale(&document);
             }
-            let owner = (&org_id, &app_id, &document);
-            let saved = staging::take_saved(work, owner, saved)?;
+            let saved = staging::take_saved(work, &org_id, &app_id, &document, saved)?;
             open.compact(work, sequence, &saved)?;
             if let Some(remainder) = remainder {
-                let bytes = staging::take_saved(work, owner, remainder)?;
+                let bytes = staging::take_saved(work, &org_id, &app_id, &document, remainder)?;
                 let change = StoredChange { hash: sha256([&bytes[..]]), bytes };
                 open.store_change(work, base_sequence, change);
                 floor.exact_after = floor.exact_after.max(base_sequence);

@@ -28,8 +28,10 @@ pub(super) fn resource(
     }
     let mark_key = keys::import_mark(&source, &key);
     if let Some(mark) = query::import_mark(&work.rows, &source, &key)? {
-        let (Command::CreateToken(token), Some((before, now))) = (&*create, mark.usage.zip(usage))
-        else {
+        let Command::CreateToken(token) = &*create else {
+            return reject(Message::AlreadyImported);
+        };
+        let Some((before, now)) = mark.usage.zip(usage) else {
             return reject(Message::AlreadyImported);
         };
         let (outcome, usage) = catch_up(work, &source.org_id, &token.token_id, before, now)?;

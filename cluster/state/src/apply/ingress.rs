@@ -59,7 +59,8 @@ pub(super) fn origin(
 pub(super) fn record_verdict(
     overlay: &mut Overlay<'_>,
     entry: &Entry,
-    (key, mut command): (Vec<u8>, Box<IngressCommand>),
+    key: Vec<u8>,
+    mut command: Box<IngressCommand>,
     verdict: &Verdict,
 ) -> Result<(), ReadError> {
     let Ok(outcome) = verdict else { return Ok(()) };
@@ -133,9 +134,10 @@ fn queued(
 fn store(work: &mut ApplyContext<'_>, org: &OrgId, command: &IngressCommand) -> Decided<()> {
     let key = keys::ingress_command(org, command.id);
     work.rows.put_record(Space::IngressQueue, key.clone(), command)?;
-    let (IngressState::Failed, Some(failure)) = (&command.state, &command.failure) else {
+    if command.state != IngressState::Failed {
         return Ok(());
-    };
+    }
+    let Some(failure) = &command.failure else { return Ok(()) };
     let count = query::count_ingress_commands(&work.rows, Space::IngressLetter, Some(org))?;
     if count >= INGRESS_DEAD_LETTERS_MAX
         && let Some(oldest) = query::ingress_dead_letters(&work.rows, org, None, 1)?.first()

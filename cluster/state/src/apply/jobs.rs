@@ -98,7 +98,9 @@ pub(super) fn cancel(work: &mut ApplyContext<'_>, command: &CancelJob) -> Decide
     if progress.state != JobState::Running {
         return Ok(Outcome::Done);
     }
-    if let (Some(org), JobTask::Redrive { sink_id, .. }) = (&job.org_id, &job.task) {
+    if let Some(org) = &job.org_id
+        && let JobTask::Redrive { sink_id, .. } = &job.task
+    {
         for letter in query::dead_letters_of_job(&work.rows, &job)? {
             let key = keys::dead_letter(org, sink_id, letter.sequence);
             work.rows.put_record(

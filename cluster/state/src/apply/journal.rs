@@ -118,7 +118,8 @@ fn append_batches(
         let forgotten = if named.has_deletions {
             lifecycle::forget_excess(
                 work,
-                (org, app_id),
+                org,
+                app_id,
                 batch.organization.quotas.max_documents_per_formation,
             )?
         } else {
@@ -161,7 +162,7 @@ fn append_document(
         let requests = query::document_requests(&work.rows, org, &app_id)?;
         batch.formations.insert(app_id.clone(), NamedFormation { requests, ..formation.into() });
     }
-    let events = without_outdated(work, batch, (org, &app_id), &document, events)?;
+    let events = without_outdated(work, batch, org, &app_id, &document, events)?;
     let mut runs: Vec<EventRun> = Vec::new();
     let mut open = OpenDocument::open(work, org, &app_id, &document)?;
     open.continue_predecessors(work)?;
@@ -175,12 +176,12 @@ fn append_document(
     let received_from =
         sender.map(|key| query::device_name(&work.rows, org, &app_id, &key)).transpose()?;
     for event in events {
-        let event = unstaged(work, (org, &app_id, &document), event)?;
+        let event = unstaged(work, org, &app_id, &document, event)?;
         let deletion = event.deletion();
         let reason = deletion.as_ref().map(|deletion| deletion.reason);
         if reason == Some(DeletionReason::Erased) && batch.version >= ERASURE_RECORDS_FROM {
             let record = ErasedDocument { erased_at: work.entry.now, ..ErasedDocument::default() };
-            erased::remember(work, (org, &app_id), &document, record)?;
+            erased::remember(work, org, &app_id, &document, record)?;
         }
         let is_about_deletion =
             open.record.deleted && matches!(event.body, EventBody::Versions { .. });
@@ -239,7 +240,7 @@ fn append_document(
             && reason != Some(DeletionReason::Erased)
             && keeps_versions(work, batch, org, &app_id, &document)?
         {
-            past::keep(work, (org, &app_id), &document, superseded, kind, &event)?;
+            past::keep(work, org, &app_id, &document, superseded, kind, &event)?;
         }
         match runs.last_mut() {
             Some(run) if run.kind == kind && run.actor == actor && run.provenance == provenance => {
@@ -269,9 +270,9 @@ fn append_document(
     }
     let is_erased = batch.erasures.len() > erasures;
     if is_erased || (before.is_diverged && !after.is_diverged) {
-        lifecycle::finish_request(work, (org, &app_id), &document, is_erased)?;
+        lifecycle::finish_request(work, org, &app_id, &document, is_erased)?;
     }
-    let is_deletion = lifecycle::record(work, (org, &app_id), &document, (before, after))?;
+    let is_deletion = lifecycle::record(work, org, &app_id, &document, before, after)?;
     count_document(work, batch, &app_id, [!existed, after.is_live && !before.is_live, is_deletion])
 }
 
@@ -279,20 +280,21 @@ fn append_document(
 fn without_outdated(
     work: &mut ApplyContext<'_>,
     batch: &mut Batch,
-    owner: (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
     events: Vec<SequencedEvent>,
 ) -> Decided<Vec<SequencedEvent>> {
-    let Some(named) = batch.formations.get_mut(owner.1) else { return Ok(events) };
-    if !erased::awaits_observer(work, owner, &named.requests, document)? {
+    let Some(named) = batch.formations.get_mut(app) else { return Ok(events) };
+    if !erased::awaits_observer(work, org, app, &named.requests, document)? {
         return Ok(events);
     }
     let mut events = events.into_iter();
     for event in events.by_ref() {
-        let deletion = unstaged(work, (owner.0, owner.1, document), event)?.deletion();
+        let deletion = unstaged(work, org, app, document, event)?.deletion();
         if deletion.is_some_and(|deletion| deletion.reason == DeletionReason::Erased) {
             named.requests.pending.remove(document);
-            lifecycle::finish_request(work, owner, document, true)?;
+            lifecycle::finish_request(work, org, app, document, true)?;
             break;
         }
     }
@@ -301,13 +303,15 @@ fn without_outdated(
 
 fn unstaged(
     work: &mut ApplyContext<'_>,
-    document: (&OrgId, &AppId, &DocumentKey),
+    org: &OrgId,
+    app: &AppId,
+    document: &DocumentKey,
     event: SequencedEvent,
 ) -> Decided<NewEvent> {
     match event {
         SequencedEvent::Inline(event) => Ok(event),
         SequencedEvent::Staged { id, parts } => {
-            let bytes = staging::take(work, document, &id, parts)?;
+            let bytes = staging::take(work, org, app, document, &id, parts)?;
             staged_event(work, id, &bytes)
         }
     }

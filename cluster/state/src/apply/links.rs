@@ -24,7 +24,7 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: &ReportLinks) -> Deci
             // The leader reports the generation only while the device is connected.
             let known = query::link_report(&work.rows, org_id, app_id, device)?;
             let secret_generation = report.secret_generation.max(known.secret_generation);
-            contacts::record_traffic(work, (org_id, app_id, device), &known, report)?;
+            contacts::record_traffic(work, org_id, app_id, device, &known, report)?;
             let mut report = LinkReport { secret_generation, ..report.clone() };
             report.moved_at = if secret_generation > known.secret_generation {
                 Some(work.entry.now)
@@ -61,7 +61,7 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: &ChangeLinks) -> Deci
     let mut peers = Vec::new();
     if let Some(device) = device {
         // A device may connect with any of its keys, such as the previous one during a rotation.
-        for key in device_keys(&work.rows, (org_id, app_id), device)? {
+        for key in device_keys(&work.rows, org_id, app_id, device)? {
             peers.extend(query::peer(&work.rows, org_id, app_id, &key.to_string())?);
             update(all.devices.entry(key).or_default());
         }

@@ -308,8 +308,8 @@ fn request(
     let entry =
         if may_set_clock { Entry { now: query::clock(overlay)?.now, ..entry } } else { entry };
     audit::record_request(overlay, &entry, actor, subject, &verdict)?;
-    if let Some(queued) = queued {
-        ingress::record_verdict(overlay, &entry, queued, &verdict)?;
+    if let Some((key, command)) = queued {
+        ingress::record_verdict(overlay, &entry, key, command, &verdict)?;
     }
     let verdict = idempotency::store(overlay, &entry, scope, idempotency, verdict)?;
     Ok(Unrendered { verdict, index: entry.index, effects })

@@ -30,7 +30,7 @@ pub(super) fn remember(work: &mut ApplyContext<'_>, command: RecordPeers) -> Dec
         let before = query::peer(&work.rows, &org_id, &app_id, &peer.peer_id)?;
         met_new |= before.is_none();
         if let Some(device) = PublicKey::from_hex(&peer.peer_id).filter(|_| has_contacts) {
-            contacts::record_connection(work, (&org_id, &app_id, &device), before.as_ref(), &peer)?;
+            contacts::record_connection(work, &org_id, &app_id, &device, before.as_ref(), &peer)?;
         }
         let key = keys::peer(&org_id, &app_id, &peer.peer_id);
         work.rows.put_record(Space::Peer, key, &peer)?;
@@ -60,7 +60,7 @@ fn evict_oldest(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decide
         work.rows.delete(Space::Peer, keys::peer(org, app, peer_id))?;
         if let Some(device) = PublicKey::from_hex(peer_id) {
             links::forget(work, org, app, &device)?;
-            device_keys::forget(work, (org, app), &device)?;
+            device_keys::forget(work, org, app, &device)?;
         }
     }
     Ok(())

@@ -22,24 +22,23 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangePresence) -> De
     let ChangePresence { org_id: org, app_id: app, device, changes } = command;
     work.parent_formation(&org, &app)?;
     let mut settings = query::presence_settings(&work.rows, &org, &app)?;
-    let formation = (&org, &app);
     let mut own = DevicePresence::default();
-    let device = device.map(|key| current_key(&work.rows, formation, &key)).transpose()?;
+    let device = device.map(|key| current_key(&work.rows, &org, &app, &key)).transpose()?;
     if let Some(key) = device {
-        device_keys::check_known(work, formation, &key)?;
+        device_keys::check_known(work, &org, &app, &key)?;
         for change in &changes {
             let (old, change) = match *change {
                 PresenceChange::Replace(old) => (old, KeyChange::Replaced),
                 PresenceChange::Rekey(old) => (old, KeyChange::Rekeyed),
                 PresenceChange::Unlink(former) => {
-                    device_keys::unlink(work, formation, former, key)?;
+                    device_keys::unlink(work, &org, &app, former, key)?;
                     continue;
                 }
                 _ => continue,
             };
-            device_keys::replace(work, formation, old, key, change)?;
+            device_keys::replace(work, &org, &app, old, key, change)?;
         }
-        own = query::device_presence(&work.rows, formation, &key)?;
+        own = query::device_presence(&work.rows, (&org, &app), &key)?;
     }
     let is_collection =
         |name: &String| (1..=POLICY_TEXT_BYTES_MAX).contains(&name.len()) && !name.contains(':');
@@ -86,7 +85,7 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportPresence) -> De
         let key = keys::device_presence(&org, &app, device);
         let before = query::device_presence(&work.rows, (&org, &app), device)?;
         if state.is_none() {
-            match presence_after_removal(&work.rows, (&org, &app), device, before)? {
+            match presence_after_removal(&work.rows, &org, &app, device, before)? {
                 Some(kept) => work.rows.put_record(Space::Peer, key, &kept)?,
                 None => work.rows.delete(Space::Peer, key)?,
             }

@@ -42,21 +42,22 @@ fn replay(work: &mut ApplyContext<'_>, record: RecoveryRecord) -> Decided<()> {
     if !lacks_record(&work.rows, &record)? {
         return Ok(());
     }
-    let formation = (&record.org_id, &record.app_id);
+    let org = &record.org_id;
+    let app = &record.app_id;
     match record.fact {
         RecoveryFact::Erasure(document, erasure) => {
-            content::erase(work, formation, &document, erasure)
+            content::erase(work, org, app, &document, erasure)
         }
         RecoveryFact::Rotation(rotation, genesis, previous) => {
-            enrollment::replay::rotation(work, formation, &rotation, (&genesis, previous.as_ref()))
+            enrollment::replay::rotation(work, org, app, &rotation, &genesis, previous.as_ref())
         }
         RecoveryFact::Reissue(certificate) => {
-            enrollment::replay::reissue(work, formation, certificate)
+            enrollment::replay::reissue(work, org, app, certificate)
         }
         RecoveryFact::Revocation(revocation) => {
-            enrollment::replay::revocation(work, formation, revocation)
+            enrollment::replay::revocation(work, org, app, revocation)
         }
-        RecoveryFact::RevokedNode(node) => enrollment::replay::revoked_node(work, formation, &node),
+        RecoveryFact::RevokedNode(node) => enrollment::replay::revoked_node(work, org, app, &node),
     }
 }
 

@@ -44,7 +44,7 @@ pub(super) fn start(
     cursor.ahead.clear();
     cursor.round = Some(work.entry.index);
     cursor.checkpoint = cursors::bounded(loss.checkpoint);
-    cursors::write(work, (org_id, sink_id), cursor)?;
+    cursors::write(work, org_id, sink_id, cursor)?;
     cursors::catch_up_with_trimming(work, org_id, sink_id)?;
 
     let cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();

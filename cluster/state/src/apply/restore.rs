@@ -259,7 +259,7 @@ impl Restoration {
                 if rotation.outdates(certificate) { 0 } else { rotation.secret_generation };
             overlay.put_new(
                 Space::Peer,
-                keys::recovery::unconfirmed((org_id, app_id), subject),
+                keys::recovery::unconfirmed(org_id, app_id, subject),
                 codec::encode(&entitled),
             )?;
         }

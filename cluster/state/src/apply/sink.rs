@@ -53,8 +53,8 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decide
     if version::current(&work.rows)? >= REPAIR_FROM {
         cursor.origin = Some(cursor.acknowledged);
     }
-    coverage::create(work, (&org_id, &sink_id), &filter, cursor.acknowledged)?;
-    cursors::write(work, (&org_id, &sink_id), cursor)?;
+    coverage::create(work, &org_id, &sink_id, &filter, cursor.acknowledged)?;
+    cursors::write(work, &org_id, &sink_id, cursor)?;
     let mut sink = Sink {
         sink_id,
         org_id,
@@ -158,7 +158,7 @@ pub(super) fn seek(work: &mut ApplyContext<'_>, command: &SeekSink) -> Decided {
     coverage::record_move(work, &sink, from, cursor.acknowledged)?;
     cursor.round = Some(work.entry.index);
     cursor.origin = cursor.origin.map(|origin| origin.min(cursor.acknowledged));
-    cursors::write(work, (org_id, sink_id), cursor)?;
+    cursors::write(work, org_id, sink_id, cursor)?;
     sink_history::reset(work, &sink)?;
     write(work, sink)
 }
@@ -172,7 +172,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteSink) -> Decid
         work.rows.delete(space, keys::sink(org_id, sink_id))?;
     }
     work.rows.delete(Space::SinkHistory, keys::sink_decoding(org_id, sink_id))?;
-    coverage::delete(work, (org_id, sink_id))?;
+    coverage::delete(work, org_id, sink_id)?;
     cascade::delete_dead_letters(&mut work.rows, &keys::dead_letter_range(org_id, sink_id))?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.sinks = counters.sinks.saturating_sub(1);

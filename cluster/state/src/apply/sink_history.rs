@@ -42,7 +42,7 @@ pub(super) fn forget_responses(work: &mut ApplyContext<'_>, sink: &Sink) -> Deci
         work.rows.put_record(Space::SinkHistory, keys::sink(org_id, sink_id), &history)?;
     }
     if cursor.trouble.as_mut().is_some_and(|failure| forget(&mut failure.reason)) {
-        cursors::write(work, (org_id, sink_id), cursor)?;
+        cursors::write(work, org_id, sink_id, cursor)?;
     }
     Ok(())
 }
@@ -73,7 +73,7 @@ pub(super) fn note(
     work.rows.put_record(Space::SinkHistory, keys::sink(org_id, sink_id), &history)?;
     if cursor.trouble != trouble {
         cursor.trouble = trouble;
-        cursors::write(work, (org_id, sink_id), cursor)?;
+        cursors::write(work, org_id, sink_id, cursor)?;
     }
     Ok(())
 }

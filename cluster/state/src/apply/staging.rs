@@ -84,7 +84,9 @@ pub(super) fn stage(work: &mut ApplyContext<'_>, command: StagePart) -> Decided 
 /// Concatenates staged parts, verifies them against their ID, and deletes them.
 pub(super) fn take(
     work: &mut ApplyContext<'_>,
-    (org, app, document): (&OrgId, &AppId, &DocumentKey),
+    org: &OrgId,
+    app: &AppId,
+    document: &DocumentKey,
     id: &Hash32,
     parts: u32,
 ) -> Decided<Vec<u8>> {
@@ -112,12 +114,14 @@ pub(super) fn take(
 /// Returns the bytes of a saved form, and deletes its parts if it was staged. Rejects an empty one.
 pub(super) fn take_saved(
     work: &mut ApplyContext<'_>,
-    document: (&OrgId, &AppId, &DocumentKey),
+    org: &OrgId,
+    app: &AppId,
+    document: &DocumentKey,
     saved: SavedForm,
 ) -> Decided<Vec<u8>> {
     let saved = match saved {
         SavedForm::Inline(bytes) => bytes,
-        SavedForm::Staged { id, parts } => take(work, document, &id, parts)?,
+        SavedForm::Staged { id, parts } => take(work, org, app, document, &id, parts)?,
     };
     check_saved_form(&saved)?;
     Ok(saved)

@@ -29,10 +29,11 @@ pub struct SetPolicies {
 impl SetPolicies {
     /// Creates the command.
     pub fn new(
-        (org_id, app_id): (OrgId, AppId),
+        formation: (OrgId, AppId),
         expected_revision: Option<u64>,
         policies: Vec<CollectionPolicy>,
     ) -> Self {
+        let (org_id, app_id) = formation;
         Self { org_id, app_id, expected_revision, policies }
     }
 }
@@ -61,11 +62,8 @@ pub struct ChangeDocument {
 
 impl ChangeDocument {
     /// Creates the command.
-    pub fn new(
-        (org_id, app_id): (OrgId, AppId),
-        document: DocumentKey,
-        action: DocumentAction,
-    ) -> Self {
+    pub fn new(formation: (OrgId, AppId), document: DocumentKey, action: DocumentAction) -> Self {
+        let (org_id, app_id) = formation;
         Self { org_id, app_id, document, action, terms: None }
     }
 }
@@ -107,7 +105,8 @@ pub struct SetApplicationKey {
 
 impl SetApplicationKey {
     /// Creates the command.
-    pub fn new((org_id, app_id): (OrgId, AppId), key: Option<SealedSecret>) -> Self {
+    pub fn new(formation: (OrgId, AppId), key: Option<SealedSecret>) -> Self {
+        let (org_id, app_id) = formation;
         Self { org_id, app_id, key }
     }
 }
@@ -158,11 +157,8 @@ pub struct TrimPastVersions {
 
 impl TrimPastVersions {
     /// Creates the command.
-    pub fn new(
-        fence: Fence,
-        (org_id, app_id): (OrgId, AppId),
-        documents: Vec<DocumentKey>,
-    ) -> Self {
+    pub fn new(fence: Fence, formation: (OrgId, AppId), documents: Vec<DocumentKey>) -> Self {
+        let (org_id, app_id) = formation;
         Self { fence, org_id, app_id, documents, before: None }
     }
 }

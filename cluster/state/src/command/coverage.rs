@@ -94,12 +94,8 @@ pub struct ReportCoverage {
 
 impl ReportCoverage {
     /// Creates the command.
-    pub fn new(
-        fence: Fence,
-        (org_id, sink_id): (OrgId, SinkId),
-        revision: u64,
-        update: CoverageUpdate,
-    ) -> Self {
+    pub fn new(fence: Fence, sink: (OrgId, SinkId), revision: u64, update: CoverageUpdate) -> Self {
+        let (org_id, sink_id) = sink;
         Self { fence, org_id, sink_id, revision, update }
     }
 }

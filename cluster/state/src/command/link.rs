@@ -29,9 +29,10 @@ impl ReportLinks {
     /// Creates the command.
     pub fn new(
         fence: Fence,
-        (org_id, app_id): (OrgId, AppId),
+        formation: (OrgId, AppId),
         reports: Vec<(PublicKey, LinkReport)>,
     ) -> Self {
+        let (org_id, app_id) = formation;
         Self { fence, org_id, app_id, reports }
     }
 }
@@ -57,11 +58,8 @@ pub struct ChangeLinks {
 
 impl ChangeLinks {
     /// Creates the command.
-    pub fn new(
-        (org_id, app_id): (OrgId, AppId),
-        device: Option<PublicKey>,
-        change: LinkChange,
-    ) -> Self {
+    pub fn new(formation: (OrgId, AppId), device: Option<PublicKey>, change: LinkChange) -> Self {
+        let (org_id, app_id) = formation;
         Self { org_id, app_id, device, change }
     }
 }

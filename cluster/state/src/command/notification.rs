@@ -31,10 +31,11 @@ pub struct SetNotifier {
 impl SetNotifier {
     /// Creates the command.
     pub fn new(
-        (org_id, name): (Option<OrgId>, String),
+        notifier: (Option<OrgId>, String),
         expected_revision: Option<u64>,
         settings: Option<(NotifierSettings, SealedSecret)>,
     ) -> Self {
+        let (org_id, name) = notifier;
         Self { org_id, name, expected_revision, settings, is_redirected: false }
     }
 }
@@ -64,10 +65,11 @@ impl ReportNotifier {
     /// Creates the command.
     pub fn new(
         fence: Fence,
-        (org_id, name): (Option<OrgId>, String),
+        notifier: (Option<OrgId>, String),
         revision: u64,
         update: NotifierUpdate,
     ) -> Self {
+        let (org_id, name) = notifier;
         Self { fence, org_id, name, revision, update }
     }
 }

@@ -28,10 +28,11 @@ pub struct ChangePresence {
 impl ChangePresence {
     /// Creates the command.
     pub fn new(
-        (org_id, app_id): (OrgId, AppId),
+        formation: (OrgId, AppId),
         device: Option<PublicKey>,
         changes: Vec<PresenceChange>,
     ) -> Self {
+        let (org_id, app_id) = formation;
         Self { org_id, app_id, device, changes }
     }
 
@@ -89,11 +90,8 @@ pub struct ReportPresence {
 
 impl ReportPresence {
     /// Creates the command.
-    pub fn new(
-        fence: Fence,
-        (org_id, app_id): (OrgId, AppId),
-        transitions: Vec<Transition>,
-    ) -> Self {
+    pub fn new(fence: Fence, formation: (OrgId, AppId), transitions: Vec<Transition>) -> Self {
+        let (org_id, app_id) = formation;
         Self { fence, org_id, app_id, transitions }
     }
 }

@@ -25,7 +25,8 @@ pub struct Relearn {
 
 impl Relearn {
     /// Creates the command.
-    pub fn new((org_id, app_id): (OrgId, AppId), signed: Relearned) -> Self {
+    pub fn new(formation: (OrgId, AppId), signed: Relearned) -> Self {
+        let (org_id, app_id) = formation;
         Self { org_id, app_id, signed }
     }
 }

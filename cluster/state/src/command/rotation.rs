@@ -26,7 +26,8 @@ pub struct ChangeTrust {
 
 impl ChangeTrust {
     /// Creates the command.
-    pub fn new((org_id, app_id): (OrgId, AppId), change: TrustChange) -> Self {
+    pub fn new(formation: (OrgId, AppId), change: TrustChange) -> Self {
+        let (org_id, app_id) = formation;
         Self { org_id, app_id, change }
     }
 }

@@ -19,7 +19,7 @@ pub(super) fn describe(command: &ChangeAccess) -> Description<'_> {
     use ChangeAccess::*;
     let idp = |id| Target::scoped("idp", id);
     let owner = command.owner();
-    let stored = |action, record| (As(action), Target::stored(record));
+    let stored = |action, record| As(action).on(Target::stored(record));
     match command {
         PutProvider(c) => {
             let (effect, action) = match c.replaces_revision {
@@ -28,19 +28,24 @@ pub(super) fn describe(command: &ChangeAccess) -> Description<'_> {
                 Some(_) => (EndsAccess, Action::UpdateProvider),
             };
             let approval = Reviewed(Change::Provider(c));
-            client(effect, (As(action), idp(&c.name)), MANAGES_PROVIDERS, approval)
+            client(effect, As(action).on(idp(&c.name)), MANAGES_PROVIDERS, approval)
         }
         DeleteProvider { name, .. } => {
             let approval = change(format!("delete the provider {name} with its role bindings"));
-            client(EndsAccess, (As(Action::DeleteProvider), idp(name)), MANAGES_PROVIDERS, approval)
+            client(
+                EndsAccess,
+                As(Action::DeleteProvider).on(idp(name)),
+                MANAGES_PROVIDERS,
+                approval,
+            )
         }
         StoreFetched { name, summary, .. } => {
             let audit = Named(Action::UpdateProvider, Name::RefreshProviderMetadata);
-            client(Grows, (audit, idp(name).noting(summary)), Credential, Never)
+            client(Grows, audit.on(idp(name).noting(summary)), Credential, Never)
         }
         GrantRole { grantee, grant } => {
             let target = Target::new(owner, path("binding", &grantee.binding_id(grant)));
-            let audit = (As(Action::GrantRole), target.noting(format!("{grant} to {grantee}")));
+            let audit = As(Action::GrantRole).on(target.noting(format!("{grant} to {grantee}")));
             client(Grows, audit, MANAGES_ACCESS, Reviewed(Change::Role(grantee, grant)))
         }
         WithdrawRole(id) => {
@@ -51,7 +56,7 @@ pub(super) fn describe(command: &ChangeAccess) -> Description<'_> {
             let id = ScopedId { org: owner.cloned(), id: c.id.clone() };
             let target = Target::new(owner, path("api-token", &id));
             let audit =
-                (As(Action::CreateApiToken), target.noting(format!("{} as {}", c.name, c.grant)));
+                As(Action::CreateApiToken).on(target.noting(format!("{} as {}", c.name, c.grant)));
             client(Grows, audit, MANAGES_ACCESS, Reviewed(Change::NewToken(c)))
         }
         RotateApiToken(c) => {
@@ -63,33 +68,33 @@ pub(super) fn describe(command: &ChangeAccess) -> Description<'_> {
             client(EndsAccess, audit, MANAGES_ACCESS, Never)
         }
         NoteTokenUse(_) | NoteSessionUse(_) => {
-            client(Coordinates, (Skipped, Target::new(owner, "")), Credential, Never)
+            client(Coordinates, Skipped.on(Target::new(owner, "")), Credential, Never)
         }
         OpenSession(c) => {
-            let audit = (As(Action::SignIn), Target::scoped("session", &c.id));
+            let audit = As(Action::SignIn).on(Target::scoped("session", &c.id));
             client(Coordinates, audit, Credential, Never)
         }
         EndSession(id) => {
             client(Coordinates, stored(Action::SignOut, Stored::Session(id)), OfTarget, Never)
         }
         EndOwnSessions(_) => {
-            let audit = (As(Action::SignOut), Target::new(owner, "session: everywhere"));
+            let audit = As(Action::SignOut).on(Target::new(owner, "session: everywhere"));
             client(Coordinates, audit, Credential, Never)
         }
         EndProviderSessions(c) => {
             let whose = c.subject.as_deref().or(c.provider_session.as_deref());
             let target = idp(&c.provider).noting(whose.unwrap_or("everybody"));
-            client(Coordinates, (As(Action::SignOut), target), Credential, Never)
+            client(Coordinates, As(Action::SignOut).on(target), Credential, Never)
         }
         SetTwoPersonRule { org_id, enabled } => {
             let (to, approval) =
                 if *enabled { ("on", Never) } else { ("off", InApply(GuardedAction::LiftRule)) };
             let target = Target::new(owner, format!("organization/{org_id}: {to}"));
-            client(Grows, (As(Action::SetTwoPersonRule), target), MANAGES_ACCESS, approval)
+            client(Grows, As(Action::SetTwoPersonRule).on(target), MANAGES_ACCESS, approval)
         }
         RequestApproval { id, act, reason } => {
             let target = Target::scoped("approval", id).noting(act).noting(reason);
-            client(Coordinates, (As(Action::RequestApproval), target), OfTarget, Never)
+            client(Coordinates, As(Action::RequestApproval).on(target), OfTarget, Never)
         }
         Approve(id) => {
             client(Coordinates, stored(Action::Approve, Stored::Approval(id)), OfTarget, Never)
@@ -107,15 +112,15 @@ fn describe_lifecycle(command: &ChangeLifecycle) -> Description<'_> {
     let idp = |id| Target::scoped("idp", id);
     match command {
         RequestRevalidation(_) | RecordRevalidation { .. } | Confirm { .. } => {
-            client(Coordinates, (Skipped, Target::new(command.owner(), "")), Credential, Never)
+            client(Coordinates, Skipped.on(Target::new(command.owner(), "")), Credential, Never)
         }
         // This usually ends only a session. If it also suspends API tokens, `apply` treats it as a revocation.
         Suspend(id) => {
             let audit = Named(Action::SignOut, Name::SuspendPerson);
-            client(Coordinates, (audit, Target::stored(Stored::Session(id))), OfTarget, Never)
+            client(Coordinates, audit.on(Target::stored(Stored::Session(id))), OfTarget, Never)
         }
         Offboard { provider, name } => {
-            let audit = (As(Action::OffboardPerson), idp(provider).noting(name));
+            let audit = As(Action::OffboardPerson).on(idp(provider).noting(name));
             client(EndsAccess, audit, MANAGES_ACCESS, Never)
         }
         EnableScim { provider, valid_for_ms, .. } => {
@@ -126,7 +131,7 @@ fn describe_lifecycle(command: &ChangeLifecycle) -> Description<'_> {
             // The new token replaces the old one, which may have leaked.
             client(
                 EndsAccess,
-                (audit, idp(provider).noting("new token")),
+                audit.on(idp(provider).noting("new token")),
                 MANAGES_PROVIDERS,
                 approval,
             )
@@ -135,18 +140,18 @@ fn describe_lifecycle(command: &ChangeLifecycle) -> Description<'_> {
             let audit = Named(Action::ChangeScim, Name::DisableScim);
             // Afterward, the provider's claims decide alone.
             let approval = change(format!("disable SCIM for the provider {provider}"));
-            client(EndsAccess, (audit, idp(provider).noting("off")), MANAGES_PROVIDERS, approval)
+            client(EndsAccess, audit.on(idp(provider).noting("off")), MANAGES_PROVIDERS, approval)
         }
         PutEntry(c) => {
             let action = if c.content.is_active { Action::Provision } else { Action::Deprovision };
             let effect =
                 if c.content.is_active && c.removed.is_empty() { Grows } else { EndsAccess };
             let target = idp(&c.provider).noting(entry(c.kind, &c.content.name));
-            client(effect, (As(action), target), Credential, Never)
+            client(effect, As(action).on(target), Credential, Never)
         }
         DeleteEntry { provider, kind, id } => {
             let target = Target::stored(Stored::Entry(provider, *kind, id));
-            client(EndsAccess, (As(Action::Deprovision), target), Credential, Never)
+            client(EndsAccess, As(Action::Deprovision).on(target), Credential, Never)
         }
     }
 }

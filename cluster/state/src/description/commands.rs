@@ -26,60 +26,60 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
     let platform = |path: &str| Target::new(None, path);
     match command {
         CreateOrganization(c) => {
-            let audit = (As(Action::CreateOrganization), Target::organization(&c.org_id));
+            let audit = As(Action::CreateOrganization).on(Target::organization(&c.org_id));
             client(Grows, audit, Role(Operation::CreateOrganization), Never)
         }
         UpdateOrganization(c) => {
             let effect = if c.quotas.max_journal_bytes.is_some() { FreesSpace } else { Grows };
-            let audit = (As(Action::UpdateOrganization), Target::organization(&c.org_id));
+            let audit = As(Action::UpdateOrganization).on(Target::organization(&c.org_id));
             client(effect, audit, Role(Operation::UpdateOrganization), Never)
         }
         SetHistoryRetention(c) => {
             let audit = Named(Action::UpdateOrganization, Name::SetHistoryRetention);
             let approval = c.retention.map(GuardedAction::LimitHistory).map_or(Never, InApply);
             let target = Target::organization(&c.org_id);
-            client(DestroysData, (audit, target), Role(Operation::ChangeRetention), approval)
+            client(DestroysData, audit.on(target), Role(Operation::ChangeRetention), approval)
         }
         DeleteOrganization(c) => {
-            let audit = (As(Action::DeleteOrganization), Target::organization(&c.org_id));
+            let audit = As(Action::DeleteOrganization).on(Target::organization(&c.org_id));
             let approval = InApply(GuardedAction::DeleteOrganization);
             client(DestroysData, audit, Role(Operation::DeleteOrganization), approval)
         }
         CreateFormation(c) => {
-            let audit = (As(Action::CreateFormation), Target::formation(&c.org_id, &c.app_id));
+            let audit = As(Action::CreateFormation).on(Target::formation(&c.org_id, &c.app_id));
             client(Grows, audit, Role(Operation::CreateFormation), Never)
         }
         UpdateFormation(c) => update_formation(c),
         DeleteFormation(c) => {
-            let audit = (As(Action::DeleteFormation), Target::formation(&c.org_id, &c.app_id));
+            let audit = As(Action::DeleteFormation).on(Target::formation(&c.org_id, &c.app_id));
             let approval = Always(GuardedAction::DeleteFormation(c.app_id.clone()));
             client(DestroysData, audit, Role(Operation::DeleteFormation), approval)
         }
         ExportCredentials(c) => {
-            let audit = (As(Action::ExportCredentials), Target::formation(&c.org_id, &c.app_id));
+            let audit = As(Action::ExportCredentials).on(Target::formation(&c.org_id, &c.app_id));
             let approval = InApply(GuardedAction::ExportCredentials(c.app_id.clone()));
             client(ExposesData, audit, Role(Operation::ExportCredentials), approval)
         }
         // A new sink decrypts nothing, and shows its creator only what a read would.
         CreateSink(c) => {
-            let audit = (As(Action::CreateSink), Target::sink(&c.org_id, &c.sink_id));
+            let audit = As(Action::CreateSink).on(Target::sink(&c.org_id, &c.sink_id));
             client(Grows, audit, Role(Operation::CreateSink), Never)
         }
         UpdateSink(c) => update_sink(c),
         DeleteSink(c) => {
-            let audit = (As(Action::DeleteSink), Target::sink(&c.org_id, &c.sink_id));
+            let audit = As(Action::DeleteSink).on(Target::sink(&c.org_id, &c.sink_id));
             let approval = Always(GuardedAction::DeleteSink(c.sink_id.clone()));
             client(DestroysData, audit, Role(Operation::DeleteSink), approval)
         }
         RedriveLetters(c) => {
-            let audit = (As(Action::RedriveLetters), Target::sink(&c.org_id, &c.sink_id));
+            let audit = As(Action::RedriveLetters).on(Target::sink(&c.org_id, &c.sink_id));
             client(FreesSpace, audit, Role(Operation::UpdateSink), Never)
         }
         DiscardLetters(c) => {
             // The entry is the only remaining record of the discarded dead letters and the reason.
             let target = Target::sink(&c.org_id, &c.sink_id).noting(c.reason.trim());
             let approval = Always(GuardedAction::DiscardDeadLetters(c.sink_id.clone()));
-            let audit = (As(Action::DiscardLetters), target);
+            let audit = As(Action::DiscardLetters).on(target);
             client(DestroysData, audit, Role(Operation::UpdateSink), approval)
         }
         SeekSink(c) => {
@@ -89,15 +89,15 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
                 SeekTarget::Start(SinkStart::Snapshot) => "snapshot".to_owned(),
                 SeekTarget::Sequence(sequence) => sequence.to_string(),
             };
-            let audit = (As(Action::SeekSink), Target::sink(&c.org_id, &c.sink_id).noting(to));
+            let audit = As(Action::SeekSink).on(Target::sink(&c.org_id, &c.sink_id).noting(to));
             client(DestroysData, audit, Role(Operation::UpdateSink), Reviewed(Change::Seek(c)))
         }
         UpdateSettings(c) if c.releases_restored.is_some() => {
-            let audit = (As(Action::ReleaseCluster), platform("cluster"));
+            let audit = As(Action::ReleaseCluster).on(platform("cluster"));
             client(Coordinates, audit, Role(Operation::ReleaseCluster), Never)
         }
         UpdateSettings(_) => {
-            let audit = (As(Action::UpdateSettings), platform("settings"));
+            let audit = As(Action::UpdateSettings).on(platform("settings"));
             client(FreesSpace, audit, Role(Operation::UpdateSettings), Never)
         }
         IssueCertificate(c) => {
@@ -112,11 +112,11 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
                 | Entitlement::Unsigned(_) => Credential,
             };
             let target = Target::certificate(&c.org_id, &c.app_id, &c.certificate.node_id);
-            client(Grows, (As(Action::IssueCertificate), target), permission, Never)
+            client(Grows, As(Action::IssueCertificate).on(target), permission, Never)
         }
         RenewCertificate(c) => {
             let target = Target::certificate(&c.org_id, &c.app_id, &c.certificate.node_id);
-            client(Grows, (As(Action::RenewCertificate), target), Credential, Never)
+            client(Grows, As(Action::RenewCertificate).on(target), Credential, Never)
         }
         RevokeCertificate(c) => {
             let app_id = c.app_id.clone();
@@ -126,20 +126,20 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
             } else {
                 (Action::RevokeCertificate, Never)
             };
-            let audit = (As(action), Target::certificate(&c.org_id, &c.app_id, &c.node_id));
+            let audit = As(action).on(Target::certificate(&c.org_id, &c.app_id, &c.node_id));
             client(EndsAccess, audit, Role(Operation::RevokeCertificate), approval)
         }
         CreateToken(c) => {
             let target = Target::in_formation("token", &c.org_id, &c.app_id, c.token_id.as_str());
-            client(Grows, (As(Action::CreateToken), target), Role(Operation::CreateToken), Never)
+            client(Grows, As(Action::CreateToken).on(target), Role(Operation::CreateToken), Never)
         }
         RevokeToken(c) => {
             let target = Target::stored(Stored::Token(&c.org_id, &c.token_id));
-            client(EndsAccess, (As(Action::RevokeToken), target), OfTarget, Never)
+            client(EndsAccess, As(Action::RevokeToken).on(target), OfTarget, Never)
         }
         DeleteToken(c) => {
             let target = Target::stored(Stored::Token(&c.org_id, &c.token_id));
-            client(EndsAccess, (As(Action::DeleteToken), target), OfTarget, Never)
+            client(EndsAccess, As(Action::DeleteToken).on(target), OfTarget, Never)
         }
         ChangeRule(c) => {
             let (action, allows) = match &c.change {
@@ -148,36 +148,38 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
                 RuleChange::Delete => (Action::DeleteRule, None),
             };
             let effect = if allows.is_some() { Grows } else { EndsAccess };
-            let audit = (As(action), Target::within("rule", &c.org_id, &c.rule_id));
+            let audit = As(action).on(Target::within("rule", &c.org_id, &c.rule_id));
             client(effect, audit, Role(Operation::ChangeRule), Never)
         }
         RequestEnrollment(c) => {
             let target = Target::certificate(&c.org_id, &c.app_id, &c.node_id);
-            client(Grows, (As(Action::RequestEnrollment), target), Credential, Never)
+            client(Grows, As(Action::RequestEnrollment).on(target), Credential, Never)
         }
         DenyEnrollment(c) => {
             let target = Target::certificate(&c.org_id, &c.app_id, c.subject);
-            let audit = (As(Action::DenyEnrollment), target);
+            let audit = As(Action::DenyEnrollment).on(target);
             client(EndsAccess, audit, Role(Operation::DecideEnrollment), Never)
         }
         ReopenEnrollment(c) => {
             let target = Target::certificate(&c.org_id, &c.app_id, c.subject);
-            let audit = (As(Action::ReopenEnrollment), target);
+            let audit = As(Action::ReopenEnrollment).on(target);
             client(Grows, audit, Role(Operation::DecideEnrollment), Never)
         }
         ReportKeys(c) => {
-            let audit = (As(Action::ReportKeys), platform(&format!("node/{}", c.node)));
+            let audit = As(Action::ReportKeys).on(platform(&format!("node/{}", c.node)));
             client(Coordinates, audit, Credential, Never)
         }
         BeginRewrap(c) => {
-            let audit = (As(Action::BeginRewrap), platform(&format!("key/{}", truncated(&c.key))));
+            let audit = As(Action::BeginRewrap).on(platform(&format!("key/{}", truncated(&c.key))));
             client(Grows, audit, Role(Operation::RotateKeys), Never)
         }
         RecordRefusals(_) => {
-            client(Grows, (As(Action::Refused), platform("refusals")), Credential, Never)
+            client(Grows, As(Action::Refused).on(platform("refusals")), Credential, Never)
         }
-        RecordAccesses(_) => client(Grows, (Skipped, platform("")), Credential, Never),
-        SignAudit(c) => client(Grows, (Skipped, Target::chain(c.org_id.as_ref())), OfTarget, Never),
+        RecordAccesses(_) => client(Grows, Skipped.on(platform("")), Credential, Never),
+        SignAudit(c) => {
+            client(Grows, Skipped.on(Target::chain(c.org_id.as_ref())), OfTarget, Never)
+        }
         SetForwarding(c) => {
             let (effect, audit) = match c.settings {
                 Some(_) => (ExposesData, As(Action::ChangeForwarding)),
@@ -185,11 +187,11 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
             };
             let target = Target::chain(c.org_id.as_ref());
             let approval = Reviewed(Change::Forwarding(c));
-            client(effect, (audit, target), Role(Operation::ForwardAudit), approval)
+            client(effect, audit.on(target), Role(Operation::ForwardAudit), approval)
         }
         StartJob(c) => start_job(c),
         CancelJob(c) => {
-            let audit = (Named(Action::ChangeJob, Name::CancelJob), jobs(c.org_id.as_ref()));
+            let audit = Named(Action::ChangeJob, Name::CancelJob).on(jobs(c.org_id.as_ref()));
             client(FreesSpace, audit, OfTarget, Never)
         }
         ChangeIngress(c) => change_ingress(c),
@@ -205,12 +207,12 @@ pub(super) fn describe(command: &Command) -> Description<'_> {
                 }
                 // `apply` rejects this.
                 Proposer::Leader(_) => {
-                    client(Grows, (Skipped, platform("")), Role(Operation::Import), Never)
+                    client(Grows, Skipped.on(platform("")), Role(Operation::Import), Never)
                 }
             }
         }
         ImportAudit(c) => {
-            let audit = (As(Action::ImportAudit), Target::chain(Some(&c.source.org_id)));
+            let audit = As(Action::ImportAudit).on(Target::chain(Some(&c.source.org_id)));
             client(Grows, audit, Role(Operation::Import), Never)
         }
         InitializeCluster(c) => leader(Coordinates, Fence { term: c.term, epoch: None }),
@@ -273,7 +275,7 @@ fn update_formation(c: &UpdateFormation) -> Description<'_> {
     };
     client(
         effect,
-        (audit, Target::formation(org_id, app_id)),
+        audit.on(Target::formation(org_id, app_id)),
         Role(Operation::UpdateFormation),
         Never,
     )
@@ -306,7 +308,7 @@ fn update_sink(c: &UpdateSink) -> Description<'_> {
     };
     client(
         effect,
-        (audit, Target::sink(&c.org_id, &c.sink_id)),
+        audit.on(Target::sink(&c.org_id, &c.sink_id)),
         Role(Operation::UpdateSink),
         approval,
     )
@@ -321,7 +323,7 @@ fn start_job(c: &StartJob) -> Description<'_> {
     };
     client(
         Grows,
-        (Named(Action::ChangeJob, Name::StartJob), jobs(c.owner())),
+        Named(Action::ChangeJob, Name::StartJob).on(jobs(c.owner())),
         Role(operation),
         Never,
     )
@@ -336,7 +338,7 @@ fn change_ingress(
     };
     match command {
         IngressChange::Replay(id) => {
-            let audit = (As(Action::ReplayCommands), letters(id));
+            let audit = As(Action::ReplayCommands).on(letters(id));
             client(Grows, audit, Role(Operation::ChangeIngress), Never)
         }
         IngressChange::Discard(id) => {
@@ -344,13 +346,13 @@ fn change_ingress(
                 Some(id) => format!("discard the ingress dead letter {id}"),
                 None => "discard all ingress dead letters".to_owned(),
             });
-            let audit = (As(Action::DiscardCommands), letters(id));
+            let audit = As(Action::DiscardCommands).on(letters(id));
             client(DestroysData, audit, Role(Operation::ChangeIngress), approval)
         }
         IngressChange::RefreshProviders(id) => {
             let target =
                 Target::new(Some(org), format!("idp/{org}/{}", id.as_deref().unwrap_or("*")));
-            let audit = (As(Action::RefreshProviders), target);
+            let audit = As(Action::RefreshProviders).on(target);
             client(EndsAccess, audit, Role(Operation::ChangeProvider), Never)
         }
     }

@@ -23,8 +23,8 @@ use crate::rejection::truncated;
 pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
     use Extension::*;
     let formation =
-        |name, org, app| (Named(Action::UpdateFormation, name), Target::formation(org, app));
-    let sink = |name, org, id| (Named(Action::UpdateSink, name), Target::sink(org, id));
+        |name, org, app| Named(Action::UpdateFormation, name).on(Target::formation(org, app));
+    let sink = |name, org, id| Named(Action::UpdateSink, name).on(Target::sink(org, id));
     match command {
         ChangeLinks(c) => {
             let name = match c.change {
@@ -58,14 +58,14 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
             let target = Target::in_formation("document", &c.org_id, &c.app_id, key);
             match c.action {
                 DocumentAction::Erase => {
-                    let audit = (Named(Action::UpdateFormation, Name::EraseDocument), target);
+                    let audit = Named(Action::UpdateFormation, Name::EraseDocument).on(target);
                     let approval =
                         change(format!("erase the document {} of {}", quoted(key), c.app_id));
                     client(DestroysData, audit, Role(Operation::ChangeRetention), approval)
                 }
                 // This picks one of the versions that the devices hold, as any device's next write could.
                 DocumentAction::Resolve(_) => {
-                    let audit = (Named(Action::UpdateFormation, Name::ResolveDivergence), target);
+                    let audit = Named(Action::UpdateFormation, Name::ResolveDivergence).on(target);
                     client(Grows, audit, Role(Operation::UpdateFormation), Never)
                 }
             }
@@ -83,7 +83,7 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
         SendDeletions(c) => {
             let audit = Named(Action::DeleteFormation, Name::SendDeletions);
             let target = Target::formation(&c.org_id, &c.app_id);
-            client(Grows, (audit, target), Role(Operation::DeleteFormation), Never)
+            client(Grows, audit.on(target), Role(Operation::DeleteFormation), Never)
         }
         Relearn(c) => {
             let (effect, audit, node) = match &c.signed {
@@ -98,7 +98,7 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
             };
             client(
                 effect,
-                (audit, Target::certificate(&c.org_id, &c.app_id, node)),
+                audit.on(Target::certificate(&c.org_id, &c.app_id, node)),
                 Credential,
                 Never,
             )
@@ -122,7 +122,7 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
         }
         SetAuditRetention(c) => {
             let owner = c.org_id.as_ref();
-            let audit = (Named(of_owner(owner), Name::SetAuditRetention), Target::chain(owner));
+            let audit = Named(of_owner(owner), Name::SetAuditRetention).on(Target::chain(owner));
             let approval = Reviewed(Change::AuditRetention(c));
             client(DestroysData, audit, Role(Operation::ForwardAudit), approval)
         }
@@ -135,17 +135,17 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
             let target = Target::chain(owner).noting(format!("notifier {}", truncated(&c.name)));
             let operation =
                 owner.map_or(Operation::UpdateSettings, |_| Operation::UpdateOrganization);
-            client(effect, (Named(of_owner(owner), name), target), Role(operation), Never)
+            client(effect, Named(of_owner(owner), name).on(target), Role(operation), Never)
         }
         ChangeDirectory(c) => {
             let target = Target::scoped("idp", &c.provider);
             match c.change {
                 DirectoryChange::Contact => {
-                    client(Coordinates, (Skipped, target), Credential, Never)
+                    client(Coordinates, Skipped.on(target), Credential, Never)
                 }
                 DirectoryChange::Configure { .. } => {
                     let audit =
-                        (Named(Action::ChangeScim, Name::SetScimTrust), target.noting("trust"));
+                        Named(Action::ChangeScim, Name::SetScimTrust).on(target.noting("trust"));
                     client(
                         Grows,
                         audit,
@@ -162,11 +162,11 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
                 MoveStep::HandOver { .. } => (Name::HandOverOrganization, Never),
                 MoveStep::Accept(_) => (Name::AcceptOrganization, Never),
             };
-            let audit = (Named(Action::UpdateOrganization, name), Target::organization(&c.org_id));
+            let audit = Named(Action::UpdateOrganization, name).on(Target::organization(&c.org_id));
             client(Coordinates, audit, Role(Operation::ReleaseCluster), approval)
         }
         ChangeClock(c) => {
-            let audit = |name| (Named(Action::UpdateSettings, name), Target::new(None, "clock"));
+            let audit = |name| Named(Action::UpdateSettings, name).on(Target::new(None, "clock"));
             match c {
                 Clock::RecordJump(_) => {
                     client(Coordinates, audit(Name::RecordClockJump), Credential, Never)
@@ -200,10 +200,10 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
 }
 
 fn change_recovery(command: &Recovery) -> Description<'_> {
-    let audit = |name| (Named(Action::UpdateSettings, name), Target::new(None, "recovery_log"));
+    let audit = |name| Named(Action::UpdateSettings, name).on(Target::new(None, "recovery_log"));
     match command {
         Recovery::AddDestination(_) => {
-            client(Coordinates, (Skipped, Target::new(None, "recovery_log")), Credential, Never)
+            client(Coordinates, Skipped.on(Target::new(None, "recovery_log")), Credential, Never)
         }
         Recovery::Replay(record) => {
             let RecoveryRecord { org_id: org, app_id: app, fact, .. } = &**record;
@@ -223,7 +223,7 @@ fn change_recovery(command: &Recovery) -> Description<'_> {
                     Target::in_formation("document", org, app, key.as_str()),
                 ),
             };
-            client(EndsAccess, (Named(action, Name::ReplayRecord), target), Credential, Never)
+            client(EndsAccess, Named(action, Name::ReplayRecord).on(target), Credential, Never)
         }
         Recovery::FinishReplay(_) => {
             client(Coordinates, audit(Name::FinishReplay), Credential, Never)
@@ -237,7 +237,7 @@ fn change_recovery(command: &Recovery) -> Description<'_> {
 fn change_trust(
     ChangeTrust { org_id, app_id: app, change: trust }: &ChangeTrust,
 ) -> Description<'_> {
-    let audit = |name| (Named(Action::UpdateFormation, name), Target::formation(org_id, app));
+    let audit = |name| Named(Action::UpdateFormation, name).on(Target::formation(org_id, app));
     match trust {
         TrustChange::StartRotation(start) => {
             let approval = change(rotation(start, app.as_str()));

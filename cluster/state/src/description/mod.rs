@@ -212,13 +212,26 @@ impl Extension {
     }
 }
 
+/// How a request is audited, and what it targets.
+struct AuditedTarget<'c> {
+    audit: Audit,
+    target: Target<'c>,
+}
+
+impl Audit {
+    fn on(self, target: Target<'_>) -> AuditedTarget<'_> {
+        AuditedTarget { audit: self, target }
+    }
+}
+
 /// Returns the row of a client request.
 fn client<'c>(
     effect: Effect,
-    (audit, target): (Audit, Target<'c>),
+    audited: AuditedTarget<'c>,
     permission: Permission,
     approval: Approval<'c>,
 ) -> Description<'c> {
+    let AuditedTarget { audit, target } = audited;
     let request = Box::new(Request { audit, target, permission, approval });
     Description { effect, proposer: Proposer::Client(request) }
 }

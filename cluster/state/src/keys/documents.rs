@@ -93,19 +93,18 @@ fn joined(start: &[u8], end: &[u8]) -> Vec<u8> {
 /// Returns the key of a [`crate::record::PastVersion`]. The rows are in [`crate::Space::DocumentCheckpoint`], under the
 /// empty document key, which no document has.
 pub fn past_version(
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     document: &DocumentKey,
     until: u64,
     document_sequence: u64,
 ) -> Vec<u8> {
+    let (org, app) = formation;
     of_past(org, app).text(document.as_str()).number(until).number(document_sequence).into_bytes()
 }
 
 /// Returns the range of a document's [`past_version`] rows, or of a formation's.
-pub fn past_version_range(
-    (org, app): (&OrgId, &AppId),
-    document: Option<&DocumentKey>,
-) -> KeyRange {
+pub fn past_version_range(formation: (&OrgId, &AppId), document: Option<&DocumentKey>) -> KeyRange {
+    let (org, app) = formation;
     document.into_iter().map(DocumentKey::as_str).fold(of_past(org, app), Key::text).range()
 }
 

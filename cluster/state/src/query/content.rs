@@ -45,19 +45,21 @@ pub fn live_documents(reader: &dyn Reader, formation: &Formation) -> Result<u32,
 /// Returns a document's latest deletion and its dismissed versions.
 pub fn document_notes(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     document: &DocumentKey,
 ) -> Result<DocumentNotes, ReadError> {
+    let (org, app) = formation;
     Ok(record(reader, Space::EventIndex, &keys::document(org, app, document))?.unwrap_or_default())
 }
 
 /// Whether a document's snapshot or tombstone with this event ID is in the index.
 pub fn has_event(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     document: &DocumentKey,
     event_id: &Hash32,
 ) -> Result<bool, ReadError> {
+    let (org, app) = formation;
     let key = keys::document_event(&keys::document(org, app, document), event_id);
     Ok(reader.has(Space::EventIndex, &key)?
         || reader.has(Space::EventIndex, &keys::event_index(org, app, event_id))?)

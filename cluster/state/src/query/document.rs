@@ -53,11 +53,12 @@ pub fn documents(
 /// Stops when `visit` returns `false`.
 pub fn scan_documents(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     prefix: &str,
     after: Option<&DocumentKey>,
     visit: &mut dyn FnMut(DocumentKey, Document) -> bool,
 ) -> Result<(), ReadError> {
+    let (org, app) = formation;
     let mut range = keys::formation_range(org, app);
     range.0 = keys::document(org, app, &DocumentKey::from_trusted(prefix));
     if let Some(last) = after {
@@ -78,10 +79,11 @@ pub fn scan_documents(
 /// Returns how a change reached the gateway; `None` for a change that came before cluster version 7.
 pub fn arrival(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     document: &DocumentKey,
     hash: &Hash32,
 ) -> Result<Option<Arrival>, ReadError> {
+    let (org, app) = formation;
     let key = keys::change_index(&keys::document(org, app, document), hash);
     let row = reader.get(Space::ChangeIndex, &key)?.unwrap_or_default();
     let encoded = row.get(size_of::<u64>()..).filter(|rest| !rest.is_empty());
@@ -160,10 +162,11 @@ pub fn change_hashes(
 /// Returns the first `limit` of [`change_hashes`].
 pub fn first_change_hashes(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     document: &DocumentKey,
     limit: usize,
 ) -> Result<Vec<Hash32>, ReadError> {
+    let (org, app) = formation;
     let range = keys::document_range(org, app, document);
     let mut hashes = Vec::new();
     reader.scan(Space::ChangeIndex, &range.0, &range.1, false, &mut |key, _| {

@@ -50,8 +50,7 @@ pub fn document_state(
         None => (document_base(reader, org, app, document)?, head.base_sequence),
     };
     let mut changes = Vec::new();
-    let range = (head.base_sequence, through + 1);
-    scan_rows(reader, (org, app), document, range, &mut |_, change| {
+    scan_rows(reader, org, app, document, head.base_sequence, through + 1, &mut |_, change| {
         changes.push(change);
         true
     })?;
@@ -95,13 +94,14 @@ pub fn change_sequence(
 /// sequence `from`, until `visit` returns `false`.
 pub fn scan_changes(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     document: &DocumentKey,
     from: u64,
     visit: &mut dyn FnMut(u64, StoredChange) -> bool,
 ) -> Result<(), ReadError> {
+    let (org, app) = formation;
     match super::document(reader, org, app, document)? {
-        Some(head) => scan_rows(reader, (org, app), document, (head.base_sequence, from), visit),
+        Some(head) => scan_rows(reader, org, app, document, head.base_sequence, from, visit),
         None => Ok(()),
     }
 }
@@ -109,11 +109,12 @@ pub fn scan_changes(
 /// Visits a document's change index in hash order, starting after `after`, until `visit` returns `false`.
 pub fn scan_change_index(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     document: &DocumentKey,
     after: Option<&Hash32>,
     visit: &mut dyn FnMut(IndexedChange) -> bool,
 ) -> Result<(), ReadError> {
+    let (org, app) = formation;
     let mut range = keys::document_range(org, app, document);
     if let Some(last) = after {
         range = keys::after(range, &keys::change_index(&keys::document(org, app, document), last));
@@ -128,9 +129,11 @@ pub fn scan_change_index(
 /// Visits the stored events from `from`. Rows up to `base_sequence` belong to a replaced history.
 fn scan_rows(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
-    (base_sequence, from): (u64, u64),
+    base_sequence: u64,
+    from: u64,
     visit: &mut dyn FnMut(u64, StoredChange) -> bool,
 ) -> Result<(), ReadError> {
     let row = keys::document(org, app, document);
@@ -153,11 +156,9 @@ fn scan_rows(
 }
 
 fn indexed_change(key: &[u8], value: &[u8]) -> Result<IndexedChange, ReadError> {
-    let (Some(hash), Some((sequence, arrival))) =
-        (keys::change_hash(key), value.split_first_chunk())
-    else {
-        return Err(corrupt(Space::ChangeIndex, "the key or the value is too short"));
-    };
+    let too_short = || corrupt(Space::ChangeIndex, "the key or the value is too short");
+    let hash = keys::change_hash(key).ok_or_else(too_short)?;
+    let (sequence, arrival) = value.split_first_chunk().ok_or_else(too_short)?;
     let arrived_at = match arrival {
         [] => None,
         encoded => Some(decode::<Arrival>(Space::ChangeIndex, encoded)?.at),
@@ -193,7 +194,7 @@ pub fn document_content(
     };
     let base = document_base(reader, org, app, document)?;
     let mut changes = Vec::new();
-    scan_rows(reader, (org, app), document, (head.base_sequence, 0), &mut |_, change| {
+    scan_rows(reader, org, app, document, head.base_sequence, 0, &mut |_, change| {
         changes.push(change);
         true
     })?;

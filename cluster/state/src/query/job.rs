@@ -34,9 +34,8 @@ pub fn running_jobs(reader: &dyn Reader) -> Result<Vec<Job>, ReadError> {
 
 /// Returns the dead letters of a running redrive that are neither delivered nor discarded.
 pub fn dead_letters_of_job(reader: &dyn Reader, job: &Job) -> Result<Vec<DeadLetter>, ReadError> {
-    let (Some(org), JobTask::Redrive { sink_id, sequences }) = (&job.org_id, &job.task) else {
-        return Ok(Vec::new());
-    };
+    let Some(org) = &job.org_id else { return Ok(Vec::new()) };
+    let JobTask::Redrive { sink_id, sequences } = &job.task else { return Ok(Vec::new()) };
     let mut left = dead_letters(reader, org, sink_id, None, usize::MAX)?;
     left.retain(|letter| sequences.binary_search(&letter.sequence).is_ok());
     Ok(left)
@@ -45,11 +44,11 @@ pub fn dead_letters_of_job(reader: &dyn Reader, job: &Job) -> Result<Vec<DeadLet
 /// Returns a job's progress. For a running redrive it is derived from the dead letters, so the delivery
 /// workers don't need to report it.
 pub fn job_progress(reader: &dyn Reader, job: &Job) -> Result<JobProgress, ReadError> {
-    let (Some(org), JobTask::Redrive { sink_id, .. }, None) =
-        (&job.org_id, &job.task, job.finished_at)
-    else {
+    if job.finished_at.is_some() {
         return Ok(job.progress.clone());
-    };
+    }
+    let Some(org) = &job.org_id else { return Ok(job.progress.clone()) };
+    let JobTask::Redrive { sink_id, .. } = &job.task else { return Ok(job.progress.clone()) };
     if sink(reader, org, sink_id)?.is_none() {
         return Ok(JobProgress { state: JobState::Cancelled, ..JobProgress::default() });
     }

@@ -63,11 +63,8 @@ pub(crate) fn retention_time(reader: &dyn Reader, now: u64) -> Result<u64, ReadE
 }
 
 /// Returns when a formation was observed; `None` unless a policy has needed that.
-pub fn uptime(
-    reader: &dyn Reader,
-    formation: (&OrgId, &AppId),
-) -> Result<Option<Uptime>, ReadError> {
-    record(reader, Space::Peer, &crate::keys::recovery::uptime(formation))
+pub fn uptime(reader: &dyn Reader, org: &OrgId, app: &AppId) -> Result<Option<Uptime>, ReadError> {
+    record(reader, Space::Peer, &crate::keys::recovery::uptime(org, app))
 }
 
 /// Whether an organization's size limit for history also covers its kept versions.

@@ -22,9 +22,10 @@ pub fn presence_settings(
 /// Returns a device's presence, which is empty before its first report.
 pub fn device_presence(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     device: &PublicKey,
 ) -> Result<DevicePresence, ReadError> {
+    let (org, app) = formation;
     Ok(record(reader, Space::Peer, &keys::device_presence(org, app, device))?.unwrap_or_default())
 }
 
@@ -47,13 +48,14 @@ pub fn device_presences(
 /// expectation waits for a successor, because an operator usually revokes a lost device long before replacing it.
 pub fn presence_after_removal(
     reader: &dyn Reader,
-    formation @ (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     device: &PublicKey,
     stored: DevicePresence,
 ) -> Result<Option<DevicePresence>, ReadError> {
     let is_kept = stored.expectation != Expectation::default()
         && super::settings(reader)?.is_some_and(|cluster| cluster.version >= DEVICE_KEYS_FROM)
-        && current_key(reader, formation, device)? == *device
+        && current_key(reader, org, app, device)? == *device
         && (super::revocation(reader, org, app, device)?.is_some()
             || super::node_of_key(reader, org, app, device)?.is_some());
     Ok(is_kept.then_some(DevicePresence { state: None, ..stored }))
@@ -62,10 +64,11 @@ pub fn presence_after_removal(
 /// Returns the hours of the week before `now` (Unix ms) in which a device was connected, oldest first.
 pub fn contact_hours(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     device: &PublicKey,
     now: u64,
 ) -> Result<Vec<ContactHour>, ReadError> {
+    let (org, app) = formation;
     let range = keys::contact_range(org, app, device);
     let mut hours: Vec<ContactHour> = records(reader, Space::Peer, &range, usize::MAX)?;
     hours.retain(|one| one.hour + CONTACT_HOURS > now / 3_600_000);

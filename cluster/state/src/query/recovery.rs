@@ -17,19 +17,21 @@ use crate::space::{ReadError, Reader, Space};
 /// Returns the record of a document's erasure, even if its formation no longer exists.
 pub fn erased_document(
     reader: &dyn Reader,
-    formation: (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
 ) -> Result<Option<ErasedDocument>, ReadError> {
-    record(reader, Space::Cluster, &keys::recovery::erased_document(formation, document))
+    record(reader, Space::Cluster, &keys::recovery::erased_document(org, app, document))
 }
 
 /// Returns the documents of a formation that were erased after a log index.
 pub fn erased_after(
     reader: &dyn Reader,
-    formation: (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     index: u64,
 ) -> Result<BTreeSet<DocumentKey>, ReadError> {
-    let range = keys::recovery::erased_document_range(formation);
+    let range = keys::recovery::erased_document_range(org, app);
     let mut found = BTreeSet::new();
     scan_records(reader, Space::Cluster, &range, false, &mut |key, erased: ErasedDocument| {
         let document = keys::recovery::erased_document_of(key).filter(|_| erased.index > index);
@@ -85,7 +87,7 @@ fn facts_of(reader: &dyn Reader, formation: &Formation) -> Result<Vec<RecoveryFa
         ));
         for certificate in query::certificates(reader, org, app, None, usize::MAX)? {
             if certificate.serial == index
-                || former_keys(reader, (org, app), &certificate.subject)? != Default::default()
+                || former_keys(reader, org, app, &certificate.subject)? != Default::default()
             {
                 facts.push(RecoveryFact::Reissue(certificate));
             }
@@ -116,7 +118,7 @@ pub fn lacks_record(reader: &dyn Reader, record: &RecoveryRecord) -> Result<bool
     let has_formation =
         query::formation(reader, org, app)?.is_some_and(|one| one.mesh_id == *mesh_id);
     Ok(match fact {
-        RecoveryFact::Erasure(document, erased) => erased_document(reader, (org, app), document)?
+        RecoveryFact::Erasure(document, erased) => erased_document(reader, org, app, document)?
             .is_none_or(|own| own.erased_at < erased.erased_at),
         _ if !has_formation => false,
         // A restore keeps log indexes increasing, so they also order the rotations of different clusters.

@@ -53,10 +53,11 @@ pub fn all_formations(reader: &dyn Reader) -> Result<Vec<Formation>, ReadError> 
 /// after the backup, and the secret rotated in order to lock it out.
 pub fn awaits_confirmation(
     reader: &dyn Reader,
-    formation @ (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     subject: &PublicKey,
 ) -> Result<bool, ReadError> {
-    let row = keys::recovery::unconfirmed(formation, subject);
+    let row = keys::recovery::unconfirmed(org, app, subject);
     let Some(entitled) = record::<u64>(reader, Space::Peer, &row)? else { return Ok(false) };
     Ok(entitled != rotation(reader, org, app)?.secret_generation)
 }
@@ -64,12 +65,13 @@ pub fn awaits_confirmation(
 /// Returns the certificates that [await confirmation](awaits_confirmation) and aren't revoked.
 pub fn unconfirmed_certificates(
     reader: &dyn Reader,
-    formation @ (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
 ) -> Result<Vec<Certificate>, ReadError> {
     let generation = rotation(reader, org, app)?.secret_generation;
     let mut subjects = Vec::new();
     if generation > 0 {
-        let range = keys::recovery::unconfirmed_range(formation);
+        let range = keys::recovery::unconfirmed_range(org, app);
         scan_records(reader, Space::Peer, &range, false, &mut |key, entitled: u64| {
             subjects.extend(
                 key.last_chunk().filter(|_| entitled != generation).map(|key| PublicKey(*key)),

@@ -41,10 +41,11 @@ pub fn is_renewable(
 /// Returns the node ID of a key whose certificate has expired at a time (Unix ms) without being revoked.
 pub fn returning_node(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    formation: (&OrgId, &AppId),
     subject: &PublicKey,
     now: u64,
 ) -> Result<Option<MeshNodeId>, ReadError> {
+    let (org, app) = formation;
     let Some(node) = node_of_key(reader, org, app, subject)? else {
         return record(reader, Space::Peer, &keys::purged_key(org, app, subject));
     };

@@ -66,7 +66,8 @@ pub enum RelocationPhase {
 
 impl Relocation {
     /// Returns a move that has just begun.
-    pub fn new(org_id: OrgId, (source, index): ([u8; 16], u64), began_at: u64) -> Self {
+    pub fn new(org_id: OrgId, origin: ([u8; 16], u64), began_at: u64) -> Self {
+        let (source, index) = origin;
         Self {
             org_id,
             source,

@@ -161,7 +161,7 @@ fn document_of_a_suspended_formation_is_erased_without_the_leader() {
 fn record_of_an_erasure_survives_the_upgrade_the_bound_on_deletions_and_its_owners() {
     let mut cluster = with_quota(9, 1);
     let is_recorded = |cluster: &Cluster, org_id, key| {
-        erased_document(&cluster.rows, (&org(org_id), &app("alpha")), &doc(key)).unwrap().is_some()
+        erased_document(&cluster.rows, &org(org_id), &app("alpha"), &doc(key)).unwrap().is_some()
     };
     cluster.done(append(
         &cluster,

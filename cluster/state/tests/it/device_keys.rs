@@ -36,7 +36,7 @@ fn change(device: u32, change: PresenceChange) -> Command {
 }
 
 fn keys_of(cluster: &Cluster, device: u32) -> Vec<PublicKey> {
-    device_keys(&cluster.rows, (&org("acme"), &app("alpha")), &key(device)).expect("readable")
+    device_keys(&cluster.rows, &org("acme"), &app("alpha"), &key(device)).expect("readable")
 }
 
 #[test]
@@ -125,15 +125,16 @@ proptest! {
     ) {
         use PresenceChange::{Rekey, Replace, Unlink};
         let mut cluster = cluster_with_devices(10);
-        let formation = (&org("acme"), &app("alpha"));
+        let acme = org("acme");
+        let alpha = app("alpha");
         for (kind, old, new) in steps {
             cluster.send(change(new, [Replace, Replace, Rekey, Rekey, Unlink][kind](key(old))));
             let mut linked = BTreeSet::new();
-            for (current, former) in all_former_keys(&cluster.rows, formation).unwrap() {
+            for (current, former) in all_former_keys(&cluster.rows, &acme, &alpha).unwrap() {
                 prop_assert!(former.0.len() <= FORMER_KEYS_MAX && linked.insert(current));
                 for one in &former.0 {
                     prop_assert!(linked.insert(one.key));
-                    prop_assert_eq!(current_key(&cluster.rows, formation, &one.key).unwrap(), current);
+                    prop_assert_eq!(current_key(&cluster.rows, &acme, &alpha, &one.key).unwrap(), current);
                     prop_assert_eq!(former.path(one.key).last().map(|last| last.successor), Some(current));
                 }
             }

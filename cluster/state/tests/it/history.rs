@@ -125,7 +125,8 @@ fn sequence(cluster: &Cluster, name: &str) -> Option<u64> {
 }
 
 fn restoring(names: &[&str]) -> NewEvent {
-    let (hashes, heads) = (hashes(names), hashes(&names[names.len() - 1..]));
+    let heads = hashes(&names[names.len() - 1..]);
+    let hashes = hashes(names);
     let body = EventBody::Snapshot { heads, hashes, saved: b"restored".to_vec() };
     NewEvent { body, ..make::snapshot("restoring", b"") }
 }

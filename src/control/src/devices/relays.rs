@@ -14,12 +14,12 @@ use super::roster::{Device, Evidence, Roster};
 
 /// Returns the relay of each device without a connection.
 pub(super) fn find(reader: &dyn Reader, roster: &Roster) -> Result<Vec<RelayView>, ReadError> {
-    let formation = (&roster.formation.org_id, &roster.formation.app_id);
+    let formation = &roster.formation;
     let view = |(device, (observed_at, via)): (PublicKey, (u64, PublicKey))| {
         let mut view = RelayView::default();
         view.endpoint_id = device.to_string();
         view.observed_at = observed_at;
-        view.via = current_key(reader, formation, &via)?.to_string();
+        view.via = current_key(reader, &formation.org_id, &formation.app_id, &via)?.to_string();
         Ok(view)
     };
     let evidence = search(reader, roster, |device| device.connected_since.is_none())?;

@@ -151,7 +151,7 @@ impl Roster {
                 device.certified_at = Some(certificate.issued_at);
             }
         }
-        for (key, former) in all_former_keys(reader, (org, app))? {
+        for (key, former) in all_former_keys(reader, org, app)? {
             let mut others: Vec<_> =
                 former.0.iter().filter_map(|one| devices.remove(&one.key)).collect();
             // Revoking the current key ends the device, but an earlier key that is still valid must stay visible.
@@ -192,7 +192,7 @@ impl Roster {
         }
         let mut unreported = BTreeMap::new();
         for (key, stored) in departed {
-            if presence_after_removal(reader, (org, app), &key, stored)? != Some(stored) {
+            if presence_after_removal(reader, org, app, &key, stored)? != Some(stored) {
                 unreported.insert(key, stored);
             }
         }

@@ -87,7 +87,7 @@ fn terms(
             restore_state(reader)?.lost.last().is_some_and(|(_, end)| now < end + RELEARNING_MS);
         let is_known = || {
             Ok::<_, Error>(
-                erased_document(reader, (org, app), key)?.is_some()
+                erased_document(reader, org, app, key)?.is_some()
                     || has_traces(reader, scope, key)?,
             )
         };

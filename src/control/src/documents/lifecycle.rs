@@ -211,7 +211,7 @@ fn withheld(
     FormationRef { org, app, .. }: &FormationRef,
     key: &DocumentKey,
 ) -> Result<Vec<Vec<Hash32>>, Error> {
-    let is_erased = erased_document(reader, (org, app), key)?.is_some();
+    let is_erased = erased_document(reader, org, app, key)?.is_some();
     let divergence = query::document(reader, org, app, key)?
         .and_then(|head| head.divergence)
         .filter(|_| is_erased);
@@ -226,7 +226,7 @@ fn status(
 ) -> Result<DocumentStatus, Error> {
     let FormationRef { org, app, .. } = scope;
     let head = query::document(reader, org, app, key)?;
-    let erased = erased_document(reader, (org, app), key)?;
+    let erased = erased_document(reader, org, app, key)?;
     if head.is_none() && erased.is_none() {
         return Err(Error::not_found("document", key.as_str()));
     }

@@ -85,8 +85,8 @@ impl QueryThread {
 impl Session {
     /// Leaves out what a newer view shows as erased, because an erasure doesn't wait for a listing to end.
     pub(super) fn omit_erased(&mut self, newer: &Snapshot) -> Result<(), Error> {
-        let formation = (&self.scope.org, &self.scope.app);
-        self.erased = erased_after(newer.reader(), formation, self.snapshot.index())?;
+        self.erased =
+            erased_after(newer.reader(), &self.scope.org, &self.scope.app, self.snapshot.index())?;
         Ok(())
     }
 

@@ -48,7 +48,8 @@ impl Enrollment {
         let formation = (&certificate.org_id, &certificate.app_id);
         if awaits_confirmation(
             self.store.read_local().await?.reader(),
-            formation,
+            &certificate.org_id,
+            &certificate.app_id,
             &certificate.subject,
         )? || (enrolled.formation_secret.is_some()
             && previous_genesis(&self.store, &self.authority.keyring, formation)

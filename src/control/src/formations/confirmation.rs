@@ -43,7 +43,7 @@ impl Formations {
         let FormationRef { org, app, .. } = scope.clone();
         let select = snapshot.read_long(move |reader| {
             if body.all {
-                Ok(unconfirmed_certificates(reader, (&org, &app))?)
+                Ok(unconfirmed_certificates(reader, &org, &app)?)
             } else {
                 let find = |node: &String| {
                     let missing = || Error::not_found("certificate", node);

@@ -107,7 +107,7 @@ fn certified(
         || formation.is_some_and(|formation| formation.enrollment_settings().shares_secret);
     for certificate in query::certificates(reader, org, app, None, usize::MAX)? {
         let is_replaced =
-            current_key(reader, (org, app), &certificate.subject)? != certificate.subject;
+            current_key(reader, org, app, &certificate.subject)? != certificate.subject;
         if certificate.revoked_at.is_some() || is_replaced {
             continue;
         }
@@ -120,7 +120,7 @@ fn certified(
         // Only a connection shows that the device has the secret: the response to its renewal may have been lost.
         device.moved =
             is_renewed && has_current_secret(reader, scope, rotation, &certificate.subject)?;
-        device.unconfirmed = awaits_confirmation(reader, (org, app), &certificate.subject)?;
+        device.unconfirmed = awaits_confirmation(reader, org, app, &certificate.subject)?;
         device.endpoint_id = certificate.subject.to_string();
         device.last_seen =
             query::peer(reader, org, app, &device.endpoint_id)?.map(|peer| peer.last_seen);
@@ -176,7 +176,7 @@ fn uncertified(
         moved_addresses.extend(peer.addresses.iter().filter(|_| has_moved).cloned());
         if query::node_of_key(reader, org, app, &key)?.is_none()
             && query::revocation(reader, org, app, &key)?.is_none()
-            && current_key(reader, (org, app), &key)? == key
+            && current_key(reader, org, app, &key)? == key
         {
             peers.push((peer, has_moved));
         }

@@ -54,7 +54,7 @@ fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
                 ),
             );
         }
-        if let count @ 1.. = unconfirmed_certificates(view, (&org, &app))?.len() {
+        if let count @ 1.. = unconfirmed_certificates(view, &org, &app)?.len() {
             add(
                 "unconfirmed",
                 format!(

@@ -40,7 +40,7 @@ impl StoredDocument {
         document: &DocumentKey,
     ) -> Result<Option<Self>, ReadError> {
         // The record of an erasure outlives the document's other rows, and even its formation.
-        let is_erased = erased_document(view, (org, app), document)?.is_some();
+        let is_erased = erased_document(view, org, app, document)?.is_some();
         let erasure = is_erased.then(|| Deletion::by_gateway(DeletionReason::Erased));
         let Some(content) = query::document_state(view, org, app, document)? else {
             return Ok(is_erased.then(|| Self {

@@ -313,9 +313,9 @@ fn is_expected(
     formation @ (org, app): (&OrgId, &AppId),
     key: PublicKey,
 ) -> Result<bool, ReadError> {
-    let current = current_key(reader, formation, &key)?;
+    let current = current_key(reader, org, app, &key)?;
     let is_superseded = current != key
-        && (!former_keys(reader, formation, &current)?.has_kept_documents(key)
+        && (!former_keys(reader, org, app, &current)?.has_kept_documents(key)
             || query::peer(reader, org, app, &current.to_string())?.is_some());
     Ok(!is_superseded && !query::device_presence(reader, formation, &current)?.is_retired)
 }

@@ -98,7 +98,7 @@ impl<J: Journal> Store<J> {
         &self,
         document: &DocumentKey,
     ) -> Result<Option<ErasedDocument>, ReadError> {
-        erased_document(&*self.journal.view(), (&self.org, &self.app), document)
+        erased_document(&*self.journal.view(), &self.org, &self.app, document)
     }
 
     /// Whether an operator has decided against the version with these heads.

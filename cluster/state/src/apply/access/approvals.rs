@@ -65,7 +65,7 @@ fn consume(
 
 /// Whether the caller requested the approval, or is an API token that the requester created.
 fn is_requester(work: &ApplyContext<'_>, actor: &Actor, approval: &Approval) -> Decided<bool> {
-    let (Some(origin), Some(requester)) = (work.origin, &approval.requester) else {
+    let Some((origin, requester)) = work.origin.zip(approval.requester.as_ref()) else {
         return Ok(approval.requested_by == actor.principal);
     };
     if let Some(person) = requester.identity.person() {
@@ -104,7 +104,9 @@ pub(super) fn request(
     if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX {
         return reject(Message::ApprovalReasonLength);
     }
-    if let (Some(org), Some(app)) = (&id.org, act.formation()) {
+    if let Some(org) = &id.org
+        && let Some(app) = act.formation()
+    {
         work.parent_formation(org, app)?;
     }
     for other in query::owned_by::<Approval>(&work.rows, id.org.as_ref())? {

@@ -63,14 +63,16 @@ fn revalidated(
     secret: Option<SealedSecret>,
 ) -> Decided<()> {
     let mut session: Session = rows::existing(work, id)?;
-    if let (Some(new), Some(old)) = (secret, query::session_secret(&work.rows, id)?)
+    let stored = query::session_secret(&work.rows, id)?;
+    if let Some(new) = secret
+        && let Some(old) = stored
         && new.record_version > old.record_version
     {
         work.rows.put_record(Space::SessionSecret, keys::scoped(id), &new)?;
     }
     if let Some((confirmed, new)) = confirmed
-        && let (Holder::Person { person, .. }, Some(old)) =
-            (&mut session.holder, &mut session.basis)
+        && let Holder::Person { person, .. } = &mut session.holder
+        && let Some(old) = &mut session.basis
         && new.validated_at >= old.validated_at
     {
         confirm(work, &confirmed, new.validated_at)?;
@@ -90,7 +92,9 @@ fn offboard_by_name(work: &mut ApplyContext<'_>, provider: &ScopedId, name: &str
         None => Grantee::person(provider.clone(), &person.name) == grantee,
     })?;
     // A person who has only used access tokens has no account yet.
-    if let (Some(subject), true) = (subject, people.is_empty()) {
+    if let Some(subject) = subject
+        && people.is_empty()
+    {
         people.push(Person {
             provider: provider.clone(),
             subject: subject.to_owned(),

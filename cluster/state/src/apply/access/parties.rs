@@ -24,9 +24,8 @@ pub(in crate::apply) fn accountable(work: &ApplyContext<'_>, origin: &Origin) ->
 
 /// Returns the caller as a party to an approval in an organization; `None` if the command has no origin.
 pub(super) fn caller(work: &ApplyContext<'_>, org: Option<&OrgId>) -> Decided<Option<Party>> {
-    let (Some(origin), Some(org)) = (work.origin, org) else {
-        return Ok(None);
-    };
+    let Some(origin) = work.origin else { return Ok(None) };
+    let Some(org) = org else { return Ok(None) };
     // Enabling the rule accepts the access that exists at that time.
     let enabled_at = query::two_person_rule_index(&work.rows, org)?.unwrap_or(u64::MAX);
     let mut sponsors = sponsors_of(work, origin)?;

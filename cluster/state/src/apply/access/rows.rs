@@ -84,7 +84,9 @@ pub(super) fn check_grant(
     name: &str,
 ) -> Decided<()> {
     grant.validate(provider, name).or_else(|error| reject(Message::InvalidGrant { error }))?;
-    if let (Some(org), Some(app)) = (&grant.org_id, &grant.app_id) {
+    if let Some(org) = &grant.org_id
+        && let Some(app) = &grant.app_id
+    {
         work.parent_formation(org, app)?;
     }
     Ok(())

@@ -15,8 +15,6 @@ const FORGOTTEN_ROWS_MAX: u64 = 16_384;
 /// While a sink has yet to receive the oldest deletion, this many times the limit are remembered.
 const LAGGING_SINK_FACTOR: u32 = 2;
 
-type Owner<'o> = (&'o OrgId, &'o AppId);
-
 /// The part of a head record that is counted. The default is that of a document without a record.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::apply) struct Status {
@@ -39,9 +37,11 @@ impl Status {
 /// Updates the totals and the queue of deletions for a document's new status. Returns whether it joined the queue.
 pub(in crate::apply) fn record(
     work: &mut ApplyContext<'_>,
-    (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
-    (before, after): (Status, Status),
+    before: Status,
+    after: Status,
 ) -> Decided<bool> {
     if (before.deleted_at, before.is_diverged) == (after.deleted_at, after.is_diverged) {
         return Ok(false);
@@ -64,14 +64,15 @@ pub(in crate::apply) fn record(
 /// Removes the request that a document's events have fulfilled.
 pub(in crate::apply) fn finish_request(
     work: &mut ApplyContext<'_>,
-    (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
     is_erased: bool,
 ) -> Decided<()> {
     let mut requests = query::document_requests(&work.rows, org, app)?;
     match requests.pending.remove(document) {
         Some((action, _)) if is_erased || action != DocumentAction::Erase => {
-            write_requests(work, (org, app), &requests)
+            write_requests(work, org, app, &requests)
         }
         _ => Ok(()),
     }
@@ -79,7 +80,8 @@ pub(in crate::apply) fn finish_request(
 
 pub(in crate::apply) fn write_requests(
     work: &mut ApplyContext<'_>,
-    (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     requests: &DocumentRequests,
 ) -> Decided<()> {
     let key = keys::document_requests(org, app);
@@ -93,7 +95,8 @@ pub(in crate::apply) fn write_requests(
 /// Forgets the oldest deletions of a formation that remembers more than its quota allows. Returns their number.
 pub(in crate::apply) fn forget_excess(
     work: &mut ApplyContext<'_>,
-    (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     quota: u32,
 ) -> Decided<u32> {
     let mut totals = query::document_totals(&work.rows, org, app)?;
@@ -123,14 +126,14 @@ pub(in crate::apply) fn forget_excess(
     let mut budget = FORGOTTEN_ROWS_MAX;
     let before = totals.deleted;
     for (sequence, document) in oldest {
-        let Some(record) = forget(work, (org, app), &document, &mut budget)? else { break };
+        let Some(record) = forget(work, org, app, &document, &mut budget)? else { break };
         work.rows.delete(Space::ChangeIndex, keys::deletion(org, app, sequence))?;
         totals.deleted -= 1;
         totals.diverged = totals.diverged.saturating_sub(record.divergence.is_some().into());
         totals.forgotten_sequence = sequence;
         totals.forgotten_at = record.last_modified;
         if record.divergence.is_some() {
-            finish_request(work, (org, app), &document, false)?;
+            finish_request(work, org, app, &document, false)?;
         }
     }
     work.rows.put_record(Space::Peer, keys::document_totals(org, app), &totals)?;
@@ -140,7 +143,8 @@ pub(in crate::apply) fn forget_excess(
 /// Deletes a deleted document's rows, and returns its head record. Returns `None` if the budget ran out first.
 fn forget(
     work: &mut ApplyContext<'_>,
-    (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
     budget: &mut u64,
 ) -> Decided<Option<Document>> {
@@ -183,7 +187,7 @@ pub(in crate::apply) fn count_all(work: &mut ApplyContext<'_>) -> Decided<()> {
             true
         })?;
         for (document, status) in counted {
-            record(work, (org, app), &document, (Status::default(), status))?;
+            record(work, org, app, &document, Status::default(), status)?;
         }
     }
     Ok(())

@@ -78,7 +78,7 @@ impl<'d> OpenDocument<'d> {
         if !self.existed && self.version >= ERASURE_RECORDS_FROM {
             self.record.document_sequence = restore_state(&work.rows)?.floor;
             self.record.deleted =
-                erased_document(&work.rows, (self.org, self.app), self.key)?.is_some();
+                erased_document(&work.rows, self.org, self.app, self.key)?.is_some();
         }
         Ok(())
     }

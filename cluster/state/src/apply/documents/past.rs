@@ -15,8 +15,6 @@ const DELETED_ROWS_MAX: u64 = 8192;
 /// Maximum size of the versions that one command deletes, apart from the last.
 const DELETED_BYTES_MAX: u64 = 8 << 20;
 
-type Owner<'o> = (&'o OrgId, &'o AppId);
-
 /// Describes a document's current version, without its content.
 pub(in crate::apply) fn current(record: &Document) -> PastVersion {
     PastVersion {
@@ -31,7 +29,8 @@ pub(in crate::apply) fn current(record: &Document) -> PastVersion {
 /// version is left out, and reads of its time say that it is unknown.
 pub(in crate::apply) fn keep(
     work: &mut ApplyContext<'_>,
-    formation: Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     document: &DocumentKey,
     mut version: PastVersion,
     kind: EventKind,
@@ -46,15 +45,16 @@ pub(in crate::apply) fn keep(
         version.is_wrapped = images.is_before_wrapped;
     }
     version.until = work.entry.now;
-    let key = keys::past_version(formation, document, version.until, version.document_sequence);
+    let key = keys::past_version((org, app), document, version.until, version.document_sequence);
     Ok(work.rows.put_record(Space::DocumentCheckpoint, key, &version)?)
 }
 
 /// Deletes a bounded number of the versions that the policies no longer keep.
 pub(in crate::apply) fn trim(work: &mut ApplyContext<'_>, command: &TrimPastVersions) -> Decided {
-    let formation = (&command.org_id, &command.app_id);
-    let policies = query::collection_policies(&work.rows, formation.0, formation.1)?;
-    let is_limited = limits_versions(&work.rows, formation.0)?;
+    let org = &command.org_id;
+    let app = &command.app_id;
+    let policies = query::collection_policies(&work.rows, org, app)?;
+    let is_limited = limits_versions(&work.rows, org)?;
     let mut total = Deleted::default();
     let before = command.before.filter(|_| is_limited).unwrap_or(0);
     for document in &command.documents {
@@ -62,7 +62,7 @@ pub(in crate::apply) fn trim(work: &mut ApplyContext<'_>, command: &TrimPastVers
             Some(kept_ms) => work.retention_time()?.saturating_sub(kept_ms).max(before),
             None => u64::MAX,
         };
-        if !delete_before(work, (formation, document), cutoff, &mut total)? {
+        if !delete_before(work, org, app, document, cutoff, &mut total)? {
             break;
         }
     }
@@ -72,21 +72,25 @@ pub(in crate::apply) fn trim(work: &mut ApplyContext<'_>, command: &TrimPastVers
 /// Deletes a bounded number of a document's versions. Returns whether none is left.
 pub(in crate::apply) fn erase(
     work: &mut ApplyContext<'_>,
-    document: (Owner<'_>, &DocumentKey),
+    org: &OrgId,
+    app: &AppId,
+    document: &DocumentKey,
 ) -> Decided<bool> {
-    delete_before(work, document, u64::MAX, &mut Deleted::default())
+    delete_before(work, org, app, document, u64::MAX, &mut Deleted::default())
 }
 
 /// Deletes versions that were superseded before `cutoff`, and adds them to `total`. Returns whether there is room left.
 fn delete_before(
     work: &mut ApplyContext<'_>,
-    (formation, document): (Owner<'_>, &DocumentKey),
+    org: &OrgId,
+    app: &AppId,
+    document: &DocumentKey,
     cutoff: u64,
     total: &mut Deleted,
 ) -> Decided<bool> {
     let range = (
-        keys::past_version(formation, document, 0, 0),
-        keys::past_version(formation, document, cutoff, 0),
+        keys::past_version((org, app), document, 0, 0),
+        keys::past_version((org, app), document, cutoff, 0),
     );
     let rows = total.rows;
     let bytes = total.bytes;

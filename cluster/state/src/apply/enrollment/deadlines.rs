@@ -33,7 +33,7 @@ pub(super) fn settle(
     if counters.expired_until >= now {
         return Ok(counters);
     }
-    let expired = due(work, scope, Due::Expiry, (counters.expired_until, now), usize::MAX)?;
+    let expired = due(work, scope, Due::Expiry, counters.expired_until, now, usize::MAX)?;
     for (time, node) in expired {
         let FormationScope { org, app } = scope;
         let key = keys::enrollment_due(org, app, Due::Expiry, time, &node);
@@ -114,7 +114,7 @@ fn purge_certificates(
 ) -> Result<(), ReadError> {
     let now = work.entry.now;
     let until = &mut counters.certificates_forgotten_until;
-    let old = due(work, scope, Due::ForgetCertificate, (*until, now), PURGED_PER_COMMAND_MAX)?;
+    let old = due(work, scope, Due::ForgetCertificate, *until, now, PURGED_PER_COMMAND_MAX)?;
     *until = done_until(&old, now);
     for (time, node) in old {
         let FormationScope { org, app } = scope;
@@ -142,7 +142,7 @@ fn purge_requests(
     let from = counters.requests_forgotten_until;
     counters.requests_forgotten_until = now;
     for kind in [Due::ForgetRequest, Due::ForgetDenied] {
-        let old = due(work, scope, kind, (from, now), PURGED_PER_COMMAND_MAX)?;
+        let old = due(work, scope, kind, from, now, PURGED_PER_COMMAND_MAX)?;
         let until = &mut counters.requests_forgotten_until;
         *until = done_until(&old, now).min(*until);
         purge_listed(work, scope, old, counters)?;
@@ -156,8 +156,8 @@ pub(super) fn purge_oldest_denied(
     scope: FormationScope<'_>,
     counters: &mut EnrollmentCounters,
 ) -> Result<(), ReadError> {
-    let all = (counters.requests_forgotten_until, u64::MAX);
-    let oldest = due(work, scope, Due::ForgetDenied, all, 1)?;
+    let from = counters.requests_forgotten_until;
+    let oldest = due(work, scope, Due::ForgetDenied, from, u64::MAX, 1)?;
     purge_listed(work, scope, oldest, counters)
 }
 
@@ -191,7 +191,8 @@ fn due(
     work: &ApplyContext<'_>,
     scope: FormationScope<'_>,
     due: Due,
-    (from, until): (u64, u64),
+    from: u64,
+    until: u64,
     limit: usize,
 ) -> Result<Vec<(u64, String)>, ReadError> {
     let (start, end) = keys::enrollment_due_range(scope.org, scope.app, due, from, until);

@@ -118,7 +118,7 @@ pub(super) fn mark_unconfirmed(
 ) -> Decided<()> {
     Ok(work.rows.put_record(
         Space::Peer,
-        keys::recovery::unconfirmed((scope.org, scope.app), subject),
+        keys::recovery::unconfirmed(scope.org, scope.app, subject),
         &0_u64,
     )?)
 }

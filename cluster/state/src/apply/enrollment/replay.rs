@@ -8,14 +8,14 @@ use crate::record::{Certificate, Formation, Revocation, Rotation, SealedSecret};
 use crate::space::Space;
 use crate::{keys, query};
 
-type Owner<'o> = (&'o OrgId, &'o AppId);
-
 /// The record keeps its log indexes, which are above the backup's serials and below this cluster's.
 pub(in crate::apply) fn rotation(
     work: &mut ApplyContext<'_>,
-    (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     new: &Rotation,
-    (genesis, previous): (&SealedSecret, Option<&SealedSecret>),
+    genesis: &SealedSecret,
+    previous: Option<&SealedSecret>,
 ) -> Decided<()> {
     if query::rotation(&work.rows, org, app)?.index != new.index {
         work.rows.put_record(Space::Genesis, keys::formation(org, app), genesis)?;
@@ -32,7 +32,8 @@ pub(in crate::apply) fn rotation(
 /// If the certificate has been revoked, a later record says so.
 pub(in crate::apply) fn reissue(
     work: &mut ApplyContext<'_>,
-    (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     new: Certificate,
 ) -> Decided<()> {
     let scope = FormationScope { org, app };
@@ -43,7 +44,7 @@ pub(in crate::apply) fn reissue(
     if let Some(old) = &old {
         counters.certificates = counters.certificates.saturating_sub(old.is_valid_at(now).into());
         rotation::retire(work, scope, old)?;
-        device_keys::record_reissue(work, (org, app), old.subject, new.subject)?;
+        device_keys::record_reissue(work, org, app, old.subject, new.subject)?;
     }
     if old.is_none_or(|old| old.subject != new.subject) {
         relearn::mark_unconfirmed(work, scope, &new.subject)?;
@@ -55,7 +56,8 @@ pub(in crate::apply) fn reissue(
 
 pub(in crate::apply) fn revocation(
     work: &mut ApplyContext<'_>,
-    (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     new: Revocation,
 ) -> Decided<()> {
     let scope = FormationScope { org, app };
@@ -67,7 +69,8 @@ pub(in crate::apply) fn revocation(
 /// The cluster that revoked the node ID didn't know its key, but this one may.
 pub(in crate::apply) fn revoked_node(
     work: &mut ApplyContext<'_>,
-    (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     node: &MeshNodeId,
 ) -> Decided<()> {
     let certificate = query::certificate(&work.rows, org, app, node)?;
@@ -83,7 +86,7 @@ pub(in crate::apply) fn revoked_node(
             reason: String::new(),
             ejected_with: None,
         };
-        revocation(work, (org, app), new)?;
+        revocation(work, org, app, new)?;
     }
     work.effects.revocations = true;
     Ok(work.rows.put(

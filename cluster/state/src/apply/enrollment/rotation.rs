@@ -30,10 +30,8 @@ pub(in crate::apply) fn change_trust(
         TrustChange::FinishRotation(_) => finished(before, work.entry.now),
         TrustChange::Confirm(subjects) => {
             for subject in &subjects {
-                work.rows.delete(
-                    Space::Peer,
-                    keys::recovery::unconfirmed((&org_id, &app_id), subject),
-                )?;
+                work.rows
+                    .delete(Space::Peer, keys::recovery::unconfirmed(&org_id, &app_id, subject))?;
             }
             work.effects.configuration = true;
             return Ok(Outcome::Done);
@@ -130,7 +128,7 @@ fn reissue(
     }
     retire(work, scope, &current)?;
     if work.has_version(DEVICE_KEYS_FROM)? {
-        device_keys::record_reissue(work, (org, app), current.subject, signed.subject)?;
+        device_keys::record_reissue(work, org, app, current.subject, signed.subject)?;
     }
     let generation = current.generation.saturating_add(1);
     let successor = stored(work, scope, signed, generation, current.grounds, principal);

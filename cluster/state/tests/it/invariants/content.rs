@@ -15,7 +15,10 @@ const READ: &str = "rows in memory are read";
 
 pub(super) fn command(
     fence: Fence,
-    [org_id, app_id, sink, document]: [&str; 4],
+    org_id: &str,
+    app_id: &str,
+    sink: &str,
+    document: &str,
     number: u64,
     index: u64,
 ) -> Command {

@@ -32,7 +32,8 @@ impl Action {
         self,
         cluster: &Cluster,
         fence: Fence,
-        (org_id, app_id): (&str, &str),
+        org_id: &str,
+        app_id: &str,
         number: u64,
     ) -> Command {
         match self {

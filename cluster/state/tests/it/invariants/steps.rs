@@ -344,7 +344,10 @@ impl Step {
             }
             Action::Content(document) => content::command(
                 fence,
-                [org_id, app_id, sink, DOCUMENTS[*document]],
+                org_id,
+                app_id,
+                sink,
+                DOCUMENTS[*document],
                 number,
                 cluster.next_index(),
             ),
@@ -352,7 +355,7 @@ impl Step {
             Action::Evidence(which) => {
                 crate::evidence::commands(cluster, fence, org_id)[*which].clone()
             }
-            Action::Sealing(action) => action.command(cluster, fence, (org_id, app_id), number),
+            Action::Sealing(action) => action.command(cluster, fence, org_id, app_id, number),
             Action::Members => {
                 let change = match number % 3 {
                     0 => make::removal(number),

@@ -148,7 +148,7 @@ fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
     let mut unconfirmed = Vec::new();
     for Formation { org_id: org, app_id: app, enrollment_policy, .. } in all_formations(reader)? {
         certificates += u64::from(query::enrollment_counters(reader, &org, &app)?.certificates);
-        if !unconfirmed_certificates(reader, (&org, &app))?.is_empty() {
+        if !unconfirmed_certificates(reader, &org, &app)?.is_empty() {
             unconfirmed.push((org.clone(), app.clone()));
         }
         open.extend((enrollment_policy == EnrollmentPolicy::Open).then_some((org, app)));

@@ -80,7 +80,7 @@ impl<J: Journal> Observation<J> {
             })?;
         }
         // Without a record, the formation is known to have been observed until its latest update.
-        let stored = uptime(&*view, (org, app))?
+        let stored = uptime(&*view, org, app)?
             .unwrap_or_else(|| Uptime { until: updated_at, outages: Vec::new() });
         let restored_at = restore_state(&*view)?.lost.last().map_or(0, |(_, end)| *end);
         let shortest_ms = self.reviews.shortest_lifetime_ms();

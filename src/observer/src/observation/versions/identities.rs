@@ -19,8 +19,8 @@ impl<J: Journal> Observation<J> {
     /// The committed state can't be read.
     pub(crate) fn read_identities(&mut self) -> Result<(), ReadError> {
         let view = self.store.journal.view();
-        let formation = (&self.store.org, &self.store.app);
-        let identities = Identities::new(&all_former_keys(&*view, formation)?);
+        let former = all_former_keys(&*view, &self.store.org, &self.store.app)?;
+        let identities = Identities::new(&former);
         if identities == self.devices.identities {
             return Ok(());
         }
