@@ -19,6 +19,13 @@ use crate::{keys, query};
 /// Maximum number of deletions per journal row.
 const ROW_EVENTS_MAX: usize = 256;
 
+/// A live document of a deleted formation.
+struct Leftover {
+    document: DocumentKey,
+    /// The document sequence of its last event.
+    last_sequence: u64,
+}
+
 /// Records the live ones among the first documents in a range, which are about to be removed.
 pub(super) fn record(
     work: &mut ApplyContext<'_>,
@@ -69,11 +76,20 @@ pub(super) fn send_deletions(
 ) -> Decided<Option<Vec<u8>>> {
     let prefix = keys::leftover_range(org, app).0;
     let mut leftovers = Vec::new();
-    query::scan_records(&work.rows, Space::EventIndex, &range, false, &mut |row, last: u64| {
-        let key = row.strip_prefix(prefix.as_slice()).and_then(take_text);
-        leftovers.extend(key.map(|(key, _)| (DocumentKey::from_trusted(key), last)));
-        (leftovers.len() as u64) < rows_max
-    })?;
+    query::scan_records(
+        &work.rows,
+        Space::EventIndex,
+        &range,
+        false,
+        &mut |row, last_sequence: u64| {
+            let key = row.strip_prefix(prefix.as_slice()).and_then(take_text);
+            leftovers.extend(key.map(|(key, _)| Leftover {
+                document: DocumentKey::from_trusted(key),
+                last_sequence,
+            }));
+            (leftovers.len() as u64) < rows_max
+        },
+    )?;
     if leftovers.is_empty() {
         return Ok(None);
     }
@@ -95,22 +111,23 @@ pub(super) fn erase(
     }
     let key = keys::leftover(org, app, document);
     let sequence = query::counters(&work.rows, org)?.journal_last + 1;
-    if let Some(last) = work.rows.record(Space::EventIndex, &key)? {
+    if let Some(last_sequence) = work.rows.record(Space::EventIndex, &key)? {
         work.rows.delete(Space::EventIndex, key)?;
-        append_deletions(work, org, app, DeletionReason::Erased, &[(document.clone(), last)])?;
+        let leftover = Leftover { document: document.clone(), last_sequence };
+        append_deletions(work, org, app, DeletionReason::Erased, &[leftover])?;
     }
     let app_id = app.clone();
     let document = document.clone();
     erasure::begin(work, org, vec![Erasure { app_id, document, sequence, done_through: 0 }])
 }
 
-/// Journals a deletion of each document, after the document sequence that comes with it.
+/// Journals a deletion of each document, after its last document sequence.
 fn append_deletions(
     work: &mut ApplyContext<'_>,
     org: &OrgId,
     app: &AppId,
     reason: DeletionReason,
-    leftovers: &[(DocumentKey, u64)],
+    leftovers: &[Leftover],
 ) -> Decided<()> {
     let mut counters = query::counters(&work.rows, org)?;
     // A cluster that a restore has replaced may have assigned the next document sequences.
@@ -123,13 +140,13 @@ fn append_deletions(
         images: Some(Images::default()),
     };
     for documents in leftovers.chunks(ROW_EVENTS_MAX) {
-        let deletion = |(document, last): &(DocumentKey, u64)| EventRun {
+        let deletion = |leftover: &Leftover| EventRun {
             app_id: app.clone(),
-            document: document.clone(),
+            document: leftover.document.clone(),
             kind: EventKind::Tombstone,
             actor: actor.clone(),
             observed_at: work.entry.now,
-            document_sequence: floor.max(*last).saturating_add(1),
+            document_sequence: floor.max(leftover.last_sequence).saturating_add(1),
             events: vec![event.clone()],
             provenance: Some(Provenance::default()),
         };

@@ -266,14 +266,16 @@ fn append_document(
     let existed = open.existed;
     open.close(work)?;
     if batch.version < POLICIES_FROM {
-        return count_document(work, batch, &app_id, [!existed, !existed, false]);
+        let change = CountChange { is_new: !existed, needs_room: !existed, is_deletion: false };
+        return count_document(work, batch, &app_id, change);
     }
     let is_erased = batch.erasures.len() > erasures;
     if is_erased || (before.is_diverged && !after.is_diverged) {
         lifecycle::finish_request(work, org, &app_id, &document, is_erased)?;
     }
     let is_deletion = lifecycle::record(work, org, &app_id, &document, before, after)?;
-    count_document(work, batch, &app_id, [!existed, after.is_live && !before.is_live, is_deletion])
+    let needs_room = after.is_live && !before.is_live;
+    count_document(work, batch, &app_id, CountChange { is_new: !existed, needs_room, is_deletion })
 }
 
 /// Drops the events that the observer made of a document before it learned of its erasure. Its own deletion ends them.
@@ -346,21 +348,30 @@ fn staged_event(work: &ApplyContext<'_>, id: Hash32, bytes: &[u8]) -> Decided<Ne
     Ok(event)
 }
 
-/// Counts a document's events for its formation. `needs_room` is set if they make it count against the quota.
+/// How a document's events affect the counts of its formation.
+#[derive(Clone, Copy)]
+struct CountChange {
+    is_new: bool,
+    /// Whether the events make the document count against the quota.
+    needs_room: bool,
+    is_deletion: bool,
+}
+
+/// Counts a document's events for its formation.
 fn count_document(
     work: &ApplyContext<'_>,
     batch: &mut Batch,
     app: &AppId,
-    [is_new, needs_room, is_deletion]: [bool; 3],
+    change: CountChange,
 ) -> Decided<()> {
     let max = batch.organization.quotas.max_documents_per_formation;
     let Some(named) = batch.formations.get_mut(app) else {
         return Ok(());
     };
-    named.formation.documents = named.formation.documents.saturating_add(is_new.into());
-    named.changed |= is_new;
-    named.has_deletions |= is_deletion;
-    if needs_room && query::live_documents(&work.rows, &named.formation)? > max {
+    named.formation.documents = named.formation.documents.saturating_add(change.is_new.into());
+    named.changed |= change.is_new;
+    named.has_deletions |= change.is_deletion;
+    if change.needs_room && query::live_documents(&work.rows, &named.formation)? > max {
         return reject(Message::DocumentQuota { app: app.clone(), max });
     }
     Ok(())

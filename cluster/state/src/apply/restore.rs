@@ -156,8 +156,10 @@ fn convert(
 #[derive(Debug)]
 pub struct Restoration {
     facts: Facts,
-    /// The keys of the last cursor and the last certificate that were processed.
-    after: (Vec<u8>, Vec<u8>),
+    /// The key of the last cursor that was processed.
+    last_cursor: Vec<u8>,
+    /// The key of the last certificate that was processed.
+    last_certificate: Vec<u8>,
     /// Each organization's last sequence in the old cluster.
     heads: BTreeMap<OrgId, u64>,
 }
@@ -165,7 +167,12 @@ pub struct Restoration {
 impl Restoration {
     /// Starts a restoration that has seen no rows yet.
     pub fn new(facts: Facts) -> Self {
-        Self { facts, after: Default::default(), heads: BTreeMap::new() }
+        Self {
+            facts,
+            last_cursor: Vec::new(),
+            last_certificate: Vec::new(),
+            heads: BTreeMap::new(),
+        }
     }
 
     fn floor(&self) -> u64 {
@@ -223,7 +230,7 @@ impl Restoration {
     /// Moves fully caught-up cursors to the raised end of the journal. Lagging cursors skip the gap when
     /// they reach it.
     fn raise_cursors(&mut self, overlay: &mut Overlay<'_>) -> Result<bool, ReadError> {
-        let page = next_page::<Cursor>(overlay, Space::Cursor, &mut self.after.0)?;
+        let page = next_page::<Cursor>(overlay, Space::Cursor, &mut self.last_cursor)?;
         let more = page.len() == ROWS_PER_STEP;
         for (key, mut cursor) in page {
             let (org, _) = take_text(&key).ok_or_else(|| ReadError::Decode {
@@ -251,7 +258,8 @@ impl Restoration {
         if !self.is_guarded(overlay)? {
             return Ok(false);
         }
-        let page = next_page::<Certificate>(overlay, Space::Certificate, &mut self.after.1)?;
+        let page =
+            next_page::<Certificate>(overlay, Space::Certificate, &mut self.last_certificate)?;
         for (_, certificate) in page.iter().filter(|(_, one)| one.revoked_at.is_none()) {
             let Certificate { org_id, app_id, subject, .. } = certificate;
             let rotation = query::rotation(overlay, org_id, app_id)?;

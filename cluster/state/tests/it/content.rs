@@ -34,15 +34,22 @@ fn churn(cluster: &mut Cluster, numbers: std::ops::Range<u32>) {
     }
 }
 
-fn totals(cluster: &Cluster) -> (u32, u32) {
+/// The numbers of a formation's documents.
+#[derive(Debug, PartialEq)]
+struct Totals {
+    live: u32,
+    deleted: u32,
+}
+
+fn totals(cluster: &Cluster) -> Totals {
     let rows = &cluster.rows;
     let read = "rows in memory are read";
     let formation =
         query::formation(rows, &org("acme"), &app("alpha")).expect(read).expect("it exists");
-    (
-        query::live_documents(rows, &formation).expect(read),
-        query::document_totals(rows, &org("acme"), &app("alpha")).expect(read).deleted,
-    )
+    Totals {
+        live: query::live_documents(rows, &formation).expect(read),
+        deleted: query::document_totals(rows, &org("acme"), &app("alpha")).expect(read).deleted,
+    }
 }
 
 fn request(document: &str, action: DocumentAction) -> Command {
@@ -67,7 +74,7 @@ fn deleted_documents_stop_counting_with_the_upgrade_to_version_9() {
     assert_eq!(cluster.rejected(create.clone()), code::DOCUMENT_QUOTA_EXCEEDED);
 
     cluster.done(Command::RaiseVersion(RaiseVersion { fence: cluster.fence(), version: 9 }));
-    assert_eq!(totals(&cluster), (1, 1));
+    assert_eq!(totals(&cluster), Totals { live: 1, deleted: 1 });
     cluster.done(create);
     let revive = append(&cluster, "a", vec![make::snapshot("again", b"x")]);
     assert_eq!(cluster.rejected(revive.clone()), code::DOCUMENT_QUOTA_EXCEEDED);
@@ -75,7 +82,7 @@ fn deleted_documents_stop_counting_with_the_upgrade_to_version_9() {
     cluster.done(revive);
     // The tombstone was indexed under version 8, and is still a duplicate.
     cluster.done(append(&cluster, "a", vec![make::tombstone("t")]));
-    assert_eq!(totals(&cluster), (2, 1));
+    assert_eq!(totals(&cluster), Totals { live: 2, deleted: 1 });
 }
 
 #[test]
@@ -88,12 +95,13 @@ fn rows_level_off_however_many_documents_have_ended() {
     };
     // The sink has received nothing, so it is given more time, though not indefinitely.
     churn(&mut cluster, 0..2 * limit + 1000);
-    assert_eq!(totals(&cluster), (0, 2 * limit));
+    assert_eq!(totals(&cluster), Totals { live: 0, deleted: 2 * limit });
     cluster.done(make::delete_sink("acme", "S1"));
     churn(&mut cluster, 3 * limit..3 * limit + 5000);
     let level = rows(&cluster);
     churn(&mut cluster, 4 * limit..4 * limit + 2000);
-    assert_eq!((totals(&cluster), rows(&cluster)), ((0, limit), level));
+    assert_eq!(totals(&cluster), Totals { live: 0, deleted: limit });
+    assert_eq!(rows(&cluster), level);
     let is_known = |key| {
         query::document(&cluster.rows, &org("acme"), &app("alpha"), &doc(key)).unwrap().is_some()
     };
@@ -154,7 +162,8 @@ fn document_of_a_suspended_formation_is_erased_without_the_leader() {
     cluster.done(make::update_formation("acme", "alpha", Some(FormationStatus::Suspended)));
     assert_eq!(cluster.rejected(request("b", DocumentAction::Erase)), code::DOCUMENT_NOT_FOUND);
     cluster.done(request("a", DocumentAction::Erase));
-    assert_eq!((has_secret(&cluster), totals(&cluster)), (false, (0, 1)));
+    assert!(!has_secret(&cluster));
+    assert_eq!(totals(&cluster), Totals { live: 0, deleted: 1 });
 }
 
 #[test]

@@ -22,6 +22,14 @@ const PURGED_PER_COMMAND_MAX: usize = 64;
 /// cost more than keeping the rows.
 const PURGE_INTERVAL_MS: u64 = 60_000;
 
+/// A row of [`Space::EnrollmentDue`].
+struct Deadline {
+    /// When it is due, in Unix ms.
+    time: u64,
+    /// The node ID of a certificate, or the public key of a request in hex.
+    id: String,
+}
+
 /// Expires and removes a formation's due certificates and requests. Returns the counters; a caller
 /// that changes the counters must write them again.
 pub(super) fn settle(
@@ -34,7 +42,7 @@ pub(super) fn settle(
         return Ok(counters);
     }
     let expired = due(work, scope, Due::Expiry, counters.expired_until, now, usize::MAX)?;
-    for (time, node) in expired {
+    for Deadline { time, id: node } in expired {
         let FormationScope { org, app } = scope;
         let key = keys::enrollment_due(org, app, Due::Expiry, time, &node);
         work.rows.delete(Space::EnrollmentDue, key)?;
@@ -116,7 +124,7 @@ fn purge_certificates(
     let until = &mut counters.certificates_forgotten_until;
     let old = due(work, scope, Due::ForgetCertificate, *until, now, PURGED_PER_COMMAND_MAX)?;
     *until = done_until(&old, now);
-    for (time, node) in old {
+    for Deadline { time, id: node } in old {
         let FormationScope { org, app } = scope;
         let row = keys::enrollment_due(org, app, Due::ForgetCertificate, time, &node);
         work.rows.delete(Space::EnrollmentDue, row)?;
@@ -164,11 +172,11 @@ pub(super) fn purge_oldest_denied(
 fn purge_listed(
     work: &mut ApplyContext<'_>,
     scope: FormationScope<'_>,
-    found: Vec<(u64, String)>,
+    found: Vec<Deadline>,
     counters: &mut EnrollmentCounters,
 ) -> Result<(), ReadError> {
-    for (_, subject) in found {
-        let Some(subject) = PublicKey::from_hex(&subject) else { continue };
+    for deadline in found {
+        let Some(subject) = PublicKey::from_hex(&deadline.id) else { continue };
         let request = query::enrollment_request(&work.rows, scope.org, scope.app, &subject)?;
         if let Some(request) = request {
             request_rows::remove(work, scope, &request, counters)?;
@@ -179,9 +187,9 @@ fn purge_listed(
 
 /// Returns the time up to which all due rows were found. After a full page, more rows with the last
 /// row's time may remain.
-fn done_until(found: &[(u64, String)], now: u64) -> u64 {
+fn done_until(found: &[Deadline], now: u64) -> u64 {
     match found.last() {
-        Some((time, _)) if found.len() == PURGED_PER_COMMAND_MAX => time.saturating_sub(1),
+        Some(last) if found.len() == PURGED_PER_COMMAND_MAX => last.time.saturating_sub(1),
         _ => now,
     }
 }
@@ -194,12 +202,12 @@ fn due(
     from: u64,
     until: u64,
     limit: usize,
-) -> Result<Vec<(u64, String)>, ReadError> {
+) -> Result<Vec<Deadline>, ReadError> {
     let (start, end) = keys::enrollment_due_range(scope.org, scope.app, due, from, until);
     let mut found = Vec::new();
     if start < end {
         work.rows.scan(Space::EnrollmentDue, &start, &end, false, &mut |key, _| {
-            found.extend(keys::due_of(key));
+            found.extend(keys::due_of(key).map(|(time, id)| Deadline { time, id }));
             found.len() < limit
         })?;
     }

@@ -16,6 +16,13 @@ pub(crate) const APPS: [&str; 2] = ["alpha", "alphb"];
 const SINKS: [&str; 2] = ["S1", "S2"];
 const DOCUMENTS: [&str; 3] = ["a", "ab", "b:1"];
 
+/// An idempotency key and a body, each from a small pool.
+#[derive(Clone, Copy, Debug)]
+struct Retry {
+    key: u8,
+    body: u8,
+}
+
 /// A generated command with its context.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
@@ -26,8 +33,7 @@ pub(crate) struct Step {
     number: u64,
     /// How far the leader's clock moves before the step, in ms; may be negative.
     clock: i64,
-    /// An idempotency key and a body, each from a small pool.
-    retry: Option<(u8, u8)>,
+    retry: Option<Retry>,
     /// Whether a leader-only command carries a stale epoch.
     stale: bool,
     action: Action,
@@ -113,7 +119,8 @@ fn step() -> impl Strategy<Value = Step> {
         3 => sealing::actions().prop_map(Action::Sealing),
         3 => (0..7_usize).prop_map(Action::Evidence),
     ];
-    let retry = prop_oneof![2 => Just(None), 1 => (0u8..3, 0u8..2).prop_map(Some)];
+    let retry = (0u8..3, 0u8..2).prop_map(|(key, body)| Some(Retry { key, body }));
+    let retry = prop_oneof![2 => Just(None), 1 => retry];
     let clock = prop_oneof![8 => -2i64..50, 1 => Just(70_000i64)];
     // Favor the first name in each pool, so that many steps target the same resources.
     let first = || prop_oneof![3 => Just(0usize), 1 => Just(1usize)];
@@ -133,7 +140,7 @@ impl Step {
     /// Moves the clock and returns what the step proposes in this state.
     pub(crate) fn envelope(&self, cluster: &mut Cluster) -> Envelope {
         cluster.now = cluster.now.saturating_add_signed(self.clock);
-        let idempotency = self.retry.map(|(key, body)| Idempotency {
+        let idempotency = self.retry.map(|Retry { key, body }| Idempotency {
             key: format!("k{key}"),
             request_digest: make::hash(&format!("body {body}")),
         });
