@@ -25,7 +25,9 @@ impl<'a> Chunk<'a> {
         if array(rest)? != MAGIC {
             return Err(DecodeError::Malformed("the bytes aren't an Automerge chunk"));
         }
-        let (checksum, [kind], _) = (array(rest)?, array(rest)?, field(rest)?);
+        let checksum = array(rest)?;
+        let [kind] = array(rest)?;
+        field(rest)?;
         Ok(Self { bytes: &start[..start.len() - rest.len()], checksum, kind })
     }
 

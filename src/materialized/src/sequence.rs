@@ -111,11 +111,13 @@ impl Sequence {
         let leaves = std::iter::from_fn(move || {
             loop {
                 let node = &self.nodes[pending.pop()?];
-                match node.is_leaf {
-                    _ if node.size.index < width_min => {}
-                    true => return Some(&node.children),
-                    false => pending.extend(node.children.iter().rev()),
+                if node.size.index < width_min {
+                    continue;
                 }
+                if node.is_leaf {
+                    return Some(&node.children);
+                }
+                pending.extend(node.children.iter().rev());
             }
         });
         leaves.flatten().map(|at| &self.elements[*at]).filter(move |one| one.width >= width_min)
@@ -199,7 +201,8 @@ impl Sequence {
             if let Some(found) = self.first_lower(at, self.offset(at, child) + 1, id) {
                 return Some(found);
             }
-            (child, at) = (at, self.nodes[at].parent?);
+            child = at;
+            at = self.nodes[at].parent?;
         }
     }
 
@@ -213,7 +216,9 @@ impl Sequence {
 
     fn last_leaf(&self) -> usize {
         let mut at = self.root;
-        while let (false, Some(last)) = (self.nodes[at].is_leaf, self.nodes[at].children.last()) {
+        while !self.nodes[at].is_leaf
+            && let Some(last) = self.nodes[at].children.last()
+        {
             at = *last;
         }
         at

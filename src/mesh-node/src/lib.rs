@@ -180,7 +180,8 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
                 if let Err(failure) = shown.and_then(|()| arguments.save(progress)) {
                     break Err(failure);
                 }
-                if let (Some(Certified { certificate, .. }), None) = (&member.certified, &renewing)
+                if let Some(Certified { certificate, .. }) = &member.certified
+                    && renewing.is_none()
                     && renewals.is_due(is_fresh(certificate, unix_ms()), diagnosis.failures())
                 {
                     renewing = Some(Box::pin(arguments.membership.member(arguments.applicant(true))));

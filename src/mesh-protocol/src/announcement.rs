@@ -54,8 +54,14 @@ pub(crate) fn fields(
 #[must_use]
 pub fn announce(certificate: &MeshCertificate) -> Frame {
     let claims = certificate.claims();
-    let written = (&claims.subject_key, claims.issued_at_ms);
-    snapshot(key(certificate), document(written, &fields(certificate, claims.issued_at_ms)))
+    snapshot(
+        key(certificate),
+        document(
+            &claims.subject_key,
+            claims.issued_at_ms,
+            &fields(certificate, claims.issued_at_ms),
+        ),
+    )
 }
 
 /// Returns the frame that announces a key's revocation as a whole document. The encoding is deterministic.
@@ -150,12 +156,12 @@ fn revocation(subject_key: &[u8; 32], reason: &str, timestamp_ms: u64) -> AutoCo
         ("reason", reason.into()),
         ("timestamp_ms", i64::try_from(timestamp_ms).unwrap_or(i64::MAX).into()),
     ];
-    document((subject_key, timestamp_ms), &fields)
+    document(subject_key, timestamp_ms, &fields)
 }
 
 /// Builds a whole document. Each write time gets a new actor, because receivers would lack an
 /// earlier change of the same actor.
-fn document((subject_key, at_ms): (&[u8; 32], u64), fields: &[(&str, Value)]) -> AutoCommit {
+fn document(subject_key: &[u8; 32], at_ms: u64, fields: &[(&str, Value)]) -> AutoCommit {
     let actor = [subject_key.as_slice(), &at_ms.to_be_bytes()].concat();
     let mut document = AutoCommit::new().with_actor(ActorId::from(actor));
     write(&mut document, fields);

@@ -41,13 +41,21 @@ pub(crate) fn ancestors(
     found
 }
 
-/// Walks back from `heads` to the changes for which `is_base` holds. Returns those, and the changes on the way in
-/// causal order; `None` if `find` lacks one.
+/// The end of a history, and the changes that it builds on.
+pub(crate) struct HistorySuffix {
+    /// Empty if `changes` is the whole history.
+    pub base: Vec<ChangeHash>,
+    /// In causal order.
+    pub changes: Vec<Change>,
+}
+
+/// Walks back from `heads` to the changes for which `is_base` holds. Returns those, and the changes on the way;
+/// `None` if `find` lacks one.
 pub(crate) fn since_base<'c>(
     heads: &[ChangeHash],
     is_base: impl Fn(&ChangeHash) -> bool,
     find: impl Fn(&ChangeHash) -> Option<&'c Change>,
-) -> Option<(Vec<ChangeHash>, Vec<Change>)> {
+) -> Option<HistorySuffix> {
     let mut base = Vec::new();
     let mut changes = Vec::new();
     let mut visited = HashSet::new();
@@ -64,7 +72,8 @@ pub(crate) fn since_base<'c>(
             changes.push(change);
         }
     }
-    Some((base, causal_order(changes.into_iter().cloned().collect(), is_base).0))
+    let (changes, _) = causal_order(changes.into_iter().cloned().collect(), is_base);
+    Some(HistorySuffix { base, changes })
 }
 
 /// Returns the whole history of `heads` in causal order, if `changes` contains it.
@@ -74,7 +83,7 @@ pub(crate) fn whole_history(changes: &[Change], heads: &[ChangeHash]) -> Option<
     }
     let by_hash: HashMap<ChangeHash, &Change> =
         changes.iter().map(|change| (change.hash(), change)).collect();
-    Some(since_base(heads, |_| false, |hash| by_hash.get(hash).copied())?.1)
+    Some(since_base(heads, |_| false, |hash| by_hash.get(hash).copied())?.changes)
 }
 
 /// Splits changes into two lists: applicable changes in causal order, and changes with missing

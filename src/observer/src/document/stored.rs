@@ -36,7 +36,8 @@ impl StoredDocument {
     /// Reads what is needed to load a document's current state; `None` if nothing has been committed for it.
     pub(crate) fn read(
         view: &dyn Reader,
-        (org, app): (&OrgId, &AppId),
+        org: &OrgId,
+        app: &AppId,
         document: &DocumentKey,
     ) -> Result<Option<Self>, ReadError> {
         // The record of an erasure outlives the document's other rows, and even its formation.
@@ -53,7 +54,10 @@ impl StoredDocument {
         let head = content.document;
         let mut holder = head.holder;
         // A document from before cluster version 8 has the sender in its change index.
-        if let (None, Some(newest), false) = (holder, head.heads.first(), head.deleted) {
+        if holder.is_none()
+            && !head.deleted
+            && let Some(newest) = head.heads.first()
+        {
             holder =
                 query::arrival(view, (org, app), document, newest)?.map(|arrival| arrival.sender);
         }

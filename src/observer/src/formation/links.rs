@@ -57,7 +57,8 @@ impl Links {
     /// Creates an empty set of links.
     pub(crate) fn new(
         observer: NodeState,
-        (org, app): (OrgId, AppId),
+        org: OrgId,
+        app: AppId,
         announcement: watch::Receiver<Option<Frame>>,
     ) -> Self {
         let (open, roster) = Default::default();
@@ -73,7 +74,9 @@ impl Links {
     /// newest connection.
     pub(crate) fn add<J: Journal>(
         &mut self,
-        (link, peer, handle): (LinkId, ConnectedPeer, LinkHandle),
+        link: LinkId,
+        peer: ConnectedPeer,
+        handle: LinkHandle,
         observation: &mut Observation<J>,
     ) {
         // A link to another address stays, because the key may have been copied. It times out if it wasn't. Devices that

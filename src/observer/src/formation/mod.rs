@@ -112,7 +112,8 @@ pub(crate) async fn run<J: Journal>(
     let announcement = certificate.announcement();
     let certifying = certificate.clone().maintain(
         context.observer.gateway_certificates.clone(),
-        (org.clone(), app.clone()),
+        org.clone(),
+        app.clone(),
         PublicKey(*endpoint.id().as_bytes()),
         context.proposer.journal.actor(),
     );
@@ -147,7 +148,6 @@ pub(crate) async fn run<J: Journal>(
         shutdown: links_shutdown.clone(),
     };
     let dialing = tokio::spawn(dialing::run(dial_context, targets, Arc::new(enrollment)));
-    let formation_id = (org.clone(), app.clone());
     let summaries = Summaries::default();
     let writer = PeerWriter {
         proposer: context.proposer.clone(),
@@ -159,20 +159,21 @@ pub(crate) async fn run<J: Journal>(
     };
     let persisting =
         tokio::spawn(links_shutdown.clone().run_until_cancelled_owned(writer.run(stored_peers)));
-    let links = Links::new(context.observer.clone(), formation_id.clone(), announcement);
-    let progress = Progress::new(context.observer.clone(), formation_id.clone(), summaries);
+    let links = Links::new(context.observer.clone(), org.clone(), app.clone(), announcement);
+    let progress = Progress::new(context.observer.clone(), org.clone(), app.clone(), summaries);
     let journal = context.proposer.journal.clone();
     let triggers = Triggers::new(links.roster(), context.observer.settings.subscribe());
     let announcing = revocations::announce(
         journal,
         context.observer.enrollment.clone(),
-        formation_id,
+        org.clone(),
+        app.clone(),
         triggers.clone(),
     );
     let membership = Membership::new(access, peer_errors.clone(), triggers);
     let task_context = FormationContext { shutdown: links_shutdown.clone(), ..context.clone() };
     let mut observing =
-        ObservationTask::new(task_context, app.clone(), (links, progress), stored_summaries, inbox);
+        ObservationTask::new(task_context, app.clone(), links, progress, stored_summaries, inbox);
     let revocations = observing.watch_revocations();
     let mut observing = AbortOnDropHandle::new(tokio::spawn(observing.run()));
     let outcome = tokio::select! {

@@ -87,7 +87,8 @@ impl<J: Journal> ObservationTask<J> {
     pub(super) fn new(
         context: FormationContext<J>,
         app: AppId,
-        (links, mut progress): (Links, Progress),
+        links: Links,
+        mut progress: Progress,
         stored: Vec<(PublicKey, DeviceSummary)>,
         arrivals: mpsc::Receiver<Arrival>,
     ) -> Box<Self> {
@@ -329,7 +330,7 @@ impl<J: Journal> ObservationTask<J> {
                     if !self.observation.devices.is_active() {
                         self.rounds.resume();
                     }
-                    self.links.add((link, peer, *handle), &mut self.observation);
+                    self.links.add(link, peer, *handle, &mut self.observation);
                     self.progress.record_link_change();
                 }
                 Arrival::Closed { .. } if !frames.is_empty() => {

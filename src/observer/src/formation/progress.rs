@@ -45,11 +45,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(crate) fn new(
-        observer: NodeState,
-        (org, app): (OrgId, AppId),
-        summaries: Summaries,
-    ) -> Self {
+    pub(crate) fn new(observer: NodeState, org: OrgId, app: AppId, summaries: Summaries) -> Self {
         let gaps = observer.metrics.gaps.of(&org, &app);
         Self { observer, org, app, gaps, summaries, outstanding: 0, reported: None }
     }

@@ -27,7 +27,8 @@ const SIGNED_AT_ONCE_MAX: usize = 256;
 pub(super) async fn announce<J: Journal>(
     journal: J,
     enrollment: Arc<Enrollment>,
-    (org, app): (OrgId, AppId),
+    org: OrgId,
+    app: AppId,
     mut triggers: Triggers,
 ) -> RestartRequired {
     let mut known = None;

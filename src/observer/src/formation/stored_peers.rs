@@ -64,14 +64,20 @@ pub(super) struct PeerWriter<J> {
 }
 
 /// A device as it was last written.
-type Written = (Peer, Option<LinkReport>);
+#[derive(Clone, PartialEq)]
+struct Written {
+    peer: Peer,
+    report: Option<LinkReport>,
+}
 
 impl<J: Journal> PeerWriter<J> {
     /// Writes all connected devices periodically, and others soon after they change. A failed write is retried in the
     /// next round.
     pub(super) async fn run(self, stored: Vec<Peer>) -> Infallible {
         let mut written: BTreeMap<PublicKey, Written> = (stored.into_iter().filter(is_tracked))
-            .filter_map(|peer| Some((PublicKey::from_hex(&peer.peer_id)?, (peer, None))))
+            .filter_map(|peer| {
+                Some((PublicKey::from_hex(&peer.peer_id)?, Written { peer, report: None }))
+            })
             .collect();
         let mut ticks = interval(PERSIST_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -95,8 +101,8 @@ impl<J: Journal> PeerWriter<J> {
         written: &mut BTreeMap<PublicKey, Written>,
         is_periodic: bool,
     ) -> Result<(), String> {
-        let absent = (written.iter().filter(|(key, (peer, _))| !self.is_awaited(key, peer)))
-            .map(|(key, (peer, _))| (*key, Peer { link: None, ..peer.clone() }));
+        let absent = (written.iter().filter(|(key, one)| !self.is_awaited(key, &one.peer)))
+            .map(|(key, one)| (*key, Peer { link: None, ..one.peer.clone() }));
         let mut peers: BTreeMap<PublicKey, Peer> = absent.collect();
         let connected = self.connected().await?;
         let is_connected: BTreeSet<PublicKey> = connected.keys().copied().collect();
@@ -116,7 +122,7 @@ impl<J: Journal> PeerWriter<J> {
                 let id = peer.peer_id.parse().ok();
                 report.secret_generation = id.and_then(|id| self.credentials.generation_of(id));
             }
-            let current = (peer, report);
+            let current = Written { peer, report };
             let is_due = written.get(&key).is_none_or(|before| {
                 if is_connected.contains(&key) {
                     is_periodic || differs_notably(before, &current)
@@ -133,7 +139,7 @@ impl<J: Journal> PeerWriter<J> {
         // A device's last summary follows its disconnect by up to a round.
         let is_recent =
             |peer: &Peer| unix_ms() < peer.last_seen + 2 * PERSIST_INTERVAL.as_millis() as u64;
-        written.retain(|_, (peer, _)| is_tracked(peer) || is_recent(peer));
+        written.retain(|_, one| is_tracked(&one.peer) || is_recent(&one.peer));
         self.summaries.lock().retain(|key, one| written.contains_key(key) || one.outstanding > 0);
         Ok(())
     }
@@ -176,14 +182,14 @@ impl<J: Journal> PeerWriter<J> {
 
     async fn propose(&self, devices: &[(PublicKey, Written)]) -> Result<(), String> {
         let Proposer { journal, org, .. } = &self.proposer;
-        let peers = devices.iter().map(|(_, (peer, _))| peer.clone()).collect();
+        let peers = devices.iter().map(|(_, one)| one.peer.clone()).collect();
         let fence = journal.fence();
         let org_id = org.clone();
         let app_id = self.app.clone();
         let command = Command::RememberPeers(RecordPeers { fence, org_id, app_id, peers });
         self.proposer.propose(&command).await.map_err(|error| error.to_string())?;
         let reports: Vec<_> =
-            devices.iter().filter_map(|(key, (_, report))| Some((*key, report.clone()?))).collect();
+            devices.iter().filter_map(|(key, one)| Some((*key, one.report.clone()?))).collect();
         if journal.version() >= LINKS_FROM && !reports.is_empty() {
             let command = ReportLinks::new(fence, (org.clone(), self.app.clone()), reports);
             let command = Extension::ReportLinks(command).into();
@@ -199,7 +205,7 @@ fn is_tracked(peer: &Peer) -> bool {
 }
 
 /// Whether a connected device has changed in more than its counters, or its check has made progress.
-fn differs_notably((before, report_before): &Written, (after, report): &Written) -> bool {
+fn differs_notably(before: &Written, after: &Written) -> bool {
     let check = |report: &Option<LinkReport>| {
         report.as_ref().map(|one| {
             (
@@ -210,8 +216,8 @@ fn differs_notably((before, report_before): &Written, (after, report): &Written)
             )
         })
     };
-    *before != Peer { last_seen: before.last_seen, ..after.clone() }
-        || check(report_before) != check(report)
+    before.peer != Peer { last_seen: before.peer.last_seen, ..after.peer.clone() }
+        || check(&before.report) != check(&after.report)
 }
 
 fn to_record(dialect: Dialect) -> PeerDialect {

@@ -64,8 +64,12 @@ struct Tracked {
     stale: BTreeMap<Subject, Entry>,
 }
 
-/// The document and the device that a gap is about.
-type Subject = (Option<String>, Option<PublicKey>);
+/// What a gap is about. Sorted by document first, so that the subjects of one document are a range.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Subject {
+    document: Option<String>,
+    device: Option<PublicKey>,
+}
 
 #[derive(Debug)]
 struct Entry {
@@ -174,7 +178,8 @@ impl Gaps {
             let peers = connected(org, app);
             tracked.prune(now, &peers);
             let stall = stalls.range((org.clone(), 0)..=(org.clone(), u64::MAX)).next();
-            let stall = stall.map(|(_, entry)| (GapReason::JournalFull, &(None, None), entry));
+            let stall =
+                stall.map(|(_, entry)| (GapReason::JournalFull, &Subject::default(), entry));
             let stale = (!tracked.stale.is_empty())
                 .then_some((&GapReason::DocumentRejected, &tracked.stale));
             let all = tracked.gaps.iter().chain(stale);
@@ -221,7 +226,7 @@ impl Gaps {
             documents_behind: 0,
             gap_count: 1,
             gaps_by_reason: [(GapReason::OpenFileLimit, 1)].into(),
-            gaps: vec![gap(GapReason::OpenFileLimit, &(None, None), entry)],
+            gaps: vec![gap(GapReason::OpenFileLimit, &Subject::default(), entry)],
         });
         report.chain(held_back).collect()
     }
@@ -235,7 +240,7 @@ impl Tracked {
             peers.iter().any(|peer| peer.peer_id == id)
         };
         self.gaps.retain(|reason, gaps| {
-            gaps.retain(|(_, device), entry| {
+            gaps.retain(|Subject { device, .. }, entry| {
                 entry.expires.is_none_or(|expires| now < expires)
                     && !(*reason == GapReason::HandshakeFailed && device.is_some_and(is_connected))
             });
@@ -244,11 +249,11 @@ impl Tracked {
     }
 }
 
-fn gap(reason: GapReason, (document, device): &Subject, entry: &Entry) -> Gap {
+fn gap(reason: GapReason, subject: &Subject, entry: &Entry) -> Gap {
     Gap {
         reason,
-        document: document.clone(),
-        device: device.map(|device| hex::encode(device.0)),
+        document: subject.document.clone(),
+        device: subject.device.map(|device| hex::encode(device.0)),
         detail: entry.detail.clone(),
         remedy: entry.remedy.to_owned(),
         since: entry.since,
@@ -275,7 +280,7 @@ impl FormationGaps {
         device: Option<PublicKey>,
         detail: &str,
     ) -> bool {
-        let subject = (document.map(str::to_owned), device);
+        let subject = Subject { document: document.map(str::to_owned), device };
         self.insert(reason, subject, Entry::new(detail, remedy(reason)))
     }
 
@@ -313,7 +318,7 @@ impl FormationGaps {
             for (document, device, is_erased) in documents.into_iter().take(GAPS_MAX) {
                 let (detail, remedy) =
                     if is_erased { (WITHHELD, WITHHELD_REMEDY) } else { (STALE, STALE_REMEDY) };
-                let subject = (Some(document.to_owned()), Some(device));
+                let subject = Subject { document: Some(document.to_owned()), device: Some(device) };
                 let entry = before.remove(&subject).filter(|entry| entry.remedy == remedy);
                 tracked.stale.insert(subject, entry.unwrap_or_else(|| Entry::new(detail, remedy)));
             }
@@ -337,7 +342,7 @@ impl FormationGaps {
         self.update(|tracked| {
             for (reason, gaps) in &mut tracked.gaps {
                 let subjects = gaps.range(about(document)).map(|(subject, _)| subject);
-                let fixed = subjects.filter(|(_, device)| is_fixed(*reason, *device));
+                let fixed = subjects.filter(|subject| is_fixed(*reason, subject.device));
                 for subject in fixed.cloned().collect::<Vec<_>>() {
                     gaps.remove(&subject);
                 }
@@ -347,7 +352,9 @@ impl FormationGaps {
 
     /// Clears a gap that is about a device and no single document.
     pub(super) fn clear(&self, reason: GapReason, device: Option<PublicKey>) {
-        self.update(|tracked| tracked.gaps.get_mut(&reason)?.remove(&(None, device)));
+        self.update(|tracked| {
+            tracked.gaps.get_mut(&reason)?.remove(&Subject { document: None, device })
+        });
     }
 
     /// Records the devices' outstanding documents, and whether any device is owed a check.
@@ -382,7 +389,9 @@ impl FormationGaps {
                     GapReason::DeviceNotPushing => continue,
                     _ => now + RECHECK_TIME,
                 };
-                for (_, entry) in gaps.iter_mut().filter(|((_, of), _)| *of == Some(device)) {
+                for (_, entry) in
+                    gaps.iter_mut().filter(|(subject, _)| subject.device == Some(device))
+                {
                     entry.expires = Some(expires);
                 }
             }
@@ -393,7 +402,9 @@ impl FormationGaps {
 /// Returns the range of all subjects with this document.
 fn about(document: &str) -> std::ops::RangeInclusive<Subject> {
     let document = Some(document.to_owned());
-    (document.clone(), None)..=(document, Some(PublicKey([u8::MAX; 32])))
+    let first = Subject { document: document.clone(), device: None };
+    let last = Subject { document, device: Some(PublicKey([u8::MAX; 32])) };
+    first..=last
 }
 
 #[cfg(test)]

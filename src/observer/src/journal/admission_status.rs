@@ -51,16 +51,25 @@ impl AdmissionStatus {
     }
 }
 
+/// A device that requests a link, or already has one.
+#[derive(Clone, Copy)]
+pub(crate) struct Candidate<'a> {
+    pub key: &'a PublicKey,
+    pub is_connected: bool,
+}
+
 /// Checks a key against a formation's committed certificates, at the given cluster version and time
 /// (Unix ms).
 pub(crate) fn check(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     own: &PublicKey,
-    (key, is_connected): (&PublicKey, bool),
+    candidate: Candidate<'_>,
     version: u16,
     now_ms: u64,
 ) -> Result<AdmissionStatus, ReadError> {
+    let Candidate { key, is_connected } = candidate;
     if key == own {
         return Ok(AdmissionStatus::Admitted);
     }

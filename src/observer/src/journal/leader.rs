@@ -79,9 +79,10 @@ impl Journal for LeaderJournal {
     ) -> Result<AdmissionStatus, ReadError> {
         admission_status::check(
             &self.work.handle.local_view(),
-            (org, app),
+            org,
+            app,
             own,
-            (key, is_connected),
+            admission_status::Candidate { key, is_connected },
             self.version(),
             unix_ms(),
         )

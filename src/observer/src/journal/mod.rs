@@ -61,7 +61,7 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         app: &AppId,
         document: &DocumentKey,
     ) -> Result<Option<StoredDocument>, ReadError> {
-        StoredDocument::read(&*self.view(), (org, app), document)
+        StoredDocument::read(&*self.view(), org, app, document)
     }
 
     /// Reads a document's head record.

@@ -126,7 +126,7 @@ pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<
     let mut silent = BTreeSet::new();
     for (id, target) in targets {
         let inbound = dialed.lock().entry(id).or_default().subscribe();
-        tasks.spawn(dial(context.clone(), dialed.clone(), (id, target), inbound));
+        tasks.spawn(dial(context.clone(), dialed.clone(), id, target, inbound));
     }
     let DialContext { credentials, shutdown, .. } = &context;
     let mut acceptor = credentials
@@ -147,8 +147,14 @@ pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<
                 let is_new = !all.contains_key(&id);
                 let guard = InboundGuard::enter(all.entry(id).or_default().clone());
                 if is_new {
-                    let target = (id, Target::default());
-                    tasks.spawn(dial(context.clone(), dialed.clone(), target, guard.0.subscribe()));
+                    let inbound = guard.0.subscribe();
+                    tasks.spawn(dial(
+                        context.clone(),
+                        dialed.clone(),
+                        id,
+                        Target::default(),
+                        inbound,
+                    ));
                 }
                 let occupancy = dialed.occupants.enter(id, link.remote_address());
                 let serving = serve_inbound(context.clone(), guard, link);
@@ -201,14 +207,22 @@ async fn serve_inbound(context: DialContext, guard: InboundGuard, mut link: Link
 async fn dial(
     context: DialContext,
     dialed: Dialed,
-    (id, mut target): (EndpointId, Target),
+    id: EndpointId,
+    mut target: Target,
     mut inbound: watch::Receiver<Inbound>,
 ) {
     let crossing = dialed.crossings.register(id);
     let maintain = async {
         loop {
-            let device = (id, &mut target);
-            dial_with_backoff((&context, &dialed.occupants), device, &crossing, &mut inbound).await;
+            dial_with_backoff(
+                &context,
+                &dialed.occupants,
+                id,
+                &mut target,
+                &crossing,
+                &mut inbound,
+            )
+            .await;
             let mut all = dialed.lock();
             if inbound.borrow().open == 0 {
                 return drop(all.remove(&id));
@@ -238,8 +252,10 @@ async fn wait_for_inbound(inbound: &mut watch::Receiver<Inbound>, target: &mut T
 }
 
 async fn dial_with_backoff(
-    (context, occupants): (&DialContext, &Occupants),
-    (id, target): (EndpointId, &mut Target),
+    context: &DialContext,
+    occupants: &Occupants,
+    id: EndpointId,
+    target: &mut Target,
     crossing: &Crossing,
     inbound: &mut watch::Receiver<Inbound>,
 ) {
@@ -254,7 +270,7 @@ async fn dial_with_backoff(
         if !target.is_static && (target.addresses.is_empty() || lost_at.elapsed() > ABSENCE_MAX) {
             return;
         }
-        let Some(caller) = context.credentials.for_dialing(id) else {
+        let Some((endpoint, key)) = context.credentials.for_dialing(id) else {
             if target.is_static {
                 sleep(REDIAL_DELAY_MAX).await
             } else {
@@ -287,7 +303,7 @@ async fn dial_with_backoff(
                 sleep(REDIAL_DELAY_MIN).await;
                 continue;
             }
-            connected = connect(caller, &peer, target) => connected,
+            connected = connect(endpoint, key, &peer, target) => connected,
             _ = async { drop(rival.wait_for(|inbound| inbound.open > 0).await) } => continue,
         };
         match connected {
@@ -324,10 +340,12 @@ async fn dial_with_backoff(
             }
         }
         let backoff = delays.next().unwrap_or(REDIAL_DELAY_MAX);
-        let delay = match is_displaced {
-            true if target.is_static => DISPLACED_DELAY.0,
-            true => DISPLACED_DELAY.1,
-            false => backoff.max(absent_delay(lost_at.elapsed(), target.is_static)),
+        let delay = if !is_displaced {
+            backoff.max(absent_delay(lost_at.elapsed(), target.is_static))
+        } else if target.is_static {
+            DISPLACED_DELAY.0
+        } else {
+            DISPLACED_DELAY.1
         };
         pause(delay, inbound).await;
     }
@@ -378,7 +396,8 @@ fn is_timeout(error: &LinkError) -> bool {
 }
 
 async fn connect(
-    (endpoint, key): (&MeshEndpoint, &FormationKey),
+    endpoint: &MeshEndpoint,
+    key: &FormationKey,
     peer: &PeerAddress,
     target: &Target,
 ) -> Result<Link, LinkError> {

@@ -52,7 +52,8 @@ impl OwnCertificate {
     pub(crate) async fn maintain(
         self,
         certificates: Arc<GatewayCertificates>,
-        (org, app): (OrgId, AppId),
+        org: OrgId,
+        app: AppId,
         key: PublicKey,
         actor: Actor,
     ) {

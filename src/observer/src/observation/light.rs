@@ -20,9 +20,8 @@ const OPERATIONS_MAX: usize = 64;
 impl<J: Journal> Observation<J> {
     /// Whether a frame is a copy of a snapshot that is loaded, or a few operations for a small loaded document.
     pub(crate) fn is_light(&self, link: LinkId, frame: &Frame) -> bool {
-        let (Ok(document), payload) = (DocumentKey::parse(&frame.key), &frame.payload) else {
-            return false;
-        };
+        let Ok(document) = DocumentKey::parse(&frame.key) else { return false };
+        let payload = &frame.payload;
         let is_loaded = |fits: &dyn Fn(&Replica) -> bool| {
             self.replicas.peek(&document, |replica| replica.is_light() && fits(replica))
                 == Some(true)

@@ -158,7 +158,8 @@ impl LinkStates {
     /// Stores an exchange. `ticket` is the formation's newest.
     pub(super) fn put_exchange(
         &mut self,
-        (link, document): (LinkId, &DocumentKey),
+        link: LinkId,
+        document: &DocumentKey,
         exchange: Exchange,
         ticket: u64,
     ) {
@@ -216,7 +217,7 @@ impl LinkStates {
             let mut exchange = self.take_exchange(link, document);
             exchange.expect_recheck();
             // An exchange that awaits a report is never dropped, and the report gives it a ticket.
-            self.put_exchange((link, document), exchange, 0);
+            self.put_exchange(link, document, exchange, 0);
         }
         due.iter().map(|document| probe(document.as_str())).collect()
     }

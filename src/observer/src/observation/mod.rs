@@ -57,8 +57,8 @@ use store::Store;
 #[cfg(test)]
 pub(crate) use sync::{EXISTENCE_GUARD, UNKNOWN_CHANGE};
 use versions::{
-    DeviceVersions, Novelty, Origin, StaleDocuments, Transport, UnconfirmedDeletions,
-    UndecidedVersions, VersionError,
+    DeviceVersions, MentionSource, Novelty, Origin, StaleDocuments, Transport,
+    UnconfirmedDeletions, UndecidedVersions, VersionError,
 };
 
 /// One formation's documents, and the state of syncing them with its devices.
@@ -240,12 +240,8 @@ impl<J: Journal> Observation<J> {
             return skipped;
         }
         let heads = message.heads();
-        let novelty = self.device_versions.mention(
-            (document, &heads),
-            (device, link),
-            (is_live, mention.is_snapshot),
-            now,
-        );
+        let source = MentionSource { device, link, is_live, is_snapshot: mention.is_snapshot };
+        let novelty = self.device_versions.mention(document, &heads, source, now);
         if self.repeats_doubt(link, document, &heads) {
             return Ok(novelty);
         }

@@ -158,10 +158,13 @@ fn device_with_a_new_key_does_not_compete_with_its_earlier_version() {
 
 /// Gives a relay another device's version. Within one history, it keeps its own changes.
 fn pass_on(fleet: &mut Fleet, from: usize, to: usize) {
-    match fleet.shares_history(from, to) {
-        _ if to == WRITER => {}
-        true => fleet.merge(from, to),
-        false => fleet.copy(from, to),
+    if to == WRITER {
+        return;
+    }
+    if fleet.shares_history(from, to) {
+        fleet.merge(from, to);
+    } else {
+        fleet.copy(from, to);
     }
 }
 

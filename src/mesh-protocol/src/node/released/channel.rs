@@ -32,7 +32,8 @@ impl Channel {
     pub(super) async fn write(&self, connection: &Connection, frame: [Bytes; 2]) -> bool {
         let mut stream = self.stream.lock().await;
         if stream.as_ref().is_none_or(|stream| stream.listening.is_finished()) {
-            *stream = connection.open_bi().await.ok().map(Stream::new);
+            *stream =
+                connection.open_bi().await.ok().map(|(send, receive)| Stream::new(send, receive));
         }
         let Some(Stream { send, .. }) = stream.as_mut() else { return false };
         for part in frame {
@@ -45,7 +46,7 @@ impl Channel {
 }
 
 impl Stream {
-    fn new((send, receive): (SendStream, RecvStream)) -> Self {
+    fn new(send: SendStream, receive: RecvStream) -> Self {
         Self { send, listening: AbortOnDropHandle::new(tokio::spawn(listen(receive))) }
     }
 }

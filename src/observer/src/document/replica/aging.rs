@@ -81,8 +81,12 @@ impl Replica {
         self.aging = aging;
         self.materialize_if_old();
         if let Some(aging) = aging.filter(|_| self.is_materialized() && !self.is_short()) {
-            let tickets = (committed, self.newest_ticket);
-            self.held.shrink(aging.window_changes, &self.state.heads(), tickets);
+            self.held.shrink(
+                aging.window_changes,
+                &self.state.heads(),
+                committed,
+                self.newest_ticket,
+            );
         }
         if self.held.is_partial() {
             self.replaced_hashes = ReplacedHashes::Recalled;
@@ -186,10 +190,12 @@ impl Replica {
         // Until a replacement is committed, the stored history is another one. The replica isn't partial then.
         let floor = if self.is_partial() { stored.floor_heads() } else { Vec::new() };
         let is_included = |head: &ChangeHash| history.iter().any(|node| node.hash == *head);
-        self.trimmed = match floor.iter().all(is_included) {
-            true if floor.is_empty() => Trimmed::Nothing,
-            true => Trimmed::Included,
-            false => Trimmed::Unknown,
+        self.trimmed = if floor.is_empty() {
+            Trimmed::Nothing
+        } else if floor.iter().all(is_included) {
+            Trimmed::Included
+        } else {
+            Trimmed::Unknown
         };
         if self.is_partial() && self.trimmed != Trimmed::Unknown {
             let is_held = |hash: &ChangeHash| self.held.contains(hash) || floor.contains(hash);
@@ -225,7 +231,8 @@ impl Replica {
 
     /// Materializes a long history, unless that would take much more memory, as it does for a large text.
     pub(super) fn materialize_if_old(&mut self) {
-        let (Some(aging), State::Automerge(document)) = (self.aging, &self.state) else { return };
+        let Some(aging) = self.aging else { return };
+        let State::Automerge(document) = &self.state else { return };
         let changes = self.held.hashes().len();
         if changes > aging.short_changes_max.max(2 * self.declined_at_changes) {
             match Document::of(document) {

@@ -121,13 +121,16 @@ impl Held {
         &mut self,
         keep: usize,
         heads: &[ChangeHash],
-        (committed, newest_ticket): (u64, u64),
+        committed: u64,
+        newest_ticket: u64,
     ) {
-        let droppable = match (newest_ticket <= committed, self.mark_ticket <= committed) {
-            (true, _) => self.window.len(),
+        let droppable = if newest_ticket <= committed {
+            self.window.len()
+        } else if self.mark_ticket <= committed {
             // A busy document always has uncommitted changes.
-            (false, true) => self.mark_changes,
-            (false, false) => return,
+            self.mark_changes
+        } else {
+            return;
         };
         let excess = self.window.len().saturating_sub(keep.max(heads.len()));
         for _ in 0..droppable.min(excess) {
@@ -201,14 +204,14 @@ mod tests {
     fn window_keeps_heads_and_uncommitted_changes() {
         // Change 2 is a branch that is never merged.
         let mut held = Held::of_nodes(&[node(1, &[]), node(2, &[1]), node(3, &[1])]);
-        held.shrink(1, &[hash(2), hash(3)], (0, 1));
+        held.shrink(1, &[hash(2), hash(3)], 0, 1);
         (4..=6).for_each(|number| held.push(hash(number), &[hash(number - 1)]));
         let heads = [hash(2), hash(6)];
-        held.shrink(1, &heads, (0, 2));
+        held.shrink(1, &heads, 0, 2);
         assert_eq!((numbers(&held), held.is_partial()), (vec![1, 2, 3, 4, 5, 6], false));
-        held.shrink(1, &heads, (1, 2));
+        held.shrink(1, &heads, 1, 2);
         assert_eq!((numbers(&held), held.is_partial()), (vec![2, 4, 5, 6], true));
-        held.shrink(1, &heads, (2, 2));
+        held.shrink(1, &heads, 2, 2);
         assert_eq!(numbers(&held), [2, 6]);
     }
 
@@ -228,7 +231,7 @@ mod tests {
         let mut held = Held { first: u32::MAX - 500, ..Held::default() };
         for number in 1..2000 {
             held.push(hash(number), &[hash(number - 1)]);
-            held.shrink(128, &[hash(number)], (0, 0));
+            held.shrink(128, &[hash(number)], 0, 0);
             let oldest = number.saturating_sub(127).max(1);
             assert!(
                 (oldest..=number).all(|kept| held.contains(&hash(kept)))

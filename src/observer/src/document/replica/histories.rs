@@ -8,6 +8,7 @@ use peat_gateway_state::ids::Hash32;
 use super::aging::Trimmed;
 use super::held::Held;
 use super::{ApplyError, EVENT_BYTES_MAX, Replica, check_event_size};
+use crate::document::graph::HistorySuffix;
 use crate::document::version::Version;
 use crate::document::{chunks, event};
 
@@ -16,20 +17,21 @@ pub(crate) enum Branch {
     Version(Box<Version>),
     /// Changes that only add to the replica's history.
     Continuation(Vec<Change>),
-    /// The version builds on an earlier state, which a materialized replica doesn't have. Holds the arguments.
-    NeedsHistory((Vec<ChangeHash>, Vec<Change>)),
+    /// The version builds on an earlier state, which a materialized replica doesn't have. Holds the argument.
+    NeedsHistory(HistorySuffix),
 }
 
 impl Replica {
-    /// Builds the version with these `heads` from the held changes up to `base`, and `changes` in causal order.
+    /// Builds the version with these `heads` from the held changes up to the base of `suffix`, and its changes.
     ///
     /// # Errors
     /// A change is invalid or exceeds a limit.
     pub(crate) fn branch(
         &self,
         heads: &[ChangeHash],
-        (base, changes): (Vec<ChangeHash>, Vec<Change>),
+        suffix: HistorySuffix,
     ) -> Result<Branch, ApplyError> {
+        let HistorySuffix { base, changes } = suffix;
         let version = match &self.state {
             _ if base.is_empty() => Version::of_changes(changes, self.aging)?,
             State::Automerge(document) => {
@@ -40,7 +42,7 @@ impl Replica {
                 return Ok(if has_all && is_plain_continuation(heads, &changes) {
                     Branch::Continuation(changes)
                 } else {
-                    Branch::NeedsHistory((base, changes))
+                    Branch::NeedsHistory(HistorySuffix { base, changes })
                 });
             }
         };

@@ -72,7 +72,8 @@ impl KeptVersions {
     pub(super) async fn refresh<J: Journal>(
         &mut self,
         worker: &mut Worker<J>,
-        (sequence, now): (u64, u64),
+        sequence: u64,
+        now: u64,
     ) -> Result<(), MaintenanceError> {
         if now >= self.stale_at || sequence.abs_diff(self.sequence) > self.rows / RESCAN_DIVISOR {
             let spent = worker.spent;

@@ -189,7 +189,7 @@ impl<J: Journal> Pass<'_, J> {
         let activity = counters.journal_last + self.knowledge.forgotten;
         let spent = self.worker.spent;
         self.knowledge.event_index.refresh(&mut self.worker, activity).await?;
-        self.knowledge.kept.refresh(&mut self.worker, (counters.journal_last, self.now)).await?;
+        self.knowledge.kept.refresh(&mut self.worker, counters.journal_last, self.now).await?;
         self.outlook.measuring += self.worker.spent - spent;
         totals.usage.bytes += self.knowledge.event_index.bytes;
         totals.usage.index_bytes += self.knowledge.event_index.bytes;
@@ -360,7 +360,8 @@ fn read_page(view: &dyn Reader, org: &OrgId, range: KeyRange) -> Result<Page, Ma
     let mut page = Vec::new();
     let mut left = None;
     query::scan_records(view, Space::Document, &range, false, &mut |key, record| {
-        if let (Some((_, app)), Some(document)) = (keys::formation_of(key), keys::document_key(key))
+        if let Some((_, app)) = keys::formation_of(key)
+            && let Some(document) = keys::document_key(key)
         {
             page.push((Target { org: org.clone(), app, document }, record));
         }

@@ -154,7 +154,7 @@ impl Exchange {
         &self,
         replica: &Replica,
         heads: &[ChangeHash],
-    ) -> Option<(Vec<ChangeHash>, Vec<Change>)> {
+    ) -> Option<graph::HistorySuffix> {
         let orphan = |hash: &ChangeHash| self.orphans.get(hash).map(|orphan| &orphan.change);
         graph::since_base(heads, |hash| replica.holds(hash), orphan)
     }

@@ -258,14 +258,14 @@ impl<J: Journal> Observation<J> {
         heads: &[ChangeHash],
         history: Option<Vec<Change>>,
     ) -> Result<bool, VersionError> {
-        let whole = history.map(|changes| (Vec::new(), changes));
-        let Some(parts) = whole.or_else(|| exchange.assemble(replica, heads)) else {
+        let whole = history.map(|changes| graph::HistorySuffix { base: Vec::new(), changes });
+        let Some(suffix) = whole.or_else(|| exchange.assemble(replica, heads)) else {
             return Ok(false);
         };
-        let branch = match replica.branch(heads, parts)? {
-            Branch::NeedsHistory(parts) => {
+        let branch = match replica.branch(heads, suffix)? {
+            Branch::NeedsHistory(suffix) => {
                 self.store.restore_history(origin.document, replica)?;
-                replica.branch(heads, parts)?
+                replica.branch(heads, suffix)?
             }
             branch => branch,
         };
@@ -283,7 +283,7 @@ impl<J: Journal> Observation<J> {
     }
 
     fn put_exchange(&mut self, link: LinkId, document: &DocumentKey, exchange: Exchange) {
-        self.links.put_exchange((link, document), exchange, self.output.newest_ticket());
+        self.links.put_exchange(link, document, exchange, self.output.newest_ticket());
     }
 }
 

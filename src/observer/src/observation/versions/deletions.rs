@@ -51,9 +51,8 @@ impl<J: Journal> Observation<J> {
         message: DocumentMessage,
         now: Instant,
     ) -> Result<(), ReadError> {
-        let (Some(state), DocumentMessage::Tombstone { payload, deleted_by, .. }) =
-            (self.links.get_mut(link), &message)
-        else {
+        let Some(state) = self.links.get_mut(link) else { return Ok(()) };
+        let DocumentMessage::Tombstone { payload, deleted_by, .. } = &message else {
             return Ok(());
         };
         let key = state.peer;

@@ -21,7 +21,7 @@ use std::time::Instant;
 
 use automerge::{Change, ChangeHash};
 use peat_gateway_state::command::DIVERGENCE_FROM;
-use peat_gateway_state::ids::{DocumentKey, PublicKey};
+use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 use peat_gateway_state::record::{ALTERNATIVES_MAX, Alternative, DeletionReason, Divergence};
 use peat_gateway_state::space::ReadError;
 
@@ -33,7 +33,7 @@ use crate::document::version::Version;
 use crate::journal::Journal;
 use crate::reply::LinkId;
 pub(super) use deletions::{TOMBSTONE_CONTENT, UnconfirmedDeletions};
-pub(super) use device_versions::{DeviceVersions, Novelty};
+pub(super) use device_versions::{DeviceVersions, MentionSource, Novelty};
 pub(super) use stale::StaleDocuments;
 #[cfg(test)]
 pub(crate) use undecided::DECISION_DELAY;
@@ -107,30 +107,42 @@ impl<J: Journal> Observation<J> {
         }
         let is_alternative = replica.versions.alternatives.iter().any(|one| one.heads == sorted);
         let position = if is_alternative { Position::Alternative } else { Position::Superseded };
-        let is_needed = match replica.is_deleted() {
-            _ if !is_alternative && self.store.is_unrefuted(document, replica, &sorted)? => true,
-            true if replica.deletion().is_some_and(|one| one.reason == DeletionReason::Unheld)
-                && self.store.is_last(document, &sorted)? =>
-            {
-                true
-            }
-            true if is_alternative => {
-                replica.versions.holders == [device] || self.may_restore(origin, replica)
-            }
-            // A merge with an alternative has no new changes, but isn't an old copy either.
-            true => {
-                let mut diverging = replica.versions.alternatives.iter().flat_map(|one| &one.heads);
-                diverging.any(|head| sorted.contains(head)) || self.may_restore(origin, replica)
-            }
-            false => match self.needs_known(origin, replica, heads, is_alternative) {
-                Some(is_needed) => is_needed,
-                None => return Ok(false),
-            },
+        let is_needed = if !is_alternative && self.store.is_unrefuted(document, replica, &sorted)? {
+            true
+        } else if replica.is_deleted() {
+            self.needs_known_of_deleted(origin, replica, &sorted, is_alternative)?
+        } else {
+            let Some(is_needed) = self.needs_known(origin, replica, heads, is_alternative) else {
+                return Ok(false);
+            };
+            is_needed
         };
         if !is_needed {
             self.move_holder(origin, replica, position, heads)?;
         }
         Ok(is_needed)
+    }
+
+    /// Whether a known version of a deleted document may become current or an alternative again.
+    fn needs_known_of_deleted(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &Replica,
+        sorted_heads: &[Hash32],
+        is_alternative: bool,
+    ) -> Result<bool, ReadError> {
+        let is_unheld = replica.deletion().is_some_and(|one| one.reason == DeletionReason::Unheld);
+        if is_unheld && self.store.is_last(origin.document, sorted_heads)? {
+            return Ok(true);
+        }
+        if is_alternative {
+            return Ok(
+                replica.versions.holders == [origin.device] || self.may_restore(origin, replica)
+            );
+        }
+        // A merge with an alternative has no new changes, but isn't an old copy either.
+        let mut diverging = replica.versions.alternatives.iter().flat_map(|one| &one.heads);
+        Ok(diverging.any(|head| sorted_heads.contains(head)) || self.may_restore(origin, replica))
     }
 
     /// Whether a known version may become current or an alternative again. Returns `None` if that depends on another
@@ -329,10 +341,12 @@ impl<J: Journal> Observation<J> {
         if let Some(holder) = replica.versions.holders.first() {
             self.device_versions.assume_writer(document, *holder);
         }
-        let gap = match is_live {
-            true => Gap::None,
-            false if replica.is_new() => Gap::Possible,
-            false => Gap::Certain,
+        let gap = if is_live {
+            Gap::None
+        } else if replica.is_new() {
+            Gap::Possible
+        } else {
+            Gap::Certain
         };
         // A connected writer that never got the version isn't its source.
         let writer = self.evidence(origin, replica).writer;

@@ -293,10 +293,8 @@ impl Fleet {
 
     /// Whether two devices have a change in common.
     pub(super) fn shares_history(&self, one: usize, other: usize) -> bool {
-        let (Some(one), Some(other)) = (&self.devices[one].document, &self.devices[other].document)
-        else {
-            return false;
-        };
+        let Some(one) = &self.devices[one].document else { return false };
+        let Some(other) = &self.devices[other].document else { return false };
         one.get_changes(&[]).iter().any(|change| other.get_change_by_hash(&change.hash()).is_some())
     }
 

@@ -168,8 +168,8 @@ impl World {
     }
 
     pub(super) fn disconnect(&mut self, at: usize) {
-        if let (Some(link), Some(observation)) =
-            (self.devices[at].link.take(), &mut self.site.observation)
+        if let Some(link) = self.devices[at].link.take()
+            && let Some(observation) = &mut self.site.observation
         {
             observation.disconnect(link, &Sample::default());
             // Without packets, the observation knows only when the link opened.

@@ -233,7 +233,7 @@ impl Model {
         self.logged.add(&self.known.responses);
     }
 
-    pub(super) fn restore(&mut self, backup: &Knowledge, (age_ms, is_replayed): (u64, bool)) {
+    pub(super) fn restore(&mut self, backup: &Knowledge, age_ms: u64, is_replayed: bool) {
         self.known = backup.clone();
         self.pass(age_ms, false);
         if is_replayed {

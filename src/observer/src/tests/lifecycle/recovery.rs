@@ -60,7 +60,7 @@ impl World {
         let backup = &self.backups[self.backups.len().saturating_sub(age + 1)];
         self.site.replace(backup.cluster.restore(cluster_id, Backup::default(), None));
         self.site.summaries.clone_from(&backup.summaries);
-        self.model.restore(&backup.known, (unix_ms() - backup.saved_at, log == Log::Readable));
+        self.model.restore(&backup.known, unix_ms() - backup.saved_at, log == Log::Readable);
         self.model.lacks_log = log == Log::Unreadable;
         self.restart();
         let [backups, elsewhere] =

@@ -230,9 +230,10 @@ impl Journal for SiteJournal {
     ) -> Result<AdmissionStatus, ReadError> {
         admission_status::check(
             &*self.view(),
-            (org, app),
+            org,
+            app,
             own,
-            (key, is_connected),
+            admission_status::Candidate { key, is_connected },
             VERSION,
             unix_ms(),
         )

@@ -19,15 +19,26 @@ pub(crate) struct Novelty {
     pub is_irregular: bool,
 }
 
+/// Who mentioned a document, and how.
+#[derive(Clone, Copy)]
+pub(crate) struct MentionSource {
+    pub device: PublicKey,
+    pub link: LinkId,
+    /// Applies only to the first mention on a link.
+    pub is_live: bool,
+    pub is_snapshot: bool,
+}
+
 impl DeviceVersions {
-    /// Records that a device mentioned a document. `is_live` applies only to the first mention on a link.
+    /// Records that a device mentioned a document.
     pub(crate) fn mention(
         &mut self,
-        (document, heads): (&DocumentKey, &[ChangeHash]),
-        (device, link): (PublicKey, LinkId),
-        (is_live, is_snapshot): (bool, bool),
+        document: &DocumentKey,
+        heads: &[ChangeHash],
+        source: MentionSource,
         now: Instant,
     ) -> Novelty {
+        let MentionSource { device, link, is_live, is_snapshot } = source;
         let now = now.saturating_duration_since(self.started).as_secs() as u32 + 1;
         let bits = |head: &ChangeHash| u32::from_le_bytes(std::array::from_fn(|at| head.0[at]));
         let latest = heads.iter().fold(0, |all, head| all ^ bits(head));

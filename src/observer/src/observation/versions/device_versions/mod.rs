@@ -18,7 +18,7 @@ use crate::device::timing::REORDER_WINDOW;
 use crate::document::rule::{Gap, Position, Role};
 use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
-pub(crate) use mentions::Novelty;
+pub(crate) use mentions::{MentionSource, Novelty};
 
 /// Maximum memory of a formation's holdings, which is a million of them. At the limit, the quarter of the documents
 /// that were mentioned longest ago is dropped.
