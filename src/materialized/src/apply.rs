@@ -7,11 +7,12 @@ use automerge::{Change, ChangeHash};
 
 use crate::document::{Document, Head, object_id};
 use crate::edits::{Before, Edits};
+use crate::entry::{Content, Entry, Slot};
 use crate::error::ApplyError;
-use crate::marks::Boundary;
-use crate::object::{Anchor, Content, Entry, Object, Slot};
+use crate::object::Object;
 use crate::patches;
 use crate::paths::Visibility;
+use crate::sequence::{Anchor, Boundary};
 use crate::validate::{slot, validate};
 
 impl Document {

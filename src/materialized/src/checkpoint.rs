@@ -24,9 +24,10 @@ use flate2::write::ZlibEncoder;
 
 use crate::document::{Document, Head, root_id};
 use crate::encoding::{self, Writer, array, field, inflate, signed, take, unsigned, utf8};
+use crate::entry::{Content, Entry, Kind, Slot};
 use crate::error::DecodeError;
-use crate::marks::Boundary;
-use crate::object::{Body, Content, Entry, Kind, Object, Slot};
+use crate::object::{Body, Object};
+use crate::sequence::Boundary;
 
 /// Differs from Automerge's magic bytes, so that neither format can be mistaken for the other.
 const MAGIC: [u8; 4] = *b"PGMS";

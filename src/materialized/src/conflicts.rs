@@ -9,8 +9,8 @@ use serde_json::json;
 
 use crate::document::Document;
 use crate::edits::{Edits, ObjectEdits};
+use crate::entry::{Content, Slot};
 use crate::error::ApplyError;
-use crate::object::{Content, Slot};
 use crate::output::Output;
 use crate::paths::{Visibility, path, step};
 

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, VecDeque};
 use automerge::legacy::{ObjectId, OpId};
 use automerge::{ActorId, ChangeHash};
 
+use crate::entry::{Content, Entry, Kind, Slot};
 use crate::error::DecodeError;
-use crate::marks::Boundary;
-use crate::object::{Anchor, Content, Entry, Kind, Object, Slot};
+use crate::object::Object;
+use crate::sequence::{Anchor, Boundary};
 
 /// Maximum memory for objects that were deleted or overwritten. They are kept so that a concurrent edit can be
 /// reported. At the limit, the oldest are dropped, and an edit of those is reported without its path or value.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use automerge::Change;
 use automerge::legacy::OpId;
 
-use crate::object::Slot;
+use crate::entry::Slot;
 
 /// What a change did to the document.
 pub(crate) struct Edits<'c> {

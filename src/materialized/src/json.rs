@@ -11,7 +11,8 @@ use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::document::{Document, root_id};
-use crate::object::{Body, Content, Entry, Kind, Object};
+use crate::entry::{Content, Entry, Kind};
+use crate::object::{Body, Object};
 
 impl Document {
     /// Returns the document as it is stored in the mesh, like [`json::document`].

@@ -22,6 +22,7 @@ mod conflicts;
 mod document;
 mod edits;
 mod encoding;
+mod entry;
 mod error;
 mod json;
 mod load;

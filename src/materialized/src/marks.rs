@@ -8,18 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use automerge::ScalarValue;
 use automerge::legacy::OpId;
 
-use crate::sequence::Sequence;
-
-/// One end of a mark.
-#[derive(Clone, Debug)]
-pub(crate) enum Boundary {
-    /// A null value removes earlier marks with this name.
-    Begin {
-        name: String,
-        value: ScalarValue,
-    },
-    End,
-}
+use crate::sequence::{Boundary, Sequence};
 
 /// A range of a text in which a mark has a new value.
 #[derive(Clone, Copy)]

@@ -6,7 +6,8 @@ use automerge::legacy::OpId;
 use serde_json::Value;
 
 use crate::document::{Document, root_id};
-use crate::object::{Object, Slot};
+use crate::entry::Slot;
+use crate::object::Object;
 use crate::sequence::Sequence;
 
 /// Returns the path to where an object is or was; `None` if it or one of its ancestors was dropped.

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use automerge::ScalarValue;
 use automerge::legacy::OpId;
 
-use crate::marks::Boundary;
-use crate::object::{Anchor, Entry};
+use crate::entry::Entry;
 
 /// Maximum number of children of a node. A node with more is split in half.
 const CHILDREN_MAX: usize = 16;
@@ -22,6 +22,27 @@ pub(crate) struct Element {
     /// How many indexes the element takes: 1 in a list, its code points in a text, and 0 without a value.
     pub(crate) width: usize,
     leaf: usize,
+}
+
+/// One end of a mark.
+#[derive(Clone, Debug)]
+pub(crate) enum Boundary {
+    /// A null value removes earlier marks with this name.
+    Begin {
+        name: String,
+        value: ScalarValue,
+    },
+    End,
+}
+
+/// Where an element is inserted.
+#[derive(Clone, Copy)]
+pub(crate) enum Anchor<'a> {
+    /// At the start, but after concurrent insertions with higher IDs.
+    Start,
+    /// After this element and after concurrent insertions with higher IDs.
+    After(&'a OpId),
+    End,
 }
 
 /// The location of an element, or the size of a subtree.

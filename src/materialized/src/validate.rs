@@ -7,8 +7,9 @@ use automerge::Change;
 use automerge::legacy::{ElementId, Key, Op, OpId, OpType};
 
 use crate::document::{Document, object_id};
+use crate::entry::{Kind, Slot};
 use crate::error::ApplyError;
-use crate::object::{Kind, Object, Slot};
+use crate::object::Object;
 
 /// Maximum counter of an operation. Automerge stores counters in 32 bits.
 const COUNTER_MAX: u64 = u32::MAX as u64;

@@ -5,8 +5,9 @@ use automerge::legacy::OpId;
 use serde_json::Value;
 
 use crate::document::{Document, root_id};
+use crate::entry::{Content, Entry, Kind};
 use crate::json::scalar;
-use crate::object::{Body, Content, Entry, Kind, Object};
+use crate::object::{Body, Object};
 
 /// A value that no operation has overwritten.
 #[derive(Clone, Debug)]

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use iroh::endpoint::{Connection, Incoming, IncomingAddr};
 use iroh::{Endpoint, EndpointId};
@@ -12,19 +13,22 @@ use crate::admission::{self, ENROLLMENTS_MAX, Enroll};
 use crate::bundle::CertificateBundle;
 use crate::clock::now_ms;
 use crate::dialect::Dialect;
-use crate::endpoint::{
-    CERTIFICATE_REQUIRED_REASON, FIRST_MESSAGE_TIMEOUT, SYNC_ALPN, close_on_error,
-};
+use crate::endpoint::{MeshEndpoint, SYNC_ALPN, close_on_error};
 use crate::enrollment::ENROLL_ALPN;
 use crate::formation_key::FormationKey;
 use crate::handshake::{self, HANDSHAKE_STEP_TIMEOUT, HandshakeError};
 use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX, HandshakeSlots, Source};
 use crate::link::{Link, remote_address};
-use crate::link_error::{AUTHENTICATION_TIMEOUT, CLOSE_CERTIFICATE_REQUIRED, LinkError};
+use crate::link_error::{
+    AUTHENTICATION_TIMEOUT, CERTIFICATE_REQUIRED_REASON, CLOSE_CERTIFICATE_REQUIRED, LinkError,
+};
 use crate::previous_secret::PreviousSecret;
-use crate::shared_endpoint::{Route, Routed, close_for_retry};
+use crate::route::{Route, Routed, close_for_retry};
 use crate::silence::unless_silent;
 
+/// An incoming peer that sends nothing for this long is assumed to be waiting for this side to send first
+/// ([`LinkError::Mute`]).
+pub const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Why a [`Screen`] closes a connection.
 const ALREADY_CONNECTED: &str = "already connected";
 
@@ -66,8 +70,16 @@ enum HandshakeOutcome {
     Failed(EndpointId, LinkError),
 }
 
+impl MeshEndpoint {
+    /// Returns an acceptor for this endpoint. One is enough; several would split the incoming peers.
+    #[must_use]
+    pub fn acceptor(&self, key: FormationKey) -> Acceptor {
+        Acceptor::new(self.quic().clone(), self.route(), key)
+    }
+}
+
 impl Acceptor {
-    pub(crate) fn new(endpoint: Endpoint, route: Option<Arc<Route>>, key: FormationKey) -> Self {
+    fn new(endpoint: Endpoint, route: Option<Arc<Route>>, key: FormationKey) -> Self {
         Self {
             endpoint,
             route,

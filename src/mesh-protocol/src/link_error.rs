@@ -14,6 +14,8 @@ use crate::handshake::HandshakeError;
 pub const CLOSE_AUTH_FAILED: u32 = 1;
 /// Close code: the closing side requires a certificate and has none for its peer.
 pub const CLOSE_CERTIFICATE_REQUIRED: u32 = 2;
+/// The reason that is sent with [`CLOSE_CERTIFICATE_REQUIRED`].
+pub(crate) const CERTIFICATE_REQUIRED_REASON: &[u8] = b"certificate required";
 /// Close code: the closing side has not discovered its peer's endpoint ID.
 pub const CLOSE_NOT_A_MEMBER: u32 = 3;
 /// Overall timeout for authenticating an incoming peer.

@@ -13,26 +13,25 @@
 //! proves anything. Successive connections of such a key therefore try its formations in turn, until one
 //! authenticates. Only the holder of the private key can advance that rotation.
 
-use std::collections::HashMap;
-use std::fmt::Debug;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use iroh::endpoint::{Connection, Incoming};
 use iroh::{Endpoint, EndpointId, SecretKey};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::admission::{Enroll, ReceivedRequest};
-use crate::endpoint::{BindError, CERTIFICATE_REQUIRED_REASON, MeshEndpoint, SYNC_ALPN};
+use crate::endpoint::{BindError, MeshEndpoint, SYNC_ALPN};
 use crate::enrollment::ENROLL_ALPN;
 use crate::handshake_slots::HandshakeSlots;
 use crate::link::remote_address;
-use crate::link_error::CLOSE_CERTIFICATE_REQUIRED;
+use crate::link_error::{CERTIFICATE_REQUIRED_REASON, CLOSE_CERTIFICATE_REQUIRED};
+use crate::route::{Route, Routed, RoutingTable, close_for_retry};
 
 /// Maximum number of connections that are being routed. Further peers wait until one completes.
 pub const ROUTING_MAX: usize = 512;
@@ -80,8 +79,8 @@ impl SharedEndpoint {
     ) -> Result<Arc<Self>, BindError> {
         let endpoint = MeshEndpoint::bind(secret, bind).await?;
         endpoint.quic().set_alpns(vec![SYNC_ALPN.to_vec(), ENROLL_ALPN.to_vec()]);
-        let queues = watch::Sender::default();
-        let router = Arc::new(Router { directory, queues, rotations: Mutex::default() });
+
+        let router = Arc::new(Router { directory, table: Arc::default() });
         let accepting = tokio::spawn(Arc::clone(&router).accept_all(endpoint.quic().clone()));
         Ok(Arc::new(Self { endpoint, router, _accepting: AbortOnDropHandle::new(accepting) }))
     }
@@ -92,7 +91,7 @@ impl SharedEndpoint {
     pub fn join(self: &Arc<Self>, mesh_id: &str) -> Option<MeshEndpoint> {
         let (queue, routed) = mpsc::channel(QUEUED_PER_FORMATION_MAX);
         let own_queue = queue.downgrade();
-        let has_joined = self.router.queues.send_if_modified(|queues| {
+        let has_joined = self.router.table.queues.send_if_modified(|queues| {
             if !queues.is_closed {
                 queues.by_mesh.insert(mesh_id.to_owned(), queue);
             }
@@ -100,7 +99,8 @@ impl SharedEndpoint {
         });
         has_joined.then(|| {
             self.endpoint.with_route(Route {
-                shared: Arc::clone(self),
+                _owner: Arc::<Self>::clone(self),
+                table: Arc::clone(&self.router.table),
                 mesh_id: mesh_id.to_owned(),
                 own_queue,
                 routed: tokio::sync::Mutex::new(routed),
@@ -109,85 +109,10 @@ impl SharedEndpoint {
     }
 }
 
-/// A connection that has been attributed to a formation.
-pub(crate) enum Routed {
-    /// A peer that has yet to authenticate. `is_ambiguous` is set if several formations have certified its key,
-    /// until each of them has been tried once.
-    Member { connection: Connection, is_ambiguous: bool },
-    /// A device that requests enrollment.
-    Applicant(Box<ReceivedRequest>),
-}
-
-impl Routed {
-    fn close_for_retry(&self) {
-        close_for_retry(match self {
-            Self::Member { connection, .. } => connection,
-            Self::Applicant(request) => request.connection(),
-        });
-    }
-}
-
-/// Closes a connection with a code after which devices redial.
-pub(crate) fn close_for_retry(connection: &Connection) {
-    connection.close(0_u32.into(), b"formation is busy or unavailable; try again");
-}
-
-/// One formation's membership in a shared endpoint.
-#[derive(Debug)]
-pub(crate) struct Route {
-    shared: Arc<SharedEndpoint>,
-    mesh_id: String,
-    own_queue: mpsc::WeakSender<Routed>,
-    routed: tokio::sync::Mutex<mpsc::Receiver<Routed>>,
-}
-
-impl Route {
-    /// Returns the formation's next connection, or `None` once it has left. Cancel-safe.
-    pub(crate) async fn next(&self) -> Option<Routed> {
-        self.routed.lock().await.recv().await
-    }
-
-    /// Restarts a key's rotation, so that its next connection goes to its most likely formation.
-    pub(crate) fn record_authenticated(&self, key: EndpointId) {
-        self.shared.router.rotations().remove(&key);
-    }
-
-    /// Stops routing to the formation. Returns whether no formation is left, in which case none can join.
-    pub(crate) fn leave(&self) -> bool {
-        let own = self.own_queue.upgrade();
-        let mut is_closed = false;
-        self.shared.router.queues.send_modify(|queues| {
-            // A formation that was imported again may already have taken over the mesh ID.
-            let current = queues.by_mesh.get(&self.mesh_id).zip(own.as_ref());
-            if current.is_some_and(|(current, own)| current.same_channel(own)) {
-                queues.by_mesh.remove(&self.mesh_id);
-            }
-            queues.is_closed = queues.by_mesh.is_empty();
-            is_closed = queues.is_closed;
-        });
-        is_closed
-    }
-}
-
-impl Drop for Route {
-    fn drop(&mut self) {
-        self.leave();
-    }
-}
-
-/// The queues of the formations that have joined.
-#[derive(Debug, Default)]
-struct Queues {
-    by_mesh: HashMap<String, mpsc::Sender<Routed>>,
-    is_closed: bool,
-}
-
 #[derive(Debug)]
 struct Router {
     directory: Arc<dyn Directory>,
-    queues: watch::Sender<Queues>,
-    /// For keys with several formations: the number of connections since the key last authenticated.
-    rotations: Mutex<HashMap<EndpointId, usize>>,
+    table: Arc<RoutingTable>,
 }
 
 impl Router {
@@ -221,7 +146,8 @@ impl Router {
 
     async fn route_applicant(&self, connection: Connection) {
         let Some(request) = ReceivedRequest::read(connection).await else { return };
-        let queue = request.mesh_id().and_then(|id| self.queues.borrow().by_mesh.get(id).cloned());
+        let queue =
+            request.mesh_id().and_then(|id| self.table.queues.borrow().by_mesh.get(id).cloned());
         match queue {
             Some(queue) => enqueue(&queue, Routed::Applicant(Box::new(request))),
             None => request.serve(&*self.directory).await,
@@ -252,14 +178,14 @@ impl Router {
     }
 
     async fn wait_for_queue(&self, mesh_id: &str) -> Option<mpsc::Sender<Routed>> {
-        let mut queues = self.queues.subscribe();
+        let mut queues = self.table.queues.subscribe();
         let queues = queues.wait_for(|queues| queues.by_mesh.contains_key(mesh_id)).await.ok()?;
         queues.by_mesh.get(mesh_id).cloned()
     }
 
     /// Returns a key's position in its rotation, and advances it.
     fn next_turn(&self, key: EndpointId) -> usize {
-        let mut rotations = self.rotations();
+        let mut rotations = self.table.rotations();
         if rotations.len() >= ROTATIONS_MAX && !rotations.contains_key(&key) {
             // Evicting entries instead would let one tenant keep resetting the rotation of another's device.
             let mut random = [0; 2];
@@ -269,10 +195,6 @@ impl Router {
         let turn = *next;
         *next = turn.wrapping_add(1);
         turn
-    }
-
-    fn rotations(&self) -> MutexGuard<'_, HashMap<EndpointId, usize>> {
-        self.rotations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

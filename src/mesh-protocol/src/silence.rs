@@ -5,7 +5,7 @@ use std::time::Duration;
 use iroh::endpoint::Connection;
 use tokio::time::{Instant, sleep};
 
-use crate::endpoint::KEEP_ALIVE_INTERVAL;
+use crate::transport::KEEP_ALIVE_INTERVAL;
 
 /// How often the connection is sampled.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);

@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use iroh::endpoint::{
     Controller, ControllerFactory, ControllerMetrics, QuicTransportConfig,
@@ -11,8 +11,13 @@ use iroh::endpoint::{
 use noq_proto::TransportConfig;
 use noq_proto::congestion::CubicConfig;
 
-use crate::endpoint::{KEEP_ALIVE_INTERVAL, PEER_STREAMS_MAX, UNAUTHENTICATED_WINDOW_BYTES};
-
+/// Keep-alive interval. Just below the 5 s of devices, whose timers each keep-alive resets, so that only one side sends
+/// them.
+pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(4);
+/// Maximum number of streams that a peer may have open. Further streams wait.
+pub const PEER_STREAMS_MAX: u32 = 128;
+/// The receive window of an unauthenticated connection. Small, so that outsiders can't exhaust memory.
+pub const UNAUTHENTICATED_WINDOW_BYTES: u32 = 128 << 10;
 /// Maximum number of unidirectional streams that a peer may have open. They carry heartbeats, which are
 /// ignored.
 const PEER_UNI_STREAMS_MAX: u32 = 8;

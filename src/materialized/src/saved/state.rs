@@ -9,9 +9,9 @@ use super::operations::{RawId, RawKey, Row, scan};
 use super::{MEMORY_BYTES_MAX, SavedDocument, TOO_MUCH_MEMORY};
 use crate::document::{Document, Head, root_id};
 use crate::encoding::{unsigned, utf8};
+use crate::entry::{Content, Entry, Slot};
 use crate::error::DecodeError;
-use crate::marks::Boundary;
-use crate::object::{Content, Entry, Slot};
+use crate::sequence::Boundary;
 
 /// Approximate memory of a value or a successor that waits for the end of its slot.
 const PENDING_BYTES: usize = 96;

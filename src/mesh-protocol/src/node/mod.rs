@@ -13,6 +13,7 @@
 //! tombstones are sent on every poll. Other quirks of released versions are optional; see [`profile`].
 
 pub mod certificates;
+mod change;
 pub mod collections;
 mod config;
 mod connections;
@@ -28,6 +29,7 @@ mod released;
 mod replica;
 mod saved;
 mod session;
+mod status;
 pub mod workload;
 mod writing;
 
@@ -47,12 +49,14 @@ use crate::endpoint::{BindError, MeshEndpoint, PeerAddress};
 use crate::formation_key::{FormationKey, FormationKeyError};
 use crate::frame::{FRAME_FIXED_BYTES, Frame};
 use crate::identity;
+pub use change::Change;
 pub use config::{History, NodeConfig, Pacing};
 pub use failures::LinkFailure;
-pub use handle::{Change, DocumentState, NodeHandle, Status};
+pub use handle::NodeHandle;
 use profile::PeerProfile;
 use replica::Replica;
 use saved::Saver;
+pub use status::{DocumentState, Status};
 
 #[doc(hidden)]
 pub use crate::compat::node::*;
@@ -156,7 +160,9 @@ impl MeshNode {
 
     fn start_background(&mut self) {
         if let Some(workload) = self.config.workload.clone() {
-            self.writing = Some(self.spawn(workload.run(self.handle.clone())));
+            let handle = self.handle.clone();
+            self.writing =
+                Some(self.spawn(workload.run(move |change| handle.write(change).map(drop))));
         }
         if let Some(saver) = self.saver.clone() {
             self.saving = Some(self.spawn(saver.run(self.handle.clone())));

@@ -15,7 +15,8 @@ use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use serde_json::{Map, Value, json};
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::{Change, NodeHandle};
+use super::Change;
+use super::document::DocumentError;
 
 /// Maximum number of writes per second. A higher rate is clamped.
 pub const WRITES_PER_SECOND_MAX: u32 = 10_000;
@@ -53,13 +54,13 @@ impl Workload {
     }
 
     /// Writes the workload's changes at its rate; dropping the future stops the writing.
-    pub(super) async fn run(self, node: NodeHandle) {
+    pub(super) async fn run(self, write: impl Fn(&Change) -> Result<(), DocumentError>) {
         let rate = self.writes_per_second.clamp(1, WRITES_PER_SECOND_MAX);
         let mut ticks = interval(Duration::from_secs(1) / rate);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
         for change in self.changes() {
             ticks.tick().await;
-            if let Err(error) = node.write(&change) {
+            if let Err(error) = write(&change) {
                 // A peer may have deleted the document that this device was about to change.
                 tracing::debug!(%error, "failed to write change");
             }

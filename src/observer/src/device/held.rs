@@ -5,65 +5,16 @@
 
 use std::collections::HashSet;
 
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 
-use super::check::{Check, KeysOnly, position_of};
+use super::check::position_of;
+use super::positions::{Held, POSITION_BYTES};
 use super::schedule::Need;
 use super::{Devices, Tracker};
-use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
 
 /// Minimum time between two comparisons of keys, in ms, unless the link is local and the device supports fingerprints.
 const SLOW_INTERVAL_MS: u64 = 900_000;
-/// Estimated memory of a position in a set.
-const POSITION_BYTES: usize = 16;
-
-/// The positions of one device's documents.
-pub(super) struct Held {
-    /// Whether any policy needs them.
-    pub(super) is_tracked: bool,
-    /// `None` until a check has finished.
-    positions: Option<HashSet<u64>>,
-    /// The digest of the summary that the positions stand for.
-    pub(super) digest: Option<u64>,
-    /// Unix time in ms of the last check.
-    checked_at: u64,
-    /// Whether the keys must be compared again.
-    pub(super) is_due: bool,
-    has_news: bool,
-    charge: Charge,
-}
-
-impl Held {
-    pub(super) fn new(budget: &MemoryBudget) -> Self {
-        Self {
-            is_tracked: false,
-            positions: None,
-            digest: None,
-            checked_at: 0,
-            is_due: false,
-            has_news: false,
-            charge: budget.charge(Usage::SyncState, 0),
-        }
-    }
-
-    /// Records the result of a check that has covered all documents.
-    pub(super) fn record_check(&mut self, check: &Check) {
-        if check.keys_only != Some(KeysOnly::Unchanged) {
-            self.set(Some(check.positions().collect()));
-        }
-        if let Some(KeysOnly::Changed(digest)) = check.keys_only {
-            self.digest = digest;
-        }
-        (self.checked_at, self.is_due) = (unix_ms(), false);
-    }
-
-    pub(super) fn set(&mut self, positions: Option<HashSet<u64>>) {
-        self.charge.set(positions.as_ref().map_or(0, HashSet::len) * POSITION_BYTES);
-        (self.positions, self.digest, self.has_news) = (positions, None, true);
-    }
-}
 
 impl Devices {
     /// Starts over, because the policies have changed.

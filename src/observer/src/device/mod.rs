@@ -23,6 +23,7 @@ mod identities;
 mod liveness;
 mod meter;
 mod outstanding;
+mod positions;
 mod schedule;
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,11 @@
 //! Per-document logic: validates input from devices, maintains the replica, and builds events.
 
+pub(super) mod aging;
 pub(super) mod chunks;
 pub(super) mod event;
 pub(super) mod graph;
 pub(super) mod images;
+pub(super) mod limits;
 pub(super) mod replica;
 pub(super) mod rule;
 pub(crate) mod standalone;

@@ -7,9 +7,10 @@ use peat_gateway_control::internal::Content;
 use peat_gateway_materialized::{Document, LONG_HISTORY_CHANGES, State};
 use peat_gateway_mesh::json;
 
+use super::aging::Aging;
 use super::chunks;
 use super::graph::{self, Node};
-use super::replica::{Aging, ApplyError, Replica, check_clocks};
+use super::limits::{ApplyError, check_clocks};
 
 /// A device's version, to be compared with the replica, and then merged into it or adopted.
 pub(crate) struct Version {
@@ -134,29 +135,19 @@ impl Version {
         Ok(materialize(changes)?.content_text())
     }
 
-    /// Whether the version has every change of the replica.
-    pub(crate) fn contains(&self, replica: &Replica) -> bool {
-        replica.heads().iter().all(|head| self.hashes.contains(head))
-    }
-
-    /// Whether the version and the replica have a change in common.
-    pub(crate) fn shares_changes(&self, replica: &Replica) -> bool {
-        self.nodes.iter().any(|node| replica.holds(&node.hash))
-    }
-
-    /// Returns the changes that the replica lacks, in causal order.
-    pub(super) fn changes_missing_from(&self, replica: &Replica) -> Vec<Change> {
+    /// Returns the changes for which `is_held` is false, in causal order.
+    pub(super) fn missing_changes(&self, is_held: impl Fn(&ChangeHash) -> bool) -> Vec<Change> {
         let State::Automerge(document) = &self.state else {
-            let missing = self.changes.iter().filter(|change| !replica.holds(&change.hash()));
+            let missing = self.changes.iter().filter(|change| !is_held(&change.hash()));
             return missing.cloned().collect();
         };
-        let missing = self.nodes.iter().filter(|node| !replica.holds(&node.hash));
+        let missing = self.nodes.iter().filter(|node| !is_held(&node.hash));
         let mut shared: Vec<ChangeHash> =
-            missing.flat_map(|node| &node.deps).filter(|dep| replica.holds(dep)).copied().collect();
+            missing.flat_map(|node| &node.deps).filter(|dep| is_held(dep)).copied().collect();
         shared.sort_unstable();
         shared.dedup();
         let mut changes = document.get_changes(&shared);
-        changes.retain(|change| !replica.holds(&change.hash()));
+        changes.retain(|change| !is_held(&change.hash()));
         changes
     }
 

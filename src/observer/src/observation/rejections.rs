@@ -11,7 +11,8 @@ use sha2::{Digest, Sha256};
 
 use super::{Observation, nesting};
 use crate::document::chunks::ChunkError;
-use crate::document::replica::{ApplyError, Replica};
+use crate::document::limits::ApplyError;
+use crate::document::replica::Replica;
 use crate::document_message::DocumentMessage;
 use crate::gaps::FormationGaps;
 use crate::journal::Journal;

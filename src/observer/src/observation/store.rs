@@ -11,9 +11,10 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::{DeletionReason, Document, EventKind, event_id};
 use peat_gateway_state::space::ReadError;
 
+use crate::document::aging::Aging;
 use crate::document::event;
 use crate::document::graph::Node;
-use crate::document::replica::{Aging, Replica};
+use crate::document::replica::Replica;
 use crate::document::stored_history::StoredHistory;
 use crate::journal::Journal;
 

@@ -14,7 +14,8 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::fake_journal::FakeJournal;
-use crate::document::replica::{Aging, Replica};
+use crate::document::aging::Aging;
+use crate::document::replica::Replica;
 use crate::document::stored::StoredDocument;
 use crate::document_message::DocumentMessage;
 use crate::journal::pipeline::{self, Job, Notice};

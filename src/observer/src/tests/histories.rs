@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::fleet::Fleet;
 use super::random::Below as _;
-use crate::document::replica::Aging;
+use crate::document::aging::Aging;
 use crate::observation::versions::Transport;
 
 const A: usize = 0;

@@ -8,7 +8,7 @@ use rand_xoshiro::rand_core::SeedableRng as _;
 
 use super::fleet::Fleet;
 use super::random::Below as _;
-use crate::document::replica::Aging;
+use crate::document::aging::Aging;
 use crate::observation::versions::Transport;
 
 const A: usize = 0;

@@ -7,7 +7,8 @@ use serde_json::json;
 
 use super::fleet::Fleet;
 use super::harness::{Harness, LINK, app, device, everything, key, org, stored_json, written};
-use crate::document::replica::{Aging, Replica};
+use crate::document::aging::Aging;
+use crate::document::replica::Replica;
 use crate::journal::Journal as _;
 use crate::observation::versions::Transport;
 

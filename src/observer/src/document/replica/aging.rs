@@ -8,48 +8,21 @@
 use std::collections::HashSet;
 
 use automerge::{Change, ChangeHash};
-use peat_gateway_materialized::{Document, LONG_HISTORY_CHANGES, State};
+use peat_gateway_materialized::{Document, State};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::space::ReadError;
 
-use super::{ApplyError, Replica, load_automerge};
+use super::{Replica, load_automerge};
+use crate::document::aging::Aging;
 use crate::document::chunks::{self, ChunkError};
 use crate::document::graph::{self, Node};
+use crate::document::limits::ApplyError;
 use crate::document::stored::StoredDocument;
 use crate::document::stored_history::StoredHistory;
 use crate::document::version::Version;
 
 /// Maximum number of replaced hashes that a replica keeps once they are committed. Beyond it, they are recalled.
 const REPLACED_KEPT_MAX: usize = 256;
-
-/// When a replica stops keeping its history. Tests use smaller values.
-#[derive(Clone, Copy)]
-pub(crate) struct Aging {
-    /// A history of up to this many changes keeps all of its hashes, and can move to Automerge. A longer one is
-    /// materialized, unless that would take much more memory.
-    pub short_changes_max: usize,
-    /// The number of committed hashes that a longer history keeps.
-    pub window_changes: usize,
-    /// A short history moves to Automerge before it gets more operations than this at once.
-    pub operations_max: usize,
-}
-
-impl Aging {
-    /// Whether these changes are few enough to be applied to the materialized state of a short history.
-    pub(crate) fn admits(self, changes: &[Change]) -> bool {
-        changes.iter().map(Change::len).sum::<usize>() <= self.operations_max
-    }
-}
-
-impl Default for Aging {
-    fn default() -> Self {
-        Self {
-            short_changes_max: LONG_HISTORY_CHANGES,
-            window_changes: 128,
-            operations_max: 16 << 10,
-        }
-    }
-}
 
 /// Which of the committed changes that aren't part of the document are in [`Replica::replaced`].
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

@@ -4,10 +4,11 @@ use automerge::{Change, PatchLog};
 use peat_gateway_materialized::State;
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 
-use super::{ApplyError, EVENT_BYTES_MAX, Replica, check_clocks, check_event_size};
+use super::Replica;
 use crate::document::chunks::{ChunkError, patches};
 use crate::document::event;
 use crate::document::images::{self, MESSAGE_IMAGE_BYTES_MAX};
+use crate::document::limits::{ApplyError, EVENT_BYTES_MAX, check_clocks, check_event_size};
 
 /// Maximum total size of the patches of one message's changes. The remaining changes are skipped.
 const MESSAGE_PATCHES_BYTES_MAX: usize = 128 << 20;

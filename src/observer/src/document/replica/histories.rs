@@ -5,10 +5,11 @@ use peat_gateway_materialized::{LONG_HISTORY_CHANGES, SavedDocument, State};
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::Hash32;
 
+use super::Replica;
 use super::aging::Trimmed;
 use super::held::Held;
-use super::{ApplyError, EVENT_BYTES_MAX, Replica, check_event_size};
 use crate::document::graph::HistorySuffix;
+use crate::document::limits::{ApplyError, EVENT_BYTES_MAX, check_event_size};
 use crate::document::version::Version;
 use crate::document::{chunks, event};
 
@@ -22,6 +23,16 @@ pub(crate) enum Branch {
 }
 
 impl Replica {
+    /// Whether a version has every change of the replica.
+    pub(crate) fn is_contained_in(&self, version: &Version) -> bool {
+        self.heads().iter().all(|head| version.hashes.contains(head))
+    }
+
+    /// Whether a version and the replica have a change in common.
+    pub(crate) fn shares_changes(&self, version: &Version) -> bool {
+        version.nodes.iter().any(|node| self.holds(&node.hash))
+    }
+
     /// Builds the version with these `heads` from the held changes up to the base of `suffix`, and its changes.
     ///
     /// # Errors
@@ -65,7 +76,7 @@ impl Replica {
     /// Whether [`Replica::replay`] accepts `version`: it either contains this document or is unrelated to
     /// it, and its other changes have never been journaled.
     pub(crate) fn is_all_new(&self, version: &Version) -> bool {
-        (version.contains(self) || !version.shares_changes(self))
+        (self.is_contained_in(version) || !self.shares_changes(version))
             && self.replaced.is_disjoint(&version.hashes)
     }
 
@@ -96,10 +107,10 @@ impl Replica {
         if self.is_new() {
             return self.replace(version, hash);
         }
-        let added = version.changes_missing_from(self);
+        let added = version.missing_changes(|hash| self.holds(hash));
         // If there are many new changes, a snapshot is smaller, because they share its columns.
         let is_extension = may_extend && chunks::total_bytes(&added) < self.bytes;
-        if !is_extension && version.contains(self) {
+        if !is_extension && self.is_contained_in(&version) {
             return self.replace(version, hash);
         }
         if version.is_materialized() && version.nodes.len() > LONG_HISTORY_CHANGES {
@@ -161,8 +172,8 @@ impl Replica {
         may_repeat: bool,
     ) -> Result<Vec<NewEvent>, ApplyError> {
         let mut events = Vec::new();
-        let mut changes = version.changes_missing_from(self);
-        if !version.shares_changes(self) && !changes.is_empty() {
+        let mut changes = version.missing_changes(|hash| self.holds(hash));
+        if !self.shares_changes(version) && !changes.is_empty() {
             let first = Version::of_changes(
                 vec![changes.remove(0)],
                 self.aging.filter(|_| version.is_materialized()),

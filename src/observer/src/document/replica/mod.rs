@@ -6,23 +6,20 @@ mod held;
 mod histories;
 
 use std::collections::HashSet;
-use std::fmt::Display;
 
 use automerge::sync::{BloomFilter, Have};
 use automerge::{Automerge, ChangeHash};
 use peat_gateway_control::internal::Content;
 use peat_gateway_materialized::{Document, State};
-use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{Deletion, DeletionReason, Divergence};
-use thiserror::Error;
 
-use super::chunks::{self, ChunkError};
-use super::event;
+use super::aging::Aging;
+use super::chunks;
 use super::images::ImageRecorder;
+use super::limits::{ApplyError, clocks_bytes};
 use super::stored::StoredDocument;
 use super::version::Version;
-pub(crate) use aging::Aging;
 use aging::{ReplacedHashes, Trimmed};
 use held::Held;
 pub(crate) use histories::Branch;
@@ -42,60 +39,6 @@ const SMALL_MAX: (usize, usize) = (10, 2 << 10);
 const LIGHT_BYTES_MAX: usize = 128 << 10;
 /// Approximate memory for a hash in a set.
 const MEMORY_PER_HASH_BYTES: usize = 56;
-/// Maximum size of a change or saved form that can be journaled.
-pub(crate) const EVENT_BYTES_MAX: usize = 16 << 20;
-/// Maximum memory for an Automerge document's clocks. Released peat-mesh versions create a new actor for each update,
-/// and so would reach it after 46,000 updates. Before cluster version 8, a change that exceeds it is rejected.
-const CLOCKS_BYTES_MAX: usize = 512 << 20;
-
-/// Why a received change or snapshot can't be added to the document.
-#[derive(Debug, Error)]
-pub(crate) enum ApplyError {
-    /// A change exceeds the journal's size limit.
-    #[error("a change of {0} bytes exceeds the journal's limit of {EVENT_BYTES_MAX} bytes")]
-    TooLarge(usize),
-    /// The resulting event is too large for the journal. The replica now differs from the committed
-    /// state and must be rebuilt.
-    #[error("a {what} of {bytes} bytes, including its patches, is too large for the journal")]
-    EventTooLarge {
-        /// Names what is too large, such as `document`.
-        what: &'static str,
-        /// The event's size.
-        bytes: usize,
-    },
-    /// Decoding the data would take too much memory.
-    #[error(transparent)]
-    DecodeLimit(ChunkError),
-    /// Automerge rejected the data.
-    #[error("failed to apply data from the device: {0}")]
-    Invalid(String),
-}
-
-impl ApplyError {
-    pub(super) fn invalid(error: impl Display) -> Self {
-        Self::Invalid(error.to_string())
-    }
-}
-
-impl From<ChunkError> for ApplyError {
-    fn from(error: ChunkError) -> Self {
-        match error {
-            ChunkError::TooLarge(_) => Self::DecodeLimit(error),
-            _ => Self::invalid(error),
-        }
-    }
-}
-
-impl From<peat_gateway_materialized::ApplyError> for ApplyError {
-    fn from(error: peat_gateway_materialized::ApplyError) -> Self {
-        match error {
-            peat_gateway_materialized::ApplyError::PatchesTooLarge(bytes) => {
-                Self::EventTooLarge { what: "change", bytes }
-            }
-            peat_gateway_materialized::ApplyError::Invalid(reason) => Self::invalid(reason),
-        }
-    }
-}
 
 /// A loaded document, with the hashes of the changes that it holds or has replaced.
 pub(crate) struct Replica {
@@ -330,32 +273,6 @@ impl Replica {
     }
 }
 
-/// Rejects a history that would take too much memory in Automerge.
-pub(super) fn check_clocks(changes: usize, actors: usize) -> Result<(), ApplyError> {
-    if clocks_bytes(changes, actors) > CLOCKS_BYTES_MAX {
-        return Err(ChunkError::TooLarge("too many actors for this number of changes").into());
-    }
-    Ok(())
-}
-
-/// Returns the memory used by a document's clocks. Automerge keeps four bytes per actor for every
-/// sixteenth change.
-fn clocks_bytes(changes: usize, actors: usize) -> usize {
-    (changes / 16).saturating_mul(actors).saturating_mul(4)
-}
-
-/// Rejects an event that is too large for the journal.
-pub(crate) fn check_event_size(
-    what: &'static str,
-    event: NewEvent,
-) -> Result<NewEvent, ApplyError> {
-    let bytes = event::encoded_bytes(&event);
-    if bytes > STAGED_BYTES_MAX {
-        return Err(ApplyError::EventTooLarge { what, bytes });
-    }
-    Ok(event)
-}
-
 /// Returns a committed document's state, its hashes and its number of actors.
 fn load_state(
     stored: &StoredDocument,
@@ -402,6 +319,7 @@ mod tests {
     use automerge::{AutoCommit, ROOT};
 
     use super::*;
+    use crate::document::limits::CLOCKS_BYTES_MAX;
 
     #[test]
     fn actors_of_merged_documents_count_once() {

@@ -9,7 +9,8 @@ use peat_gateway_state::record::{
 
 use super::{Origin, TOMBSTONE_CONTENT, VersionError};
 use crate::document::event;
-use crate::document::replica::{Replica, check_event_size};
+use crate::document::limits::check_event_size;
+use crate::document::replica::Replica;
 use crate::document::rule::Position;
 use crate::document::version::Version;
 use crate::journal::Journal;

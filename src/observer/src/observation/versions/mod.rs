@@ -27,7 +27,8 @@ use peat_gateway_state::space::ReadError;
 
 use super::Observation;
 use crate::document::event;
-use crate::document::replica::{ApplyError, Replica};
+use crate::document::limits::ApplyError;
+use crate::document::replica::Replica;
 use crate::document::rule::{Gap, Position, Role, Writer};
 use crate::document::version::Version;
 use crate::journal::Journal;
@@ -205,10 +206,11 @@ impl<J: Journal> Observation<J> {
         }
         let is_same_history = replica.is_new()
             || (version.roots().all(|root| replica.holds(&root))
-                && (version.contains(replica) || !self.is_only_holder(origin, replica)));
+                && (replica.is_contained_in(&version) || !self.is_only_holder(origin, replica)));
         // A branch that has lost may precede an erasure.
         let is_merged = !replica.is_erased
-            && (version.heads().len() > 1 || (is_same_history && !version.contains(replica)));
+            && (version.heads().len() > 1
+                || (is_same_history && !replica.is_contained_in(&version)));
         let mut branches = Vec::new();
         for head in version.heads().into_iter().filter(|_| is_merged) {
             if branches.len() < ALTERNATIVES_MAX

@@ -40,7 +40,7 @@ impl<J: Journal> Observation<J> {
             .filter(|order| order.is_ne());
         let current = replica.state().content_text();
         let mut report = self.report(origin, replica, is_new);
-        report.is_write = is_new && !version.shares_changes(replica);
+        report.is_write = is_new && !replica.shares_changes(&version);
         let is_outdated = origin.waited.is_some_and(|waited| waited.is_outdated)
             && (report.is_write && report.is_relayed() && report.writer == Writer::Connected);
         let is_revert = !is_new
@@ -48,7 +48,7 @@ impl<J: Journal> Observation<J> {
             && heads.iter().all(|head| !replica.holds(head))
             && replica.versions.alternatives.iter().all(|one| one.heads != event::sorted(&heads));
         // A write on top of the current version is later than it, even if the writer's clock went back.
-        report.order = if version.contains(replica) && heads.len() == 1 {
+        report.order = if replica.is_contained_in(&version) && heads.len() == 1 {
             Some(Ordering::Greater)
         } else {
             by_field.or_else(|| (current == version.content_text()).then_some(Ordering::Greater))
@@ -57,7 +57,7 @@ impl<J: Journal> Observation<J> {
         if is_outdated || (is_revert && self.is_known_older(origin, report)) {
             report.order.get_or_insert(Ordering::Less);
         }
-        if is_new && version.contains(replica) {
+        if is_new && replica.is_contained_in(&version) {
             // An absent holder's changes are all part of the merge.
             report.is_held = report.is_held_by_connected;
         }
@@ -225,7 +225,7 @@ impl<J: Journal> Observation<J> {
             holders.retain(|holder| self.links.is_connected(holder));
         }
         self.learn_writer(origin, replica, report.is_live);
-        if replica.is_deleted() || !version.contains(replica) {
+        if replica.is_deleted() || !replica.is_contained_in(&version) {
             self.device_versions.supersede(document);
             next.holders.clear();
         }

@@ -23,7 +23,7 @@ use prometheus::Registry;
 use super::fake_journal::FakeJournal;
 use super::harness::{app, device, key, org};
 use crate::device::{Pace, Sample};
-use crate::document::replica::Aging;
+use crate::document::aging::Aging;
 use crate::document_message::DocumentMessage;
 use crate::gaps::{Gaps, Guard};
 use crate::journal::proposer::Proposer;

@@ -9,7 +9,8 @@ use peat_gateway_state::record::EventKind;
 use serde_json::Value;
 
 use super::{Fleet, KEY};
-use crate::document::replica::{Aging, Replica};
+use crate::document::aging::Aging;
+use crate::document::replica::Replica;
 use crate::document::stored::StoredDocument;
 use crate::journal::Journal as _;
 use crate::link::peers::Peers;

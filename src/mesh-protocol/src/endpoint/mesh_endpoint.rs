@@ -1,15 +1,4 @@
-//! A member's QUIC endpoint. It dials, accepts and authenticates sync connections, and can also enroll
-//! devices that aren't members yet.
-//!
-//! ```text
-//!   connect ──► QUIC ──► handshake ──────────────────────────────► Link
-//!   Acceptor ──► QUIC ─┬► certificate if required, handshake ────► Link, in order of completion
-//!                      └► enrollment, if enabled (see admission)
-//!   enroll ──► QUIC ──► request ─────────────────────────────────► response
-//! ```
-//!
-//! Only the given socket addresses are used. There is no relay, DNS, address publishing, hole punching or port mapping,
-//! because a mesh may be isolated from all other networks.
+//! Binds a member's endpoint, and dials peers from it.
 
 use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -20,50 +9,31 @@ use iroh::endpoint::{Connection, ConnectionError, QuicTransportConfig, presets};
 use iroh::{Endpoint, EndpointAddr, EndpointId, RelayMode, SecretKey, TransportAddr};
 use tokio::time::{Instant, sleep, timeout};
 
-pub use crate::acceptor::{Acceptor, Screen};
 use crate::admission::{self, NoResponse};
 use crate::dialect::Dialect;
 use crate::enrollment::{ENROLL_ALPN, EnrollmentRequest, EnrollmentResponse, ExplainedResponse};
 use crate::formation_key::FormationKey;
 use crate::handshake::{self, HandshakeError};
-pub use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
 use crate::link::Link;
-pub use crate::link_error::{
-    AUTHENTICATION_TIMEOUT, CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER,
-    LinkError,
-};
-use crate::shared_endpoint::Route;
+use crate::link_error::{CLOSE_AUTH_FAILED, LinkError};
+use crate::route::Route;
 use crate::silence::unless_silent;
 use crate::transport::{self, CONNECTION_WINDOW_BYTES};
 
-#[doc(hidden)]
-pub use crate::compat::endpoint::*;
-
 /// The application protocol of sync connections.
 pub const SYNC_ALPN: &[u8] = b"cap/automerge/1";
-/// Keep-alive interval. Just below the 5 s of devices, whose timers each keep-alive resets, so that only one side sends
-/// them.
-pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(4);
 /// Maximum number of attempts in [`MeshEndpoint::connect`]. Devices that are starting up reject the first.
 pub const CONNECT_ATTEMPTS_MAX: u32 = 3;
 /// Delay between connection attempts.
 pub const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Timeout for connecting to a peer. An attempt that times out is not retried.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// An incoming peer that sends nothing for this long is assumed to be waiting for this side to send first
-/// ([`LinkError::Mute`]).
-pub const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of streams that a peer may have open. Further streams wait.
-pub const PEER_STREAMS_MAX: u32 = 128;
-/// The receive window of an unauthenticated connection. Small, so that outsiders can't exhaust memory.
-pub const UNAUTHENTICATED_WINDOW_BYTES: u32 = 128 << 10;
 
 /// A peer that closes a handshake after this long has given up on it. Released versions use the same close code for
 /// their timeout of 30 s as for a wrong secret, and start their clock earlier on a slow link.
 const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(20);
 
 const AUTH_FAILED_REASON: &[u8] = b"formation auth failed";
-pub(crate) const CERTIFICATE_REQUIRED_REASON: &[u8] = b"certificate required";
 
 /// A peer's identity and addresses.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -132,6 +102,11 @@ impl MeshEndpoint {
     /// Returns the raw QUIC endpoint, which does no formation handshake.
     pub(crate) fn quic(&self) -> &Endpoint {
         &self.endpoint
+    }
+
+    /// Returns the formation's route, if other formations share the endpoint.
+    pub(crate) fn route(&self) -> Option<Arc<Route>> {
+        self.route.clone()
     }
 
     /// Returns this endpoint's ID.
@@ -259,12 +234,6 @@ impl MeshEndpoint {
     ) -> Result<ExplainedResponse, NoResponse> {
         let connection = self.dial(at, ENROLL_ALPN).await.map_err(NoResponse::NotReached)?;
         admission::send_request(connection, request).await
-    }
-
-    /// Returns an acceptor for this endpoint. One is enough; several would split the incoming peers.
-    #[must_use]
-    pub fn acceptor(&self, key: FormationKey) -> Acceptor {
-        Acceptor::new(self.endpoint.clone(), self.route.clone(), key)
     }
 
     /// Closes every connection and waits up to a few seconds for the peers to be notified. While other
