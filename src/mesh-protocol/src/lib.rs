@@ -52,6 +52,7 @@ pub mod patches;
 pub mod policy;
 pub mod previous_secret;
 mod reader;
+mod reservation;
 mod route;
 pub mod shared_endpoint;
 mod silence;

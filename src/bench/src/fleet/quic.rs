@@ -13,7 +13,6 @@ use peat_gateway_mesh::endpoint::{Acceptor, MeshEndpoint, PeerAddress};
 use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::identity::SecretKey;
-use peat_gateway_mesh::internal::hold_streams;
 use peat_gateway_mesh::link::{Link, LinkEvent, LinkSender};
 use peat_gateway_mesh::negentropy::{self, NEGENTROPY_KEY};
 use tokio::sync::Notify;
@@ -132,7 +131,7 @@ struct Session {
 impl Session {
     async fn run(self, link: Link) {
         self.device.record_connection();
-        hold_streams(&link, REPLY_TIME);
+        link.hold_streams(REPLY_TIME);
         let sender = link.sender();
         let list_requested = Notify::new();
         self.links

@@ -14,8 +14,8 @@ use crate::batch;
 use crate::frame::{
     Frame, FrameError, FrameHeader, FrameKind, FrameLimits, read_header, read_payload,
 };
-use crate::internal::{RESERVED_BYTES_MIN, Reserve};
 use crate::link_stats::{Expected, Traffic};
+use crate::reservation::{RESERVED_BYTES_MIN, Reserve};
 
 /// The queue and the limits that all stream readers of a link share.
 #[derive(Clone)]

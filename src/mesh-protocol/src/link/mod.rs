@@ -30,9 +30,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use crate::dialect::Dialect;
 use crate::frame::{Frame, FrameError, FrameLimits};
-use crate::internal::{Reservation, Reserve};
 pub use crate::link_stats::LinkStats;
 use crate::link_stats::{Expected, Traffic};
+use crate::reservation::{Reservation, Reserve};
 use held::HeldStreams;
 use inbound::{Inbound, read_all};
 
@@ -107,7 +107,7 @@ pub struct Link {
     events: mpsc::Receiver<Queued>,
     events_received: u64,
     dialect: Dialect,
-    pub(crate) reserve: Arc<OnceLock<Reserve>>,
+    reserve: Arc<OnceLock<Reserve>>,
 }
 
 impl std::fmt::Debug for Link {
@@ -127,7 +127,7 @@ pub struct LinkSender {
     readers: Readers,
     outbound: Arc<Semaphore>,
     traffic: Arc<Traffic>,
-    pub(crate) held: Arc<HeldStreams>,
+    held: Arc<HeldStreams>,
 }
 
 impl Link {
@@ -181,11 +181,31 @@ impl Link {
         self.receive_reserved().await.map(|(event, _)| event)
     }
 
-    pub(crate) async fn receive_reserved(&mut self) -> Option<(LinkEvent, Option<Reservation>)> {
+    /// Like [`Link::recv`], with the payload's reservation.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub async fn receive_reserved(&mut self) -> Option<(LinkEvent, Option<Reservation>)> {
         let Queued { event, memory: Memory { large, reservation } } = self.events.recv().await?;
         drop(large);
         self.events_received += 1;
         Some((event, reservation))
+    }
+
+    /// Makes the link reserve memory for each further payload before it reads it. Only the first call has an effect.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn reserve_payloads(&self, reserve: Reserve) {
+        self.reserve.get_or_init(|| reserve);
+    }
+
+    /// Makes the link close the peer's finished streams together with its next frame, or else after `delay_max`.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn hold_streams(&self, delay_max: Duration) {
+        self.sender.held.set_delay_max(delay_max);
     }
 
     /// Returns the number of events that [`Link::recv`] has returned.

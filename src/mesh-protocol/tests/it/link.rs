@@ -17,7 +17,6 @@ use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::frame::{Frame, FrameError, FrameKind};
 use peat_gateway_mesh::handshake::{self, HandshakeError};
 use peat_gateway_mesh::identity::endpoint_secret;
-use peat_gateway_mesh::internal::hold_streams;
 use peat_gateway_mesh::link::{
     INBOUND_EVENTS_MAX, Link, LinkClosed, LinkEvent, SMALL_PAYLOAD_BYTES_MAX,
 };
@@ -386,7 +385,7 @@ async fn wrong_endpoint_id_is_distinguished_from_other_connection_errors() {
 #[tokio::test]
 async fn finished_streams_close_with_the_next_frame_or_once_there_are_several_or_after_a_delay() {
     let (mut gateway, mut device, _endpoints) = linked().await;
-    hold_streams(&gateway, Duration::from_secs(3600));
+    gateway.hold_streams(Duration::from_secs(3600));
     let sender = device.sender();
     let open_streams = async |count| {
         until("open streams", async || sender.stats().open_requests, |open| *open == count).await;
@@ -409,7 +408,7 @@ async fn finished_streams_close_with_the_next_frame_or_once_there_are_several_or
     next_frame(&mut device).await;
     open_streams(0).await;
 
-    hold_streams(&gateway, Duration::from_millis(50));
+    gateway.hold_streams(Duration::from_millis(50));
     push(&mut gateway, FrameKind::DeltaSync).await;
     open_streams(0).await;
 }

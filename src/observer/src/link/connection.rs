@@ -13,9 +13,7 @@ use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::{CLOSE_CERTIFICATE_REQUIRED, KEEP_ALIVE_INTERVAL};
 use peat_gateway_mesh::frame::Frame;
 use peat_gateway_mesh::identity::EndpointId;
-use peat_gateway_mesh::internal::{
-    RESERVED_BYTES_MIN, Reservation, Reserve, hold_streams, receive_reserved, reserve_payloads,
-};
+use peat_gateway_mesh::internal::{RESERVED_BYTES_MIN, Reservation, Reserve};
 use peat_gateway_mesh::link::{Link, LinkEvent, LinkSender, SendError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
@@ -227,8 +225,8 @@ impl LinkServer {
         direction: Direction,
         shutdown: &CancellationToken,
     ) -> Option<CloseReason> {
-        reserve_payloads(&link, Arc::clone(&self.reserve));
-        hold_streams(&link, STREAM_CLOSE_DELAY_MAX);
+        link.reserve_payloads(Arc::clone(&self.reserve));
+        link.hold_streams(STREAM_CLOSE_DELAY_MAX);
         let number = self.next_link.fetch_add(1, Ordering::Relaxed);
         let peer = ConnectedPeer {
             peer_id: link.peer_id().to_string(),
@@ -281,7 +279,7 @@ impl LinkServer {
     ) {
         let mut received = received.into_iter();
         while let Some((event, reservation)) = match received.next() {
-            None => receive_reserved(&mut link).await,
+            None => link.receive_reserved().await,
             Some(earlier) => Some((earlier, None)),
         } {
             let elapsed_ms = u64::try_from(handle.started.elapsed().as_millis()).unwrap_or(0);
