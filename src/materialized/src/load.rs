@@ -113,7 +113,8 @@ impl State {
             return Document::load(base, changes).map(Self::Materialized);
         }
         let history = History::read(base, changes)?;
-        let (changes, actors) = history.size();
+        let changes = history.change_count();
+        let actors = history.actor_count();
         if changes > LONG_HISTORY_CHANGES {
             let bytes_max = compact_bytes_max(history.bytes, changes, actors);
             match history.materialize(bytes_max.unwrap_or(MEMORY_BYTES_MAX)) {
@@ -174,12 +175,14 @@ impl<'a> History<'a> {
         Ok(Self { saved, changes, bytes })
     }
 
-    /// Returns the numbers of changes and of actors.
-    fn size(&self) -> (usize, usize) {
-        let saved = self.saved.as_ref().map(|(saved, _)| saved);
-        let (changes, actors) = saved.map_or((0, 0), |one| (one.change_count(), one.actor_count()));
-        let new_actors = self.changes.iter().filter(|change| change.seq() == 1).count();
-        (changes.saturating_add(self.changes.len()), actors + new_actors)
+    fn change_count(&self) -> usize {
+        let saved = self.saved.as_ref().map_or(0, |(saved, _)| saved.change_count());
+        saved.saturating_add(self.changes.len())
+    }
+
+    fn actor_count(&self) -> usize {
+        let saved = self.saved.as_ref().map_or(0, |(saved, _)| saved.actor_count());
+        saved + self.changes.iter().filter(|change| change.seq() == 1).count()
     }
 
     fn materialize(&self, bytes_max: usize) -> Result<Document, DecodeError> {

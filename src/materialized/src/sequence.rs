@@ -71,6 +71,13 @@ struct Node {
     lowest: usize,
 }
 
+/// What a node knows about one of its children.
+struct Summary {
+    size: Position,
+    /// The element with the lowest ID.
+    lowest: usize,
+}
+
 /// A list or text.
 #[derive(Clone, Debug)]
 pub(crate) struct Sequence {
@@ -152,7 +159,8 @@ impl Sequence {
         while let Some(at) = next {
             let node = &self.nodes[at];
             let before = node.children.iter().take_while(|other| **other != child);
-            position = before.fold(position, |sum, other| sum.plus(self.summary(node, *other).0));
+            position =
+                before.fold(position, |sum, other| sum.plus(self.summary(node, *other).size));
             child = at;
             next = node.parent;
         }
@@ -230,7 +238,7 @@ impl Sequence {
     /// Returns the first element whose ID is lower than `id` in a subtree, without its first `skip` children.
     fn first_lower(&self, at: usize, skip: usize, id: &OpId) -> Option<usize> {
         let node = &self.nodes[at];
-        let has_lower = |child: &&usize| self.elements[self.summary(node, **child).1].id < *id;
+        let has_lower = |child: &&usize| self.elements[self.summary(node, **child).lowest].id < *id;
         let child = *node.children.iter().skip(skip).find(has_lower)?;
         if node.is_leaf { Some(child) } else { self.first_lower(child, 0, id) }
     }
@@ -249,12 +257,11 @@ impl Sequence {
         self.nodes[at].children.iter().take_while(|other| **other != child).count()
     }
 
-    /// Returns the size of a node's child, and its element with the lowest ID.
-    fn summary(&self, node: &Node, child: usize) -> (Position, usize) {
+    fn summary(&self, node: &Node, child: usize) -> Summary {
         if node.is_leaf {
-            (Position { rank: 1, index: self.elements[child].width }, child)
+            Summary { size: Position { rank: 1, index: self.elements[child].width }, lowest: child }
         } else {
-            (self.nodes[child].size, self.nodes[child].lowest)
+            Summary { size: self.nodes[child].size, lowest: self.nodes[child].lowest }
         }
     }
 
@@ -280,7 +287,7 @@ impl Sequence {
         let mut node = std::mem::take(&mut self.nodes[at]);
         node.size = Position::default();
         for (offset, child) in node.children.iter().enumerate() {
-            let (size, lowest) = self.summary(&node, *child);
+            let Summary { size, lowest } = self.summary(&node, *child);
             node.size = node.size.plus(size);
             if offset == 0 || self.elements[lowest].id < self.elements[node.lowest].id {
                 node.lowest = lowest;

@@ -31,7 +31,8 @@ impl SavedDocument<'_> {
             bytes_max,
             saved: self,
             document: self.empty_state()?,
-            object: (None, Some(root_id())),
+            raw_object: None,
+            object: Some(root_id()),
             slot: None,
             values: Vec::new(),
             successors: HashMap::new(),
@@ -80,8 +81,10 @@ struct Builder<'s> {
     saved: &'s SavedDocument<'s>,
     document: Document,
     bytes_max: usize,
-    /// The current object, and its ID unless it was overwritten.
-    object: (Option<RawId>, Option<OpId>),
+    /// The current object, as the rows name it.
+    raw_object: Option<RawId>,
+    /// The current object's ID, unless it was overwritten.
+    object: Option<OpId>,
     slot: Option<RawKey<'s>>,
     /// The slot's values, each with the number of its successors that aren't known to be increments.
     values: Vec<(Entry, usize)>,
@@ -92,15 +95,17 @@ struct Builder<'s> {
 
 impl<'s> Builder<'s> {
     fn add(&mut self, row: &Row<'s>, successors: &[RawId]) -> Result<(), DecodeError> {
-        if self.object.0 != row.object || !self.slot.is_some_and(|slot| slot.is_same(&row.slot())) {
+        if self.raw_object != row.object || !self.slot.is_some_and(|slot| slot.is_same(&row.slot()))
+        {
             self.finish_slot()?;
         }
         self.slot = Some(row.slot());
-        if self.object.0 != row.object {
+        if self.raw_object != row.object {
             let id = row.object.map_or_else(root_id, |id| self.saved.op_id(id));
-            self.object = (row.object, self.document.object(&id).map(|_| id));
+            self.raw_object = row.object;
+            self.object = self.document.object(&id).map(|_| id);
         }
-        let Some(object) = &self.object.1 else { return Ok(()) };
+        let Some(object) = &self.object else { return Ok(()) };
         let is_needed = successors.is_empty() || row.outlasts_successors();
         let mut content = None;
         let mut boundary = None;
@@ -142,7 +147,7 @@ impl<'s> Builder<'s> {
             self.successors = HashMap::new();
         }
         self.values.retain(|(_, unresolved)| *unresolved == 0);
-        let Some(object) = self.object.1.as_ref().filter(|_| !self.values.is_empty()) else {
+        let Some(object) = self.object.as_ref().filter(|_| !self.values.is_empty()) else {
             return Ok(());
         };
         let slot = match self.slot {

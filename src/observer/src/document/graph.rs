@@ -72,7 +72,7 @@ pub(crate) fn since_base<'c>(
             changes.push(change);
         }
     }
-    let (changes, _) = causal_order(changes.into_iter().cloned().collect(), is_base);
+    let changes = causal_order(changes.into_iter().cloned().collect(), is_base).ready;
     Some(HistorySuffix { base, changes })
 }
 
@@ -86,12 +86,20 @@ pub(crate) fn whole_history(changes: &[Change], heads: &[ChangeHash]) -> Option<
     Some(since_base(heads, |_| false, |hash| by_hash.get(hash).copied())?.changes)
 }
 
+/// Changes, split by whether they can be applied.
+pub(crate) struct CausalOrder {
+    /// The applicable changes, in causal order.
+    pub ready: Vec<Change>,
+    /// The changes with missing ancestors.
+    pub orphans: Vec<Change>,
+}
+
 /// Splits changes into two lists: applicable changes in causal order, and changes with missing
 /// ancestors.
 pub(crate) fn causal_order(
     changes: Vec<Change>,
     holds: impl Fn(&ChangeHash) -> bool,
-) -> (Vec<Change>, Vec<Change>) {
+) -> CausalOrder {
     let mut slots: Vec<Option<Change>> = Vec::with_capacity(changes.len());
     let mut seen = HashSet::new();
     slots.extend(changes.into_iter().filter(|change| seen.insert(change.hash())).map(Some));
@@ -118,5 +126,5 @@ pub(crate) fn causal_order(
         }
         ready.push(change);
     }
-    (ready, slots.into_iter().flatten().collect())
+    CausalOrder { ready, orphans: slots.into_iter().flatten().collect() }
 }

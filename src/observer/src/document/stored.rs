@@ -87,6 +87,6 @@ impl StoredDocument {
             return None;
         }
         let changes = changes_of(&rows().flatten().copied().collect::<Vec<u8>>()).ok()?;
-        (changes.len() <= changes_max).then(|| causal_order(changes, |_| false).0)
+        (changes.len() <= changes_max).then(|| causal_order(changes, |_| false).ready)
     }
 }

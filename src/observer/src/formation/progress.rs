@@ -18,16 +18,19 @@ const LOGGED_LAG_MIN: u64 = 100;
 
 /// The summaries that the state may not have yet. Cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct Summaries(Arc<(Mutex<BTreeMap<PublicKey, DeviceSummary>>, Notify)>);
+pub(crate) struct Summaries {
+    by_device: Arc<Mutex<BTreeMap<PublicKey, DeviceSummary>>>,
+    changed: Arc<Notify>,
+}
 
 impl Summaries {
     pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<PublicKey, DeviceSummary>> {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_device.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until something has changed that shouldn't wait for the periodic write. Cancel-safe.
     pub(crate) async fn changed(&self) {
-        self.0.1.notified().await;
+        self.changed.notified().await;
     }
 }
 
@@ -52,7 +55,7 @@ impl Progress {
 
     /// Has the state written soon, because a device has connected or disconnected.
     pub(super) fn record_link_change(&self) {
-        self.summaries.0.1.notify_one();
+        self.summaries.changed.notify_one();
     }
 
     /// Publishes the summaries of all connected devices, and of all that have outstanding documents.

@@ -56,13 +56,20 @@ impl Pacer {
     }
 }
 
+/// What was journaled for a document since it was last checked.
+#[derive(Default)]
+struct Journaled {
+    events: u32,
+    bytes: u32,
+}
+
 /// Tracks document growth, so that only likely candidates for compaction are loaded.
 ///
 /// The counts start over with each leader. The retention task finds the documents that they miss.
 #[derive(Default)]
 pub(crate) struct Growth {
-    /// Events and bytes by the hash of the key, to save memory. A collision only causes an early check.
-    counts: HashMap<u64, (u32, u32)>,
+    /// By the hash of the key, to save memory. A collision only causes an early check.
+    counts: HashMap<u64, Journaled>,
 }
 
 impl Growth {
@@ -73,13 +80,13 @@ impl Growth {
         }
         let hash = self.counts.hasher().hash_one(document);
         let count = self.counts.entry(hash).or_default();
-        let events = count.0 as usize + events;
-        let bytes = count.1 as usize + bytes;
+        let events = count.events as usize + events;
+        let bytes = count.bytes as usize + bytes;
         let due = events > CHANGES_MAX || bytes > CHANGE_BYTES_MAX;
         if due {
             self.counts.remove(&hash);
         } else {
-            *count = (events as u32, bytes as u32);
+            *count = Journaled { events: events as u32, bytes: bytes as u32 };
         }
         due
     }

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::duplicate_keys::KeyUsage;
-use super::outbox::Outbox;
+use super::outbox::{Outbox, OutboxCounts};
 use super::peers::ConnectedPeer;
 use crate::device::{LinkTraits, Sample};
 use crate::document_message::DocumentMessage;
@@ -136,7 +136,7 @@ impl LinkHandle {
     pub(crate) fn sample(&self) -> Sample {
         let processed = self.inbound.processed.load(Ordering::Relaxed);
         let stats = self.sender.stats();
-        let (queued_replies, frames_sent) = self.outbox.counts();
+        let OutboxCounts { queued_replies, frames_sent } = self.outbox.counts();
         Sample {
             stats,
             unprocessed: stats.events.saturating_sub(processed),

@@ -51,10 +51,12 @@ const REDIAL_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .without_max_times();
 /// Later, the delay is one part in this many of the time since the device was lost.
 const ABSENCE_DIVISOR: u32 = 10;
-/// Maximum delay for a static peer, and for any other device.
-const ABSENT_DELAY_MAX: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(300));
+/// Maximum delay for an absent device.
+const ABSENT_DELAY_MAX: RedialDelay =
+    RedialDelay { static_peer: Duration::from_secs(30), other: Duration::from_secs(300) };
 /// The same once another identity has responded at the address. The device may still return, because addresses are reused.
-const DISPLACED_DELAY: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3600));
+const DISPLACED_DELAY: RedialDelay =
+    RedialDelay { static_peer: Duration::from_secs(60), other: Duration::from_secs(3600) };
 /// How long a device that isn't a static peer is dialed after it was lost.
 const ABSENCE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How long a device that has dialed the gateway gets to do so again. peat-node tries every 5 s.
@@ -68,12 +70,32 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// anyone can connect.
 const SILENT_REPORTED_MAX: usize = 64;
 
+/// A delay that depends on whether the device is a static peer.
+struct RedialDelay {
+    static_peer: Duration,
+    other: Duration,
+}
+
+impl RedialDelay {
+    fn of(&self, is_static: bool) -> Duration {
+        if is_static { self.static_peer } else { self.other }
+    }
+}
+
+/// An incoming link that has closed.
+#[derive(Clone, Copy)]
+struct ClosedLink {
+    address: SocketAddr,
+    dialect: Dialect,
+    /// Why the gateway closed it, if it did.
+    reason: Option<CloseReason>,
+}
+
 /// What is known about a device's incoming links.
 #[derive(Clone, Default)]
 struct Inbound {
     open: usize,
-    /// The address and dialect of the latest one, and why the gateway closed it, if it did.
-    latest: Option<(SocketAddr, Dialect, Option<CloseReason>)>,
+    latest: Option<ClosedLink>,
 }
 
 /// The devices that have a dialing task, each with its incoming links. Cheap to clone.
@@ -199,7 +221,7 @@ async fn serve_inbound(context: DialContext, guard: InboundGuard, mut link: Link
     // See `targets` for why devices with the named dialect aren't dialed.
     let address =
         address.filter(|_| dialect != Dialect::Named && reason != Some(CloseReason::Rejected));
-    let latest = address.map(|address| (address, dialect, reason));
+    let latest = address.map(|address| ClosedLink { address, dialect, reason });
     guard.0.send_modify(|inbound| inbound.latest = latest.or(inbound.latest));
 }
 
@@ -238,7 +260,9 @@ async fn wait_for_inbound(inbound: &mut watch::Receiver<Inbound>, target: &mut T
     while inbound.has_changed().unwrap_or(false) || inbound.borrow().open > 0 {
         had_link = true;
         let closed = inbound.wait_for(|inbound| inbound.open == 0).await;
-        let Ok(Some((address, dialect, reason))) = closed.map(|inbound| inbound.latest) else {
+        let Ok(Some(ClosedLink { address, dialect, reason })) =
+            closed.map(|inbound| inbound.latest)
+        else {
             break;
         };
         if !target.is_static {
@@ -287,7 +311,7 @@ async fn dial_with_backoff(
         let taken = sockets.extract_if(.., |socket| occupants.has_other(*socket, id)).count();
         if taken > 0 && sockets.is_empty() {
             // A static peer takes over as soon as its address is free, as when it moves to a new secret.
-            let delay = if target.is_static { REDIAL_DELAY_MAX } else { DISPLACED_DELAY.1 };
+            let delay = if target.is_static { REDIAL_DELAY_MAX } else { DISPLACED_DELAY.other };
             pause(delay, inbound).await;
             continue;
         }
@@ -340,12 +364,10 @@ async fn dial_with_backoff(
             }
         }
         let backoff = delays.next().unwrap_or(REDIAL_DELAY_MAX);
-        let delay = if !is_displaced {
-            backoff.max(absent_delay(lost_at.elapsed(), target.is_static))
-        } else if target.is_static {
-            DISPLACED_DELAY.0
+        let delay = if is_displaced {
+            DISPLACED_DELAY.of(target.is_static)
         } else {
-            DISPLACED_DELAY.1
+            backoff.max(absent_delay(lost_at.elapsed(), target.is_static))
         };
         pause(delay, inbound).await;
     }
@@ -382,7 +404,7 @@ fn report_failure(context: &DialContext, id: EndpointId, target: &mut Target, er
 }
 
 fn absent_delay(absence: Duration, is_static: bool) -> Duration {
-    (absence / ABSENCE_DIVISOR).min(if is_static { ABSENT_DELAY_MAX.0 } else { ABSENT_DELAY_MAX.1 })
+    (absence / ABSENCE_DIVISOR).min(ABSENT_DELAY_MAX.of(is_static))
 }
 
 /// Whether a handshake failed without either side rejecting it.
@@ -458,7 +480,8 @@ mod tests {
         let mut waiting = Box::pin(wait_for_inbound(&mut inbound, &mut target));
         assert!(timeout(ABSENCE_MAX, &mut waiting).await.is_err());
         let address = "192.0.2.1:5".parse().unwrap();
-        sender.send_modify(|inbound| inbound.latest = Some((address, Dialect::Versioned, None)));
+        let latest = ClosedLink { address, dialect: Dialect::Versioned, reason: None };
+        sender.send_modify(|inbound| inbound.latest = Some(latest));
         drop(second);
         let lost_at = Instant::now();
         assert!(waiting.await);

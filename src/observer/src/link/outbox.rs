@@ -41,6 +41,14 @@ const OPTIONAL_ACKS_CONGESTED: usize = 40;
 /// trips.
 const ECHO_WINDOW: Duration = Duration::from_millis(500);
 
+/// The progress of an [`Outbox`].
+pub(crate) struct OutboxCounts {
+    /// The number of queued replies that aren't optional.
+    pub queued_replies: u64,
+    /// The number of frames dequeued so far.
+    pub frames_sent: u64,
+}
+
 /// The queue of frames for one device, with a single reader. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Outbox {
@@ -163,10 +171,9 @@ impl Outbox {
         }
     }
 
-    /// Returns the number of queued replies that aren't optional, and the number of frames dequeued so far.
-    pub(crate) fn counts(&self) -> (u64, u64) {
+    pub(crate) fn counts(&self) -> OutboxCounts {
         let queue = self.queue();
-        (queue.required, queue.taken)
+        OutboxCounts { queued_replies: queue.required, frames_sent: queue.taken }
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
@@ -357,8 +364,8 @@ mod tests {
         for number in [0, 1, 1] {
             outbox.reply(key(number), Bytes::new(), Urgency::Backlog);
         }
-        assert_eq!(outbox.counts().0, 2);
+        assert_eq!(outbox.counts().queued_replies, 2);
         pop(&outbox).unwrap();
-        assert_eq!(outbox.counts().0, 1);
+        assert_eq!(outbox.counts().queued_replies, 1);
     }
 }

@@ -19,8 +19,10 @@ use crate::device::{Pace, expires};
 /// Maximum number of probes per link and round. Each costs the device a disk write, and its echo uses one of the
 /// device's 100 pushes a second.
 const PROBES_PER_ROUND_MAX: usize = 20;
-/// Age at which a change is no longer probed for, on a local network and on other links. A check covers it instead.
-const CHANGE_AGE_MAX: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(120));
+/// Age at which a change is no longer probed for on a local network. A check covers it instead.
+const LOCAL_CHANGE_AGE_MAX: Duration = Duration::from_secs(10);
+/// The same on other links.
+const REMOTE_CHANGE_AGE_MAX: Duration = Duration::from_secs(120);
 /// Maximum number of documents in a schedule. Further ones are left to a check.
 const SCHEDULED_MAX: usize = 200_000;
 /// Maximum number of tombstones tracked per link. At the limit, all are cleared.
@@ -146,9 +148,9 @@ impl Probes {
     /// Takes the documents to probe in this round.
     pub(super) fn take_due(&mut self, now: Instant, pace: Pace) -> Vec<DocumentKey> {
         let (age, limit) = match pace.window {
-            None => (CHANGE_AGE_MAX.0, PROBES_PER_ROUND_MAX),
+            None => (LOCAL_CHANGE_AGE_MAX, PROBES_PER_ROUND_MAX),
             // A probe costs about as much as a small document, and a window of those takes seconds.
-            Some(window) => (CHANGE_AGE_MAX.1, window.div_ceil(8).min(PROBES_PER_ROUND_MAX)),
+            Some(window) => (REMOTE_CHANGE_AGE_MAX, window.div_ceil(8).min(PROBES_PER_ROUND_MAX)),
         };
         self.has_skipped |= self.changed.expire(age, now);
         self.followed_up.expire(age, now);

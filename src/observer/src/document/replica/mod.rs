@@ -33,8 +33,10 @@ const AUTOMERGE_BYTES_PER_STORED_BYTE: usize = 4;
 /// Automerge's approximate memory for a change's entries in its change graph. A stored base has almost no
 /// bytes per change, because it has no hashes.
 const AUTOMERGE_BYTES_PER_CHANGE: usize = 200;
-/// Maximum number of hashes, and of stored bytes, of a [small](Replica::is_small) replica.
-const SMALL_MAX: (usize, usize) = (10, 2 << 10);
+/// Maximum number of hashes of a [small](Replica::is_small) replica.
+const SMALL_HASHES_MAX: usize = 10;
+/// Maximum stored size of a [small](Replica::is_small) replica.
+const SMALL_BYTES_MAX: usize = 2 << 10;
 /// Maximum memory of a [light](Replica::is_light) replica, and the size of a history that it may have to load.
 const LIGHT_BYTES_MAX: usize = 128 << 10;
 /// Approximate memory for a hash in a set.
@@ -110,7 +112,7 @@ impl Replica {
         let Some(stored) = stored else {
             return Ok(Self { replaced_hashes: ReplacedHashes::All, ..Self::default() });
         };
-        let (state, held, actors) = load_state(&stored, aging)?;
+        let Loaded { state, held, actors } = load_state(&stored, aging)?;
         Ok(Self {
             state,
             // Loading has just decided against materializing.
@@ -209,9 +211,8 @@ impl Replica {
 
     /// Whether the document has had so few changes that loading it again is quick.
     pub(crate) fn is_small(&self) -> bool {
-        let (hashes_max, bytes_max) = SMALL_MAX;
-        self.held.hashes().len() + self.replaced.len() + self.events.len() <= hashes_max
-            && self.bytes <= bytes_max
+        self.held.hashes().len() + self.replaced.len() + self.events.len() <= SMALL_HASHES_MAX
+            && self.bytes <= SMALL_BYTES_MAX
     }
 
     /// Whether a small change takes little time, even if the document has to be rendered or its history loaded.
@@ -273,11 +274,14 @@ impl Replica {
     }
 }
 
-/// Returns a committed document's state, its hashes and its number of actors.
-fn load_state(
-    stored: &StoredDocument,
-    aging: Option<Aging>,
-) -> Result<(State, Held, usize), ApplyError> {
+/// A committed document's state, its hashes and its number of actors.
+struct Loaded {
+    state: State,
+    held: Held,
+    actors: usize,
+}
+
+fn load_state(stored: &StoredDocument, aging: Option<Aging>) -> Result<Loaded, ApplyError> {
     let short = aging.and_then(|aging| stored.short_history(aging.short_changes_max));
     let version = match (short.and_then(|changes| Version::of_changes(changes, aging).ok()), aging)
     {
@@ -290,12 +294,16 @@ fn load_state(
                 State::Automerge(document) => Version::of(*document),
                 state @ State::Materialized(_) => {
                     let held = Held::of_heads(&state.heads());
-                    return Ok((state, held, 0));
+                    return Ok(Loaded { state, held, actors: 0 });
                 }
             }
         }
     };
-    Ok((version.state, Held::of_nodes(&version.nodes), version.actors))
+    Ok(Loaded {
+        state: version.state,
+        held: Held::of_nodes(&version.nodes),
+        actors: version.actors,
+    })
 }
 
 /// Builds an Automerge document from a stored base and changes. The base must not be a checkpoint.

@@ -105,7 +105,7 @@ impl KeptVersions {
                 if oldest.is_empty() || oldest == previous {
                     break;
                 }
-                let documents = oldest.iter().map(|(document, ..)| document.clone()).collect();
+                let documents = oldest.iter().map(|one| one.document.clone()).collect();
                 let mut command = TrimPastVersions::new(
                     worker.proposer.journal.fence(),
                     formation.clone(),
@@ -114,7 +114,7 @@ impl KeptVersions {
                 command.before = Some(cutoff);
                 worker.propose(Extension::TrimPastVersions(command).into()).await?;
                 // A command deletes a bounded number of versions, so the same documents are examined again.
-                after = oldest.first().and_then(|(.., preceding)| preceding.clone());
+                after = oldest.first().and_then(|one| one.preceding.clone());
                 previous = oldest;
             }
         }
@@ -173,8 +173,14 @@ async fn formations<J: Journal>(
     Ok(all.into_iter().map(|formation| (formation.org_id, formation.app_id)).collect())
 }
 
-/// A document, when its oldest version was superseded, and the document that precedes it.
-type Oldest = (DocumentKey, u64, Option<DocumentKey>);
+/// A document's oldest kept version.
+#[derive(PartialEq)]
+struct Oldest {
+    document: DocumentKey,
+    superseded_at: u64,
+    /// The document that precedes this one.
+    preceding: Option<DocumentKey>,
+}
 
 /// Returns the next documents with a version that was superseded before `cutoff`.
 fn older_than(
@@ -189,7 +195,11 @@ fn older_than(
             query::next_with_past_versions(view, formation, after.as_ref())?
     {
         let preceding = after.replace(document.clone());
-        found.extend((until < cutoff).then_some((document, until, preceding)));
+        found.extend((until < cutoff).then_some(Oldest {
+            document,
+            superseded_at: until,
+            preceding,
+        }));
     }
     Ok(found)
 }

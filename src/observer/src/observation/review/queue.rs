@@ -24,12 +24,20 @@ const SOFT_SEARCH_MS: u64 = 24 * 3_600_000;
 /// Estimated memory of an entry, with a key of typical length.
 const ENTRY_BYTES: usize = 192;
 
+/// An operator's request that is pending in the committed state.
+struct PendingRequest {
+    action: DocumentAction,
+    /// The request's log index.
+    index: u64,
+    /// Whether it has been carried out.
+    is_done: bool,
+}
+
 /// Only live documents with an expiry and diverged ones have an entry, so the quota bounds the size.
 pub(crate) struct Reviews {
     /// `None` until they have been read.
     policies: Option<CollectionPolicies>,
-    /// The pending requests, each with its log index and whether it has been carried out.
-    requests: BTreeMap<DocumentKey, (DocumentAction, u64, bool)>,
+    requests: BTreeMap<DocumentKey, PendingRequest>,
     /// Unix times in ms. An update doesn't move its document, which is rescheduled when it turns out not to be due.
     times: HashMap<DocumentKey, u64>,
     ordered: BTreeSet<(u64, DocumentKey)>,
@@ -136,21 +144,24 @@ impl Reviews {
         for (document, (action, index)) in requests.pending {
             let is_done = known
                 .get(&document)
-                .is_some_and(|(_, earlier, is_done)| *earlier == index && *is_done);
+                .is_some_and(|earlier| earlier.index == index && earlier.is_done);
             if !is_done {
                 self.schedule(&document, 0);
             }
-            self.requests.insert(document, (action, index, is_done));
+            self.requests.insert(document, PendingRequest { action, index, is_done });
         }
     }
 
     /// Returns an operator's request about a document, unless it has been carried out.
     pub(super) fn request(&self, document: &DocumentKey) -> Option<&DocumentAction> {
-        self.requests.get(document).filter(|(.., is_done)| !is_done).map(|(action, ..)| action)
+        self.requests
+            .get(document)
+            .filter(|request| !request.is_done)
+            .map(|request| &request.action)
     }
 
     pub(crate) fn finish_request(&mut self, document: &DocumentKey) {
-        self.requests.entry(document.clone()).and_modify(|(.., is_done)| *is_done = true);
+        self.requests.entry(document.clone()).and_modify(|request| request.is_done = true);
     }
 
     /// Whether an operator has chosen the version with these heads.

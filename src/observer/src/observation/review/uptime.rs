@@ -5,9 +5,10 @@ use peat_gateway_state::internal::Uptime;
 
 use crate::device::RECONNECT_TIME;
 
-/// Shortest and longest interval between two stored records, in ms. A new leader counts the time since the last one as
-/// an outage.
-const RECORD_INTERVAL_MS: (u64, u64) = (1_000, 3_600_000);
+/// Minimum interval between two stored records, in ms.
+const RECORD_INTERVAL_MS_MIN: u64 = 1_000;
+/// Maximum interval between two stored records, in ms. A new leader counts the time since the last one as an outage.
+const RECORD_INTERVAL_MS_MAX: u64 = 3_600_000;
 /// Maximum time between two looks at the clock, in ms.
 const WAKE_INTERVAL_MS_MAX: u64 = 60_000;
 /// A look that is this much late, in ms, shows that the process was frozen or couldn't journal anything.
@@ -50,7 +51,7 @@ impl UptimeTracker {
             self.recorded_until = None;
         }
         self.record_interval_ms =
-            shortest_ms.map(|ms| (ms / 2).clamp(RECORD_INTERVAL_MS.0, RECORD_INTERVAL_MS.1));
+            shortest_ms.map(|ms| (ms / 2).clamp(RECORD_INTERVAL_MS_MIN, RECORD_INTERVAL_MS_MAX));
     }
 
     /// Returns when [`UptimeTracker::observe`] must be called next.

@@ -20,7 +20,7 @@ use super::versions::{Origin, Transport, VersionError};
 use crate::device::Handling;
 use crate::device::timing::REORDER_WINDOW;
 use crate::document::chunks;
-use crate::document::graph::{self, Node, causal_order};
+use crate::document::graph::{self, CausalOrder, HistorySuffix, Node, causal_order};
 use crate::document::limits::ApplyError;
 use crate::document::replica::{Branch, Replica};
 use crate::journal::Journal;
@@ -185,7 +185,7 @@ impl<J: Journal> Observation<J> {
                 && (is_other_root || is_fork || origin.transport == Transport::Snapshot)
         };
         exchange.keep_orphans(changes.extract_if(.., is_buffered).collect());
-        let (ready, orphans) = causal_order(changes, |hash| replica.holds(hash));
+        let CausalOrder { ready, orphans } = causal_order(changes, |hash| replica.holds(hash));
         exchange.keep_orphans(orphans);
         if !ready.is_empty() {
             self.prepare_changes(origin, replica)?;
@@ -259,7 +259,7 @@ impl<J: Journal> Observation<J> {
         heads: &[ChangeHash],
         history: Option<Vec<Change>>,
     ) -> Result<bool, VersionError> {
-        let whole = history.map(|changes| graph::HistorySuffix { base: Vec::new(), changes });
+        let whole = history.map(|changes| HistorySuffix { base: Vec::new(), changes });
         let Some(suffix) = whole.or_else(|| exchange.assemble(replica, heads)) else {
             return Ok(false);
         };

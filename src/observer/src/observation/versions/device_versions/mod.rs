@@ -49,10 +49,12 @@ pub(crate) struct Holding {
     pub(crate) is_live: bool,
     /// Whether the device has reported a version after another device did.
     has_copied: bool,
-    /// How many versions in a row the device has reported before the gateway had them, and a byte of the latest's hash.
-    leads: (u8, u8),
+    /// How many versions in a row the device has reported before the gateway had them.
+    leads: u8,
     /// How many of them, since it last held the current version, had a lower version field.
     regressions: u8,
+    /// A byte of the hash of the latest version that `leads` counts.
+    latest_lead: u8,
     /// Some bits of the heads that it reported last; 0 before its first report.
     latest: u32,
     /// When it last reported other heads than before, in seconds since [`DeviceVersions::started`] plus 1; 0 if it never has.
@@ -167,8 +169,9 @@ impl DeviceVersions {
                 transport: Transport::Sync,
                 is_live: false,
                 has_copied: false,
-                leads: (0, 0),
+                leads: 0,
                 regressions: 0,
+                latest_lead: 0,
                 latest: 0,
                 updated_at: 0,
             });
@@ -190,7 +193,7 @@ impl DeviceVersions {
         if is_copy && learned.map_or(!is_first, |learned| learned.device != index) {
             let holding = self.of(document, device);
             holding.has_copied = true;
-            holding.leads.0 = 0;
+            holding.leads = 0;
         }
         self.settle(document, device, Position::Current);
     }
@@ -213,10 +216,10 @@ impl DeviceVersions {
         device: PublicKey,
         version: Hash32,
     ) {
-        let (count, latest) = &mut self.of(document, device).leads;
-        if *count == 0 || *latest != version.0[0] {
-            *count = count.saturating_add(1);
-            *latest = version.0[0];
+        let holding = self.of(document, device);
+        if holding.leads == 0 || holding.latest_lead != version.0[0] {
+            holding.leads = holding.leads.saturating_add(1);
+            holding.latest_lead = version.0[0];
         }
     }
 
@@ -252,7 +255,7 @@ impl DeviceVersions {
         let holding = self.of(document, device);
         let device = holding.device;
         let has_copied = holding.has_copied;
-        let leads = holding.leads.0;
+        let leads = holding.leads;
         let latest = holding.latest as u16;
         let Some(tracked) = self.documents.get_mut(&fingerprint) else { return };
         let first = Learned { device, versions: 0, gap, gap_at: now, unsettled: [0; 4] };
@@ -271,7 +274,7 @@ impl DeviceVersions {
             let others = tracked.device_versions.iter_mut().filter(|other| other.device != device);
             others
                 .filter(|other| other.position == Position::Current)
-                .for_each(|other| other.leads.0 = 0);
+                .for_each(|other| other.leads = 0);
         }
     }
 
@@ -284,7 +287,7 @@ impl DeviceVersions {
     ) -> Evidence {
         let holding = self.of(document, device);
         let has_copied = holding.has_copied;
-        let is_source = holding.leads.0 >= SOURCE_VERSIONS_MIN;
+        let is_source = holding.leads >= SOURCE_VERSIONS_MIN;
         let learned =
             self.documents.get(&self.fingerprint(document)).and_then(|tracked| tracked.writer);
         let (writer, is_established, gap) = match learned {
