@@ -13,7 +13,7 @@ use crate::admission::{self, ENROLLMENTS_MAX, Enroll};
 use crate::bundle::CertificateBundle;
 use crate::clock::now_ms;
 use crate::dialect::Dialect;
-use crate::endpoint::{MeshEndpoint, SYNC_ALPN, close_on_error};
+use crate::endpoint::mesh_endpoint::{MeshEndpoint, SYNC_ALPN, close_on_error};
 use crate::enrollment::ENROLL_ALPN;
 use crate::formation_key::FormationKey;
 use crate::handshake::{self, HANDSHAKE_STEP_TIMEOUT, HandshakeError};

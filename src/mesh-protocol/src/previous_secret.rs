@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use iroh::SecretKey;
 use iroh::endpoint::ServerConfig;
 
-use crate::endpoint::{BindError, MeshEndpoint, SYNC_ALPN};
+use crate::endpoint::mesh_endpoint::{BindError, MeshEndpoint, SYNC_ALPN};
 use crate::enrollment::ENROLL_ALPN;
 use crate::formation_key::FormationKey;
 

@@ -26,7 +26,7 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::admission::{Enroll, ReceivedRequest};
-use crate::endpoint::{BindError, MeshEndpoint, SYNC_ALPN};
+use crate::endpoint::mesh_endpoint::{BindError, MeshEndpoint, SYNC_ALPN};
 use crate::enrollment::ENROLL_ALPN;
 use crate::handshake_slots::HandshakeSlots;
 use crate::link::remote_address;

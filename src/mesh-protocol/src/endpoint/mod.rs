@@ -11,7 +11,7 @@
 //! Only the given socket addresses are used. There is no relay, DNS, address publishing, hole punching or port mapping,
 //! because a mesh may be isolated from all other networks.
 
-mod mesh_endpoint;
+pub(crate) mod mesh_endpoint;
 
 pub use crate::acceptor::{Acceptor, FIRST_MESSAGE_TIMEOUT, Screen};
 pub use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
@@ -20,7 +20,6 @@ pub use crate::link_error::{
     LinkError,
 };
 pub use crate::transport::{KEEP_ALIVE_INTERVAL, PEER_STREAMS_MAX, UNAUTHENTICATED_WINDOW_BYTES};
-pub(crate) use mesh_endpoint::close_on_error;
 pub use mesh_endpoint::{
     BindError, CONNECT_ATTEMPTS_MAX, CONNECT_RETRY_DELAY, CONNECT_TIMEOUT, MeshEndpoint,
     PeerAddress, SYNC_ALPN,
