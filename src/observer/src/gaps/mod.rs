@@ -65,7 +65,7 @@ struct Tracked {
 }
 
 /// What a gap is about. Sorted by document first, so that the subjects of one document are a range.
-#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Subject {
     document: Option<String>,
     device: Option<PublicKey>,
@@ -178,8 +178,8 @@ impl Gaps {
             let peers = connected(org, app);
             tracked.prune(now, &peers);
             let stall = stalls.range((org.clone(), 0)..=(org.clone(), u64::MAX)).next();
-            let stall =
-                stall.map(|(_, entry)| (GapReason::JournalFull, &Subject::default(), entry));
+            let no_subject = Subject::default();
+            let stall = stall.map(|(_, entry)| (GapReason::JournalFull, &no_subject, entry));
             let stale = (!tracked.stale.is_empty())
                 .then_some((&GapReason::DocumentRejected, &tracked.stale));
             let all = tracked.gaps.iter().chain(stale);
@@ -295,7 +295,7 @@ impl FormationGaps {
         let expires = Some(Instant::now() + CONNECTION_GAP_TTL);
         let entry =
             Entry { expires, ..Entry::new(detail, advice.unwrap_or_else(|| remedy(reason))) };
-        self.insert(reason, (None, Some(device)), entry)
+        self.insert(reason, Subject { document: None, device: Some(device) }, entry)
     }
 
     fn insert(&self, reason: GapReason, subject: Subject, entry: Entry) -> bool {
