@@ -81,7 +81,7 @@ impl AccessLog {
         action: AuditAction,
         target: String,
     ) -> Result<(), Error> {
-        self.record_named(call, reader, org, (action, None), target)
+        self.record_named(call, reader, org, action, None, target)
     }
 
     /// Like [`AccessLog::record`], for an access whose action is more general than its true name.
@@ -90,7 +90,8 @@ impl AccessLog {
         call: &Call,
         reader: &dyn Reader,
         org: Option<&OrgId>,
-        (action, name): (AuditAction, Option<AuditName>),
+        action: AuditAction,
+        name: Option<AuditName>,
         target: String,
     ) -> Result<(), Error> {
         if self.store.cluster_version() < IDENTITY_FROM {
@@ -129,7 +130,9 @@ impl AccessLog {
             loop {
                 tokio::time::sleep(WRITE_INTERVAL).await;
                 let written = self.flush(&mut batch, REPEAT_INTERVAL).await;
-                if let (Err(error), false) = (&written, was_failing) {
+                if let Err(error) = &written
+                    && !was_failing
+                {
                     tracing::warn!(%error, "failed to write reads to the audit log; retrying");
                 }
                 was_failing = written.is_err();

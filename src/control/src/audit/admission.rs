@@ -15,9 +15,10 @@ impl Audit {
     pub async fn device_admission(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         node: &str,
     ) -> Result<Reply<DeviceAdmission>, Error> {
+        let (org, app) = ids;
         let (snapshot, chain) = readable_chain(&self.store, call, Some(org), Some(app)).await?;
         let FormationRef { org, app, .. } = FormationRef::parse(org, app)?;
         let node = MeshNodeId::from_trusted(node);

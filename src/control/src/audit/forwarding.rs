@@ -77,7 +77,8 @@ impl AuditForwarding {
             &self.sink_settings,
             call,
             chain_name(owner.as_ref()),
-            (&settings.sink_type, SinkOptions::default()),
+            &settings.sink_type,
+            SinkOptions::default(),
             &mut credentials,
         )?;
         let sink_type = &destination.sink_type;

@@ -40,7 +40,9 @@ impl Audit {
             org.map_or(Resource::Platform, Resource::Organization),
         )?;
         let org = org.map(org_id).transpose()?;
-        if let (Some(org), Some(_)) = (&org, max_age_ms) {
+        if let Some(org) = &org
+            && max_age_ms.is_some()
+        {
             // The oldest entries go first, and those of a deleted organization with this ID aren't this one's to remove.
             let snapshot = self.store.read_linearizable(0).await?;
             let first = query::audit_floor(snapshot.reader(), Some(org))?.number + 1;

@@ -118,7 +118,7 @@ impl Formations {
         spec.static_peers = changes.static_peers;
         spec.enrollment = changes.enrollment.map(EnrollmentChanges::into_body);
         spec.disconnect_devices = Some(changes.disconnect_devices);
-        self.change(call, (org, app), expected_revision, spec, changes.status).await
+        self.change(call, org, app, expected_revision, spec, changes.status).await
     }
 
     fn spec_of(&self, new: NewFormation) -> FormationSpec {

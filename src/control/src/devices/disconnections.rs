@@ -53,9 +53,10 @@ impl Disconnections {
     pub async fn preview(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         action: Action,
     ) -> Result<Reply<Vec<AffectedDevice>>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         if matches!(action, Action::Revoke { .. }) {
             authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;

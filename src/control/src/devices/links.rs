@@ -31,10 +31,11 @@ impl Links {
     pub async fn list(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         after: Option<String>,
         limit: usize,
     ) -> Result<Reply<Page<LinkView>>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
         let scope = FormationRef::parse(org, app)?;
@@ -56,11 +57,8 @@ impl Links {
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn budget(
-        &self,
-        call: &Call,
-        (org, app): (&str, &str),
-    ) -> Result<Reply<LinkBudget>, Error> {
+    pub async fn budget(&self, call: &Call, ids: (&str, &str)) -> Result<Reply<LinkBudget>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
@@ -78,10 +76,11 @@ impl Links {
     pub async fn change(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         device: Option<&str>,
         change: LinkChange,
     ) -> Result<Reply<()>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let device = match device {

@@ -61,15 +61,17 @@ impl Devices {
         call: &Call,
         formation: (&str, &str),
     ) -> Result<Reply<FormationPresence>, Error> {
-        self.with_roster(call, formation, 0, |_, roster| Ok(roster.summary())).await
+        let (org, app) = formation;
+        self.with_roster(call, org, app, 0, |_, roster| Ok(roster.summary())).await
     }
 
     /// Lists a formation's devices, ordered by endpoint ID.
     pub async fn list(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
     ) -> Result<Reply<Page<DevicePresenceView>>, Error> {
+        let (org, app) = ids;
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
         let list = move |reader: &dyn Reader, mut roster: Roster| {
             roster.add_relayed_contacts(&relays::contacts(reader, &roster)?, roster.now);
@@ -77,7 +79,7 @@ impl Devices {
             let items = roster.devices.iter().map(|device| viewer.presence(device));
             Ok(Page { items: items.collect::<Result<_, _>>()?, more: false })
         };
-        self.with_roster(call, (org, app), 0, list).await
+        self.with_roster(call, org, app, 0, list).await
     }
 
     /// Lists the devices that reach the gateway through others, as far as their documents show.
@@ -86,7 +88,8 @@ impl Devices {
         call: &Call,
         formation: (&str, &str),
     ) -> Result<Reply<Vec<RelayView>>, Error> {
-        self.with_roster(call, formation, 0, |reader, roster| Ok(relays::find(reader, &roster)?))
+        let (org, app) = formation;
+        self.with_roster(call, org, app, 0, |reader, roster| Ok(relays::find(reader, &roster)?))
             .await
     }
 
@@ -94,9 +97,10 @@ impl Devices {
     pub async fn get(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         device: &str,
     ) -> Result<Reply<DeviceDetail>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let key = key_of(&self.store, call, &FormationRef::parse(org, app)?, device).await?;
         self.detail(call, org, app, key, 0).await
@@ -109,28 +113,31 @@ impl Devices {
         formation: (&str, &str),
         update: PresenceUpdate,
     ) -> Result<Reply<FormationPresence>, Error> {
-        let index = self.propose(call, formation, None, update).await?;
-        self.with_roster(call, formation, index, |_, roster| Ok(roster.summary())).await
+        let (org, app) = formation;
+        let index = self.propose(call, org, app, None, update).await?;
+        self.with_roster(call, org, app, index, |_, roster| Ok(roster.summary())).await
     }
 
     /// Changes what is expected of one device.
     pub async fn update_device(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         device: &str,
         update: PresenceUpdate,
     ) -> Result<Reply<DeviceDetail>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
         let key = key_of(&self.store, call, &FormationRef::parse(org, app)?, device).await?;
-        let index = self.propose(call, (org, app), Some(key), update).await?;
+        let index = self.propose(call, org, app, Some(key), update).await?;
         self.detail(call, org, app, key, index).await
     }
 
     async fn propose(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        org: &str,
+        app: &str,
         device: Option<PublicKey>,
         update: PresenceUpdate,
     ) -> Result<u64, Error> {
@@ -199,14 +206,15 @@ impl Devices {
             })?;
             Ok(Viewer::new(reader, &roster, sees_names)?.detail(device, sees_documents)?)
         };
-        self.with_roster(call, (org, app), index, describe).await
+        self.with_roster(call, org, app, index, describe).await
     }
 
     /// Reads a formation's roster, from a state that includes the log index `index` unless that is 0.
     async fn with_roster<T: Send + 'static>(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        org: &str,
+        app: &str,
         index: u64,
         describe: impl FnOnce(&dyn Reader, Roster) -> Result<T, Error> + Send + 'static,
     ) -> Result<Reply<T>, Error> {

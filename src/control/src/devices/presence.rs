@@ -82,10 +82,11 @@ impl Presence {
     pub async fn list_peers(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         after: Option<String>,
         limit: usize,
     ) -> Result<Reply<Page<KnownPeer>>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
         let scope = FormationRef::parse(org, app)?;

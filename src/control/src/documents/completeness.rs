@@ -44,14 +44,14 @@ impl Cache {
 
     fn of(&self, formation: &Formation) -> FormationCompleteness {
         let key = (formation.org_id.as_str().to_owned(), formation.app_id.as_str().to_owned());
-        self.read(|report| report.get(&key).cloned()).unwrap_or_else(|| unknown(key))
+        self.read(|report| report.get(&key).cloned()).unwrap_or_else(|| unknown(formation))
     }
 }
 
-fn unknown((org_id, app_id): (String, String)) -> FormationCompleteness {
+fn unknown(formation: &Formation) -> FormationCompleteness {
     FormationCompleteness {
-        org_id,
-        app_id,
+        org_id: formation.org_id.as_str().to_owned(),
+        app_id: formation.app_id.as_str().to_owned(),
         status: CompletenessStatus::Unknown,
         documents_behind: 0,
         gap_count: 0,
@@ -143,7 +143,7 @@ impl Completeness {
         let mut reported = if active.is_empty() { Report::new() } else { self.poll_leader().await };
         let all = active.iter().map(|formation| {
             let key = (formation.org_id.as_str().to_owned(), formation.app_id.as_str().to_owned());
-            let mut one = reported.remove(&key).unwrap_or_else(|| unknown(key));
+            let mut one = reported.remove(&key).unwrap_or_else(|| unknown(formation));
             if has_fixed_ports && let Some(gap) = self.port_range.gap(formation) {
                 add_gap(&mut one, gap);
             }

@@ -36,11 +36,11 @@ impl Documents {
     pub async fn get_decoded(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         key: &str,
-        (options, decoding): (ReadOptions, Decoding),
+        rendering: (ReadOptions, Decoding),
     ) -> Result<Reply<DocumentView>, Error> {
-        self.get_as_of(call, (org, app), key, (options, decoding), None).await
+        self.get_as_of(call, ids, key, rendering, None).await
     }
 
     /// Like [`Documents::get_decoded`]. With `at`, a Unix time in ms, it ignores `options` and returns the version that
@@ -51,11 +51,13 @@ impl Documents {
     pub async fn get_as_of(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         key: &str,
-        (options, decoding): (ReadOptions, Decoding),
+        rendering: (ReadOptions, Decoding),
         at: Option<u64>,
     ) -> Result<Reply<DocumentView>, Error> {
+        let (org, app) = ids;
+        let (options, decoding) = rendering;
         let mut application_key = None;
         if decoding.decrypt {
             authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
@@ -63,7 +65,7 @@ impl Documents {
             let sealed = sealed_key(&self.store.read(call).await?, &scope)?;
             application_key = self.open_key(&scope, sealed).await?;
         }
-        let read = self.with_document(call, (org, app), (key, decoding.decrypt), move |loaded| {
+        let read = self.with_document(call, org, app, key, decoding.decrypt, move |loaded| {
             at.map_or_else(
                 || Ok(AsOf::Known(loaded.view(&options)?.into())),
                 |at| loaded.view_at(at),
@@ -108,8 +110,9 @@ impl Documents {
     pub async fn application_key(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
     ) -> Result<Reply<ApplicationKeyView>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
         self.try_key(self.store.read(call).await?, FormationRef::parse(org, app)?).await
     }
@@ -121,9 +124,10 @@ impl Documents {
     pub async fn set_application_key(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         key: Option<&str>,
     ) -> Result<Reply<ApplicationKeyView>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let mut sealed = None;

@@ -41,7 +41,7 @@ impl Service {
         {
             store.read_since(self.upgrades.finish(call, Vec::new()).await?.index).await?;
         }
-        self.documents.erase_with(call, (org, app), key, allows_unknown).await
+        self.documents.erase_with(call, org, app, key, allows_unknown).await
     }
 }
 
@@ -49,7 +49,8 @@ impl Documents {
     pub(super) async fn erase_with(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        org: &str,
+        app: &str,
         key: &str,
         allows_unknown: bool,
     ) -> Result<Reply<DocumentStatus>, Error> {

@@ -29,8 +29,9 @@ impl Documents {
         before: Option<usize>,
         limit: usize,
     ) -> Result<Reply<Page<DocumentChange>>, Error> {
+        let (org, app) = formation;
         let read =
-            self.with_document(call, formation, (key, false), move |one| one.page(before, limit));
+            self.with_document(call, org, app, key, false, move |one| one.page(before, limit));
         Ok(read.await?.map(|ChangePage { items, more }| Page { items, more }))
     }
 }

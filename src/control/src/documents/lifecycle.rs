@@ -24,8 +24,9 @@ impl Documents {
     pub async fn policies(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
     ) -> Result<Reply<PoliciesView>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
@@ -45,10 +46,11 @@ impl Documents {
     pub async fn set_policies(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         expected_revision: Option<u64>,
         body: &PoliciesBody,
     ) -> Result<Reply<PoliciesView>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
         let invalid = |(pointer, rule): (String, String)| {
             Error::field("invalid_settings", &pointer, format!("{pointer} {rule}"))
@@ -71,9 +73,10 @@ impl Documents {
     pub async fn status(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         key: &str,
     ) -> Result<Reply<DocumentStatus>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
@@ -90,10 +93,11 @@ impl Documents {
     pub async fn erase(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         key: &str,
     ) -> Result<Reply<DocumentStatus>, Error> {
-        self.erase_with(call, (org, app), key, false).await
+        let (org, app) = ids;
+        self.erase_with(call, org, app, key, false).await
     }
 
     /// Ends a document's divergence in favor of the version with these heads, or of the current one.
@@ -103,10 +107,11 @@ impl Documents {
     pub async fn resolve(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         key: &str,
         heads: Option<&[String]>,
     ) -> Result<Reply<DocumentStatus>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
         let parse = |text: &String| {
             let mut hash = Hash32::default();

@@ -55,7 +55,8 @@ impl Documents {
         position: Position,
         limit: usize,
     ) -> Result<Reply<Page<SummaryView>>, Error> {
-        let (snapshot, scope) = self.read_for_listing(call, formation).await?;
+        let (org, app) = formation;
+        let (snapshot, scope) = self.read_for_listing(call, org, app).await?;
         let list = move |reader: &dyn Reader| {
             let mut found = Vec::new();
             match position {
@@ -96,7 +97,8 @@ impl Documents {
         formation: (&str, &str),
         selection: Selection,
     ) -> Result<Reply<DocumentCounts>, Error> {
-        let (snapshot, scope) = self.read_for_listing(call, formation).await?;
+        let (org, app) = formation;
+        let (snapshot, scope) = self.read_for_listing(call, org, app).await?;
         let count = move |reader: &dyn Reader| {
             let mut total = DocumentCount::default();
             let mut collections = BTreeMap::new();
@@ -125,7 +127,8 @@ impl Documents {
     async fn read_for_listing(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        org: &str,
+        app: &str,
     ) -> Result<(Snapshot, FormationRef), Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;

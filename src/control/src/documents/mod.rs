@@ -66,16 +66,17 @@ impl Documents {
         key: &str,
         options: ReadOptions,
     ) -> Result<Reply<DocumentView>, Error> {
-        self.with_document(call, (org, app), (key, false), move |loaded| loaded.view(&options))
-            .await
+        self.with_document(call, org, app, key, false, move |loaded| loaded.view(&options)).await
     }
 
     /// Loads a document, records the read for the audit log, and renders the document.
     async fn with_document<T: Send + 'static>(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
-        (key, is_decrypted): (&str, bool),
+        org: &str,
+        app: &str,
+        key: &str,
+        is_decrypted: bool,
         render: impl FnOnce(LoadedDocument<'_>) -> Result<T, documents::Error> + Send + 'static,
     ) -> Result<Reply<T>, Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;

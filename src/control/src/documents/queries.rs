@@ -79,14 +79,12 @@ impl Documents {
         &self,
         call: &Call,
         formation: (&str, &str),
-        (parameters, at): (&ContentQuery, Option<u64>),
+        query: (&ContentQuery, Option<u64>),
         page: QueryPage,
     ) -> Result<Reply<QueryResult>, Error> {
-        authorize(
-            &call.caller,
-            Operation::ReadDocument,
-            Resource::Formation(formation.0, formation.1),
-        )?;
+        let (org, app) = formation;
+        let (parameters, at) = query;
+        authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
         let extent = if page.with_total { Extent::Total } else { Extent::Page };
         let cursor = page.cursor.as_deref();
         let named = cursor
@@ -95,7 +93,7 @@ impl Documents {
         let cursor = named.map(|(_, rest)| rest).or(cursor);
         let scan = Scan::new(Query::parse(parameters, at)?, extent, page.limit, cursor)?;
         let (current, scope) =
-            self.read(call, formation, "query", &describe(parameters, at)).await?;
+            self.read(call, org, app, "query", &describe(parameters, at)).await?;
         let id = ViewId::of(&current, &scope)?;
         let listings = &self.query_thread.listings;
         let wanted = id.at(named.map_or(id.sequence, |(sequence, _)| sequence));
@@ -131,26 +129,21 @@ impl Documents {
         &self,
         call: &Call,
         formation: (&str, &str),
-        (parameters, at): (&ContentQuery, Option<u64>),
+        query: (&ContentQuery, Option<u64>),
         format: Format,
     ) -> Result<Reply<QueryExport>, Error> {
-        authorize(
-            &call.caller,
-            Operation::ReadDocument,
-            Resource::Formation(formation.0, formation.1),
-        )?;
+        let (org, app) = formation;
+        let (parameters, at) = query;
+        authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
         let scan = format.scan(Query::parse(parameters, at)?)?;
         let (session, index) =
-            self.begin(call, formation, "export", &describe(parameters, at)).await?;
+            self.begin(call, org, app, "export", &describe(parameters, at)).await?;
         let (session, scan) = finish(session, scan).await?;
         let total = scan.total();
         let is_complete = scan.is_complete();
         let warnings = peat_gateway_documents::internal::warnings(&scan).to_vec();
-        let access = (
-            self.authenticator.clone(),
-            call.caller.clone(),
-            FormationRef::parse(formation.0, formation.1)?,
-        );
+        let access =
+            (self.authenticator.clone(), call.caller.clone(), FormationRef::parse(org, app)?);
         let progress = Some((session, Export::new(scan, format)?));
         Ok(Reply {
             value: QueryExport {
@@ -173,10 +166,12 @@ impl Documents {
     pub async fn versions(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         key: &str,
-        (parameters, page): (VersionsQuery, QueryPage),
+        request: (VersionsQuery, QueryPage),
     ) -> Result<Reply<VersionPage>, Error> {
+        let (org, app) = ids;
+        let (parameters, page) = request;
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
         let key = document_key(key)?;
         let fields = Fields::parse(parameters.fields.as_deref())?;
@@ -186,7 +181,7 @@ impl Documents {
         })?;
         let from = parameters.from.unwrap_or(0);
         let until = parameters.until.unwrap_or(u64::MAX);
-        let (session, index) = self.begin(call, (org, app), "document", key.as_str()).await?;
+        let (session, index) = self.begin(call, org, app, "document", key.as_str()).await?;
         let list = move |source: &mut Source<'_>, _| {
             let head =
                 source.head(&key)?.ok_or_else(|| Error::not_found("document", key.as_str()))?;
@@ -222,11 +217,12 @@ impl Documents {
     async fn begin(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        org: &str,
+        app: &str,
         kind: &str,
         subject: &str,
     ) -> Result<(Session, u64), Error> {
-        let (snapshot, scope) = self.read(call, (org, app), kind, subject).await?;
+        let (snapshot, scope) = self.read(call, org, app, kind, subject).await?;
         let index = snapshot.index();
         Ok((self.query_thread.begin(snapshot, scope)?, index))
     }
@@ -234,7 +230,8 @@ impl Documents {
     async fn read(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        org: &str,
+        app: &str,
         kind: &str,
         subject: &str,
     ) -> Result<(Snapshot, FormationRef), Error> {

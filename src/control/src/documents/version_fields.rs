@@ -134,7 +134,8 @@ impl Content {
     }
 
     /// Orders this version against the result of [`Content::version`].
-    pub fn compare_with_version(&self, (path, text): &(String, String)) -> Option<Ordering> {
+    pub fn compare_with_version(&self, version: &(String, String)) -> Option<Ordering> {
+        let (path, text) = version;
         self.stamp(path)?.compare(Stamp::of(&serde_json::from_str(text).ok()?)?)
     }
 }

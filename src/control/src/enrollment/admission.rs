@@ -111,7 +111,7 @@ impl Enrollment {
         proof: &Proof,
     ) -> Result<Reply<Admission>, Error> {
         let Applicant { org, app, node_id, key, .. } = &applicant;
-        let claim = Claim::new(proof, Purpose::Enroll, (org, app), node_id, *key);
+        let claim = Claim::new(proof, Purpose::Enroll, org, app, node_id, *key);
         self.rate_limited(
             DeviceRequest::from(&applicant),
             self.admit(&applicant, Some(claim), Possession::Proven),
@@ -182,8 +182,8 @@ impl Enrollment {
         } else {
             self.prepare(&self.store.read_local().await?, &scope, &node, applicant, possession).ok()
         };
-        let (plan, formation, sealed, index) = match local {
-            Some(prepared @ (Plan::Issue(..), ..)) => prepared,
+        let Prepared { plan, formation, sealed, index } = match local {
+            Some(prepared @ Prepared { plan: Plan::Issue(..), .. }) => prepared,
             _ => {
                 if let Some(claim) = claim.take() {
                     self.cpu_pool.run(move |_| claim.check(unix_ms())).await?;
@@ -203,22 +203,17 @@ impl Enrollment {
                 Ok(Reply { value: enrolled(*certificate, mesh, &formation), index })
             }
             Plan::Renew(current) => {
-                let device = (applicant.source.as_str(), applicant.request_id.as_str());
-                let (mesh, renewed) =
-                    self.renew_current(scope, &formation, sealed, *current, device).await?;
+                let Applicant { source, request_id, .. } = applicant;
+                let (mesh, renewed) = self
+                    .renew_current(scope, &formation, sealed, *current, source, request_id)
+                    .await?;
                 Ok(renewed.map(|certificate| enrolled(certificate, mesh, &formation)))
             }
             Plan::Wait(request) => Ok(Reply { value: Admission::Waiting(request), index }),
             Plan::Request(envelope) => self.record_request(&envelope).await,
             Plan::Issue(wanted, entitlement) => {
-                self.issue_to(
-                    applicant,
-                    (&scope, formation, sealed),
-                    *wanted,
-                    entitlement,
-                    (claim, possession),
-                )
-                .await
+                let issuance = Issuance { wanted: *wanted, entitlement, claim, possession };
+                self.issue_to(applicant, &scope, formation, sealed, issuance).await
             }
             Plan::VerifyWithProvider(evidence) => {
                 let unapproved =
@@ -240,27 +235,22 @@ impl Enrollment {
                     permissions: allowance.permissions,
                     validity_ms: allowance.certificate_validity_ms.unwrap_or(default_ms),
                 };
-                self.issue_to(
-                    applicant,
-                    (&scope, formation, sealed),
-                    wanted,
-                    entitlement,
-                    (claim, possession),
-                )
-                .await
+                let issuance = Issuance { wanted, entitlement, claim, possession };
+                self.issue_to(applicant, &scope, formation, sealed, issuance).await
             }
         }
     }
 
-    /// Signs a certificate and proposes it. An unverified `claim` is verified before signing.
+    /// Signs a certificate and proposes it.
     async fn issue_to(
         &self,
         applicant: &Applicant,
-        (scope, formation, sealed): (&FormationRef, Formation, EncryptedGenesis),
-        wanted: CertificateSpec,
-        entitlement: Entitlement,
-        (claim, possession): (Option<Claim>, Possession),
+        scope: &FormationRef,
+        formation: Formation,
+        sealed: EncryptedGenesis,
+        issuance: Issuance,
     ) -> Result<Reply<Admission>, Error> {
+        let Issuance { wanted, entitlement, claim, possession } = issuance;
         let actor = match &entitlement {
             Entitlement::Token { token_id, .. } => actor(applicant, format!("token/{token_id}")),
             Entitlement::Provider { voucher, .. } => {
@@ -305,7 +295,7 @@ impl Enrollment {
         node: &MeshNodeId,
         applicant: &Applicant,
         possession: Possession,
-    ) -> Result<(Plan, Formation, EncryptedGenesis, u64), Error> {
+    ) -> Result<Prepared, Error> {
         let formation = scope.formation(snapshot)?;
         if formation.status == FormationStatus::Suspended {
             let detail = "the formation is suspended; devices can't enroll until it is resumed";
@@ -313,7 +303,7 @@ impl Enrollment {
         }
         let plan = plan(snapshot, scope, &formation, node, applicant, possession)?;
         let sealed = EncryptedGenesis::of(scope, &formation, snapshot)?;
-        Ok((plan, formation, sealed, snapshot.index()))
+        Ok(Prepared { plan, formation, sealed, index: snapshot.index() })
     }
 
     /// Records that a device is pending operator approval.
@@ -332,6 +322,24 @@ impl Enrollment {
             other => Err(unexpected(&other)),
         }
     }
+}
+
+/// The next step for an applicant, and what was read from the same view.
+struct Prepared {
+    plan: Plan,
+    formation: Formation,
+    sealed: EncryptedGenesis,
+    /// The log index of the view.
+    index: u64,
+}
+
+/// A certificate to issue, and the grounds for it.
+struct Issuance {
+    wanted: CertificateSpec,
+    entitlement: Entitlement,
+    /// A claim that is still unverified. It is verified before signing.
+    claim: Option<Claim>,
+    possession: Possession,
 }
 
 /// Dry-runs `apply` against this view and returns the outcome, without writing anything.

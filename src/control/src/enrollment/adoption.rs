@@ -46,7 +46,8 @@ pub fn published(content: &Value, device: PublicKey) -> Option<MeshCertificate> 
 /// Returns a stored document's content.
 pub(super) fn content(
     reader: &dyn Reader,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     key: &DocumentKey,
 ) -> Result<Option<Value>, Error> {
     let stored = query::document_state(reader, org, app, key)?;
@@ -68,9 +69,10 @@ impl Enrollment {
     /// The state can't be read.
     pub async fn stored_publication(
         &self,
-        (org, app): (&OrgId, &AppId),
+        ids: (&OrgId, &AppId),
         device: PublicKey,
     ) -> Result<Option<MeshCertificate>, Error> {
+        let (org, app) = ids;
         let snapshot = self.store.read_local().await?;
         let key = DocumentKey::from_trusted(document_key(device));
         let head = query::document(snapshot.reader(), org, app, &key)?;
@@ -80,7 +82,7 @@ impl Enrollment {
         let org = org.clone();
         let app = app.clone();
         let found = snapshot.read_long(move |reader| {
-            Ok(content(reader, (&org, &app), &key)?.and_then(|content| published(&content, device)))
+            Ok(content(reader, &org, &app, &key)?.and_then(|content| published(&content, device)))
         });
         Ok(found.await?.value)
     }
@@ -93,10 +95,12 @@ impl Enrollment {
     /// `invalid_node_id`, `key_provider_unavailable`.
     pub async fn adopt(
         &self,
-        (org, app): (&OrgId, &AppId),
+        ids: (&OrgId, &AppId),
         certificate: &MeshCertificate,
-        (source, request_id): (&str, &str),
+        origin: (&str, &str),
     ) -> Result<(), Error> {
+        let (org, app) = ids;
+        let (source, request_id) = origin;
         let scope = FormationRef::new(org.clone(), app.clone());
         let signed = signed(certificate)?;
         let node_id = signed.node_id.clone();

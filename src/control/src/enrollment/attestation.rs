@@ -65,9 +65,10 @@ impl Enrollment {
     pub async fn begin_device_code(
         &self,
         source: &str,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         idp_id: Option<&str>,
     ) -> Result<Reply<DeviceCode>, Error> {
+        let (org, app) = ids;
         // This is unauthenticated and each code loads the provider, so codes are rate-limited like rejections.
         self.limiter.check(source, org)?;
         self.limiter.record_rejection(source, org);

@@ -341,7 +341,7 @@ impl Enrollment {
         let presented = read(encoded)?;
         let claims = presented.claims();
         let key = PublicKey(claims.subject_key);
-        let claim = Claim::new(proof, Purpose::Renew, (org, app), &claims.node_id, key);
+        let claim = Claim::new(proof, Purpose::Renew, org, app, &claims.node_id, key);
         self.cpu_pool.run(move |_| claim.check(unix_ms())).await?;
         let node = node_id(&claims.node_id)?;
         Box::pin(self.adopt((&scope.org, &scope.app), &presented, (source, request_id))).await?;
@@ -350,7 +350,7 @@ impl Enrollment {
         let index = snapshot.index();
         let now = unix_ms();
         let ids = (&scope.org, &scope.app);
-        let current = query::certificate(snapshot.reader(), ids.0, ids.1, &node)?
+        let current = query::certificate(snapshot.reader(), &scope.org, &scope.app, &node)?
             .filter(|own| own.subject == key);
         let is_renewable = match &current {
             Some(current) => query::is_renewable(snapshot.reader(), current, now)?,
@@ -367,8 +367,8 @@ impl Enrollment {
         }
         let sealed = EncryptedGenesis::of(&scope, &formation, &snapshot)?;
         drop(snapshot);
-        let device = (source.as_str(), request_id.as_str());
-        let (_, renewed) = self.renew_current(scope, &formation, sealed, current, device).await?;
+        let (_, renewed) =
+            self.renew_current(scope, &formation, sealed, current, source, request_id).await?;
         Ok(renewed)
     }
 
@@ -379,7 +379,8 @@ impl Enrollment {
         formation: &Formation,
         sealed: EncryptedGenesis,
         current: Certificate,
-        (source, request_id): (&str, &str),
+        source: &str,
+        request_id: &str,
     ) -> Result<(Mesh, Reply<Certificate>), Error> {
         let validity_ms =
             validity::of_renewal(&self.store.read_local().await?, formation, &current)?;

@@ -34,7 +34,8 @@ impl Claim {
     pub(super) fn new(
         proof: &Proof,
         purpose: Purpose,
-        (org, app): (&str, &str),
+        org: &str,
+        app: &str,
         node: &str,
         key: PublicKey,
     ) -> Self {

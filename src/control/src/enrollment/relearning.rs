@@ -39,7 +39,8 @@ impl Enrollment {
         formation: (&OrgId, &AppId),
         revocations: Vec<Revocation>,
     ) -> Result<Vec<Frame>, Error> {
-        let sealed = self.encrypted_genesis(formation).await?;
+        let (org, app) = formation;
+        let sealed = self.encrypted_genesis(org, app).await?;
         let signing = self.authority.with_genesis(sealed, None, move |genesis, _| {
             let announce = |Revocation { subject, node_id, reason, revoked_at, .. }| {
                 SignedRevocation::new(subject.0, node_id.to_string(), reason, revoked_at)
@@ -56,10 +57,11 @@ impl Enrollment {
     /// `not_found`, `key_provider_unavailable`.
     pub async fn relearn_revocation(
         &self,
-        (org, app): (&OrgId, &AppId),
+        ids: (&OrgId, &AppId),
         document: &Value,
     ) -> Result<(), Error> {
-        let sealed = self.encrypted_genesis((org, app)).await?;
+        let (org, app) = ids;
+        let sealed = self.encrypted_genesis(org, app).await?;
         let document = document.clone();
         let verifying = self.authority.with_genesis(sealed, None, move |_, mesh| {
             Ok(SignedRevocation::verified(&document, &mesh.mesh_id, &mesh.authority.0))
@@ -86,12 +88,13 @@ impl Enrollment {
     /// The cluster or its key provider is unavailable. The next call continues.
     pub async fn relearn_journaled(
         &self,
-        (org, app): (&OrgId, &AppId),
+        ids: (&OrgId, &AppId),
         seen: &mut HashMap<DocumentKey, u64>,
     ) -> Result<(), Error> {
-        let ids = (org.clone(), app.clone());
+        let (org, app) = ids;
+        let scope = FormationRef { org: org.clone(), app: app.clone() };
         let known = seen.clone();
-        let read = move |reader: &dyn Reader| changed(reader, (&ids.0, &ids.1), &known);
+        let read = move |reader: &dyn Reader| changed(reader, &scope.org, &scope.app, &known);
         for (key, sequence, document) in self.store.read_local().await?.read_long(read).await?.value
         {
             let (collection, subject) = key.as_str().split_once(':').unwrap_or_default();
@@ -123,10 +126,7 @@ impl Enrollment {
         Ok(())
     }
 
-    async fn encrypted_genesis(
-        &self,
-        (org, app): (&OrgId, &AppId),
-    ) -> Result<EncryptedGenesis, Error> {
+    async fn encrypted_genesis(&self, org: &OrgId, app: &AppId) -> Result<EncryptedGenesis, Error> {
         let scope = FormationRef::new(org.clone(), app.clone());
         let snapshot = self.store.read_local().await?;
         EncryptedGenesis::of(&scope, &scope.formation(&snapshot)?, &snapshot)
@@ -136,14 +136,15 @@ impl Enrollment {
 /// Returns the revocations and certificates that aren't in `seen` with their current sequence.
 fn changed(
     reader: &dyn Reader,
-    formation: (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     seen: &HashMap<DocumentKey, u64>,
 ) -> Result<Vec<(DocumentKey, u64, Value)>, Error> {
     let mut heads = Vec::new();
     for collection in [REVOCATIONS, CERTIFICATES] {
         query::scan_documents(
             reader,
-            formation,
+            (org, app),
             &format!("{collection}:"),
             None,
             &mut |key, head| {
@@ -156,7 +157,7 @@ fn changed(
         )?;
     }
     let read = |(key, sequence)| {
-        let document = content(reader, formation, &key)?.unwrap_or_default();
+        let document = content(reader, org, app, &key)?.unwrap_or_default();
         Ok((key, sequence, document))
     };
     heads.into_iter().map(read).collect()

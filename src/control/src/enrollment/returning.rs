@@ -50,10 +50,12 @@ impl Enrollment {
     /// `key_revoked`, `node_id_taken`, `too_many_requests`, `formation_suspended`.
     pub async fn record_return(
         &self,
-        (org, app): (&OrgId, &AppId),
+        ids: (&OrgId, &AppId),
         key: PublicKey,
-        (source, request_id): (&str, &str),
+        origin: (&str, &str),
     ) -> Result<Option<EnrollmentRequest>, Error> {
+        let (org, app) = ids;
+        let (source, request_id) = origin;
         let snapshot = self.store.read_local().await?;
         let reader = snapshot.reader();
         let former = query::returning_node(reader, (org, app), &key, unix_ms())?;

@@ -52,11 +52,16 @@ impl Enrollment {
             &certificate.app_id,
             &certificate.subject,
         )? || (enrolled.formation_secret.is_some()
-            && previous_genesis(&self.store, &self.authority.keyring, formation)
-                .await?
-                .is_some_and(|previous| {
-                    is_named_after_key(certificate) || has_derived_key(certificate, &previous)
-                }))
+            && previous_genesis(
+                &self.store,
+                &self.authority.keyring,
+                &certificate.org_id,
+                &certificate.app_id,
+            )
+            .await?
+            .is_some_and(|previous| {
+                is_named_after_key(certificate) || has_derived_key(certificate, &previous)
+            }))
         {
             enrolled.formation_secret = None;
         }

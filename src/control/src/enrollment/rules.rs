@@ -153,10 +153,11 @@ impl Rules {
     pub async fn simulate(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         idp_id: Option<String>,
         specimen: SimulationInput,
     ) -> Result<Reply<Simulation>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadRule, Resource::Organization(org))?;
         let scope = FormationRef::parse(org, app)?;
         let (rule_set, index) = {

@@ -15,7 +15,8 @@ use super::{Admission, Applicant, Enrollment, FormationRef};
 use crate::{Error, Kind, Reply};
 
 /// Returns the error for an enrollment request that lacks required fields. `problem` begins the message.
-pub fn incomplete_request((org, app): (&str, &str), pointer: &str, problem: &str) -> Error {
+pub fn incomplete_request(ids: (&str, &str), pointer: &str, problem: &str) -> Error {
+    let (org, app) = ids;
     let detail = format!(
         "{problem}. Send JSON with `public_key` (Ed25519, 64 hexadecimal digits), `node_id`, `timestamp_ms` (now \
          {now}) and `signature`: 128 hexadecimal digits, made with that key over the line 'peat-gateway enroll \

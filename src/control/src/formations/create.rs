@@ -154,7 +154,8 @@ impl Formations {
         genesis: &Genesis,
         seal_domain: [u8; 16],
     ) -> Result<Reply<Formation>, Error> {
-        let command = self.creation(call, ids, new, genesis, seal_domain).await?;
+        let (org_id, app_id) = ids;
+        let command = self.creation(call, org_id, app_id, new, genesis, seal_domain).await?;
         let created = formation(self.store.propose(call, command).await?)?;
         if self.ports.has_fallback() {
             self.ports.wait_for(&created.value).await;
@@ -166,7 +167,8 @@ impl Formations {
     pub(super) async fn creation(
         &self,
         call: &Call,
-        (org_id, app_id): (&OrgId, &AppId),
+        org_id: &OrgId,
+        app_id: &AppId,
         new: &FormationSpec,
         genesis: &Genesis,
         seal_domain: [u8; 16],

@@ -138,9 +138,10 @@ impl Formations {
     pub async fn derive_device_key(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         node_name: &str,
     ) -> Result<PublicKey, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::IssueCertificate, Resource::Formation(org, app))?;
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         let (_, genesis) =

@@ -42,7 +42,7 @@ impl Formations {
             return Err(invalid(why));
         }
         let seal_domain = seal_domain(&self.store.read_linearizable(0).await?)?;
-        self.creation(call, (org, &app), &new, &genesis, seal_domain).await
+        self.creation(call, org, &app, &new, &genesis, seal_domain).await
     }
 
     /// Decodes a genesis that must be named after its formation.

@@ -136,7 +136,8 @@ impl Formations {
         changes: FormationSpec,
     ) -> Result<Reply<Formation>, Error> {
         check_usage(&changes, SpecUsage::Update)?;
-        self.change(call, ids, expected_revision, changes, None).await
+        let (org, app) = ids;
+        self.change(call, org, app, expected_revision, changes, None).await
     }
 
     /// Suspends or resumes a formation.
@@ -150,13 +151,15 @@ impl Formations {
         expected_revision: Option<u64>,
         status: FormationStatus,
     ) -> Result<Reply<Formation>, Error> {
-        self.change(call, ids, expected_revision, FormationSpec::default(), Some(status)).await
+        let (org, app) = ids;
+        self.change(call, org, app, expected_revision, FormationSpec::default(), Some(status)).await
     }
 
     pub(crate) async fn change(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        org: &str,
+        app: &str,
         expected_revision: Option<u64>,
         changes: FormationSpec,
         status: Option<FormationStatus>,

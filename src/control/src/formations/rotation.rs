@@ -33,9 +33,10 @@ impl Formations {
     pub async fn rotate(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         body: RotationBody,
     ) -> Result<Reply<RotationView>, Error> {
+        let (org, app) = ids;
         // Whoever chooses the secret knows it.
         authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
@@ -73,8 +74,9 @@ impl Formations {
     pub async fn finish_rotation(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
     ) -> Result<Reply<RotationView>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
@@ -93,8 +95,9 @@ impl Formations {
     pub async fn renewal_grace(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
     ) -> Result<Reply<RenewalGrace>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
@@ -111,9 +114,10 @@ impl Formations {
     pub async fn set_renewal_grace(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
         grace: RenewalGrace,
     ) -> Result<Reply<RenewalGrace>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
         if grace.grace_ms > CERTIFICATE_RETENTION_MS {
             let detail = "the renewal grace is at most 30 days, after which an expired certificate is purged";
@@ -133,7 +137,7 @@ impl Formations {
         org: &OrgId,
         app: &AppId,
     ) -> Result<Option<Genesis>, Error> {
-        previous_genesis(&self.store, &self.keyring, (org, app)).await
+        previous_genesis(&self.store, &self.keyring, org, app).await
     }
 
     pub(super) async fn change_trust(
@@ -151,7 +155,8 @@ impl Formations {
 pub(crate) async fn previous_genesis(
     store: &Store,
     keyring: &Keyring,
-    (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
 ) -> Result<Option<Genesis>, Error> {
     let snapshot = store.read_local().await?;
     let formation = query::formation(snapshot.reader(), org, app)?;

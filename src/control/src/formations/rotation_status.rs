@@ -30,8 +30,9 @@ impl Formations {
     pub async fn rotation(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
     ) -> Result<Reply<RotationView>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         self.rotation_since(call, FormationRef::parse(org, app)?, 0).await
     }

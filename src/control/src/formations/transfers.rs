@@ -51,8 +51,9 @@ impl Formations {
     pub async fn waiting_transfers(
         &self,
         call: &Call,
-        (org, app): (&str, &str),
+        ids: (&str, &str),
     ) -> Result<Reply<Vec<WaitingTransfer>>, Error> {
+        let (org, app) = ids;
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;

@@ -18,9 +18,10 @@ impl Jobs {
     pub async fn verify_sink(
         &self,
         call: &Call,
-        (org, sink): (&str, &str),
+        ids: (&str, &str),
         repair: bool,
     ) -> Result<Reply<JobView>, Error> {
+        let (org, sink) = ids;
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let org_id = org_id(org)?;
         let sink_id = sink_id(sink)?;

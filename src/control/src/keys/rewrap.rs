@@ -194,9 +194,8 @@ async fn step(leader: &impl Leader) -> Result<bool, StepError> {
 /// Reads the secrets for the next step. Returns `None` if no re-wrap is in progress.
 fn next_batch(view: &dyn Reader) -> Result<Option<RewrapBatch>, ReadError> {
     let in_progress = query::key_rewrap(view)?.filter(|rewrap| rewrap.finished_at.is_none());
-    let (Some(rewrap), Some(settings)) = (in_progress, query::settings(view)?) else {
-        return Ok(None);
-    };
+    let Some(settings) = query::settings(view)? else { return Ok(None) };
+    let Some(rewrap) = in_progress else { return Ok(None) };
     let mut rows = Vec::new();
     let mut bytes = 0;
     let mut last = true;
@@ -218,8 +217,7 @@ async fn rewrapped(
     seal_domain: [u8; 16],
     row: &SealedRow,
 ) -> Result<Option<Vec<u8>>, KeyError> {
-    let (Some(kind), Some((org, record))) =
-        (SecretKind::of(row.space), keys::sealed_record(&row.key))
+    let Some((kind, (org, record))) = SecretKind::of(row.space).zip(keys::sealed_record(&row.key))
     else {
         return Err(KeyError::Refused {
             kind: row.space.name(),

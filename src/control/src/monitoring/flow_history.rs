@@ -132,18 +132,25 @@ impl Tier {
     }
 }
 
-/// Adds what happened between two samples, each with its Unix time in ms, to every resolution.
-fn record(tiers: &mut Tiers, (then, before): (u64, &Flows), (time, now): (u64, &Flows)) {
-    let elapsed_ms = time.saturating_sub(then);
+/// The flows at one time.
+struct Sample {
+    /// Unix time in ms.
+    at: u64,
+    flows: Arc<Flows>,
+}
+
+/// Adds what happened between two samples to every resolution.
+fn record(tiers: &mut Tiers, before: &Sample, now: &Sample) {
+    let elapsed_ms = now.at.saturating_sub(before.at);
     if !(1..=SAMPLE_GAP_MS_MAX).contains(&elapsed_ms) {
         return;
     }
     for (tier, (step_ms, range_ms)) in tiers.iter_mut().zip(RESOLUTIONS) {
-        let at = then.midpoint(time) / step_ms * step_ms;
+        let at = before.at.midpoint(now.at) / step_ms * step_ms;
         if tier.observed_ms.keys().next_back() != Some(&at) {
             tier.retain(at.saturating_sub(range_ms), at);
         }
-        tier.add(at, elapsed_ms, then, before, now);
+        tier.add(at, elapsed_ms, before.at, &before.flows, &now.flows);
     }
 }
 
@@ -205,17 +212,19 @@ impl FlowHistory {
     pub async fn run(self, data_dir: PathBuf, stop: CancellationToken) {
         let path = data_dir.join(FILE);
         self.with_file(&path, "failed to load the flow history; starting a new one", load).await;
-        let mut previous: Option<(u64, Arc<Flows>)> = None;
+        let mut previous: Option<Sample> = None;
         let mut saved_at = Instant::now();
         let mut has_changed = false;
         loop {
             let pause = tokio::time::sleep(Duration::from_millis(STEP_MS - unix_ms() % STEP_MS));
             let is_last = stop.run_until_cancelled(pause).await.is_none();
             let sample = self.sample().await;
-            if let (Some((then, before)), Some((time, now))) = (&previous, &sample) {
-                has_changed |= before != now;
+            if let Some(before) = &previous
+                && let Some(now) = &sample
+            {
+                has_changed |= before.flows != now.flows;
                 let mut tiers = self.tiers.lock().unwrap_or_else(PoisonError::into_inner);
-                record(&mut tiers, (*then, before.as_ref()), (*time, now.as_ref()));
+                record(&mut tiers, before, now);
             }
             previous = sample;
             let interval = if has_changed { SAVE_INTERVAL } else { IDLE_SAVE_INTERVAL };
@@ -230,14 +239,14 @@ impl FlowHistory {
         }
     }
 
-    /// Returns the time and the flows, or `None` if this node's state may be outdated.
-    async fn sample(&self) -> Option<(u64, Arc<Flows>)> {
+    /// Returns the current flows, or `None` if this node's state may be outdated.
+    async fn sample(&self) -> Option<Sample> {
         // Earlier cluster versions don't count deliveries.
         if self.status.check_readiness().is_err() || self.store.cluster_version() < REPAIR_FROM {
             return None;
         }
         let flows = self.flow.current(0).await.ok()?;
-        Some((unix_ms(), flows))
+        Some(Sample { at: unix_ms(), flows })
     }
 
     /// Runs file I/O on a blocking thread. A failure is only logged, because nothing depends on the history.
@@ -279,7 +288,7 @@ mod tests {
 
     use super::*;
 
-    fn flows(created_at: u64, head: u64, delivered: u64) -> Flows {
+    fn sample(at: u64, created_at: u64, head: u64, delivered: u64) -> Sample {
         let sink = SinkFlow {
             name: None,
             kind: "File".to_owned(),
@@ -291,7 +300,8 @@ mod tests {
             warnings: 0,
         };
         let flow = Flow { head, sinks: [("sink".to_owned(), sink)].into() };
-        [(OrgId::from_trusted("acme"), (created_at, Arc::new(flow)))].into()
+        let flows = [(OrgId::from_trusted("acme"), (created_at, Arc::new(flow)))].into();
+        Sample { at, flows: Arc::new(flows) }
     }
 
     /// Returns the start, changes, deliveries, lag and failing sinks of each interval.
@@ -304,16 +314,16 @@ mod tests {
     #[test]
     fn counts_add_up_peaks_remain_and_unobserved_time_is_a_gap() {
         let mut tiers = Tiers::default();
-        record(&mut tiers, (0, &flows(1, 0, 0)), (5000, &flows(1, 10, 3)));
-        record(&mut tiers, (5000, &flows(1, 10, 3)), (10_000, &flows(1, 12, 12)));
-        record(&mut tiers, (10_000, &flows(1, 12, 12)), (600_000, &flows(1, 99, 99)));
-        record(&mut tiers, (600_000, &flows(1, 99, 99)), (605_000, &flows(1, 99, 99)));
+        record(&mut tiers, &sample(0, 1, 0, 0), &sample(5000, 1, 10, 3));
+        record(&mut tiers, &sample(5000, 1, 10, 3), &sample(10_000, 1, 12, 12));
+        record(&mut tiers, &sample(10_000, 1, 12, 12), &sample(600_000, 1, 99, 99));
+        record(&mut tiers, &sample(600_000, 1, 99, 99), &sample(605_000, 1, 99, 99));
         let idle = [600_000, 0, 0, 0, 0];
         assert_eq!(summary(&tiers[0]), [[0, 10, 3, 7, 1], [5000, 2, 9, 0, 0], idle]);
         assert_eq!(summary(&tiers[1]), [[0, 12, 12, 7, 1], idle]);
 
         // The organization was deleted and created again.
-        record(&mut tiers, (605_000, &flows(1, 99, 99)), (610_000, &flows(2, 0, 0)));
+        record(&mut tiers, &sample(605_000, 1, 99, 99), &sample(610_000, 2, 0, 0));
         assert_eq!(summary(&tiers[1]), [[0, 0, 0, 0, 0], idle]);
     }
 
@@ -321,13 +331,13 @@ mod tests {
     fn history_is_bounded_and_follows_a_clock_that_jumps_backward() {
         let mut tiers = Tiers::default();
         for step in 0..RANGE_MS_MAX / STEP_MS + 600 {
-            let before = flows(1, step, step);
-            let now = flows(1, step + 1, step + 1);
-            record(&mut tiers, (step * STEP_MS, &before), ((step + 1) * STEP_MS, &now));
+            let before = sample(step * STEP_MS, 1, step, step);
+            let now = sample((step + 1) * STEP_MS, 1, step + 1, step + 1);
+            record(&mut tiers, &before, &now);
         }
         let lengths = tiers.each_ref().map(|tier| tier.organizations["acme"].sinks["sink"].len());
         assert_eq!(lengths, [181, 289]);
-        record(&mut tiers, (0, &flows(1, 0, 0)), (5000, &flows(1, 1, 1)));
+        record(&mut tiers, &sample(0, 1, 0, 0), &sample(5000, 1, 1, 1));
         assert_eq!(summary(&tiers[1]), [[0, 1, 1, 0, 0]]);
     }
 }

@@ -54,7 +54,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    fn new((org, app): (&str, Option<&str>), node: Option<&str>, problem: Problem) -> Self {
+    fn new(org: &str, app: Option<&str>, node: Option<&str>, problem: Problem) -> Self {
         let Problem { kind, subject, message, details, .. } = problem;
         let (cause, remedy) = message
             .rsplit_once("; ")
@@ -151,13 +151,11 @@ pub fn shared(registry: &ProblemRegistry) -> Vec<Entry> {
             one.problem.details.ending.get_or_insert("superseded");
         }
         let problem = stamped(registry, Some(&one.org), one.problem);
-        entries.push(Entry::new((&one.org, one.app.as_deref()), None, problem));
+        entries.push(Entry::new(&one.org, one.app.as_deref(), None, problem));
     }
     let of_cluster = registry.current(|kind| kind.scope == Scope::Cluster && !kind.is_summary());
     entries.extend(
-        of_cluster
-            .into_iter()
-            .map(|one| Entry::new(("", None), None, stamped(registry, None, one))),
+        of_cluster.into_iter().map(|one| Entry::new("", None, None, stamped(registry, None, one))),
     );
     entries
 }
@@ -189,7 +187,7 @@ pub(crate) async fn of_members(
             if problem.kind.guide.page == "/cluster" {
                 problem.details.page = Some(format!("/cluster/members/{node_id}"));
             }
-            let mut entry = Entry::new(("", None), Some(&name), problem);
+            let mut entry = Entry::new("", None, Some(&name), problem);
             entry.view.kind = kind;
             entries.push(entry);
         }

@@ -26,7 +26,8 @@ impl Sinks {
         call: &Call,
         of: (&str, &str),
     ) -> Result<Reply<SinkCoverage>, Error> {
-        self.read_sink(call, of, view).await
+        let (org, sink) = of;
+        self.read_sink(call, org, sink, view).await
     }
 
     /// Returns whether a sink has a document's latest change, for each formation that has such a document.
@@ -36,9 +37,11 @@ impl Sinks {
     pub async fn explain(
         &self,
         call: &Call,
-        (org, sink): (&str, &str),
-        (app, key): (Option<&str>, &str),
+        ids: (&str, &str),
+        document: (Option<&str>, &str),
     ) -> Result<Reply<Vec<DeliveryExplanation>>, Error> {
+        let (org, sink) = ids;
+        let (app, key) = document;
         let whole = Resource::Organization(org);
         authorize(&call.caller, Operation::ReadSink, whole)?;
         authorize(
@@ -83,7 +86,8 @@ impl Sinks {
         of: (&str, &str),
         body: BackfillBody,
     ) -> Result<Reply<SinkCoverage>, Error> {
-        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
+        let (org, sink) = of;
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let key = |field: &str, text: &str| {
             DocumentKey::parse(text)
                 .map_err(|invalid| Error::field("invalid_body", field, invalid.0))
@@ -99,12 +103,13 @@ impl Sinks {
         }
         scope.collection = body.collection;
         // Such a backfill would send nothing, and yet clear the record of what is missing.
-        let kinds = self.get(call, of.0, of.1).await?.value.filter.kinds;
+        let kinds = self.get(call, org, sink).await?.value.filter.kinds;
         if kinds.is_some_and(|kinds| !kinds.contains(&EventKind::Snapshot)) {
             let detail = "a backfill sends snapshots, which the sink's filter excludes; add the kind 'snapshot' to it";
             return Err(Error::field("invalid_filter", "/filter/kinds", detail));
         }
-        self.change_coverage(call, of, CoverageChange::Backfill { scope, resends: body.all }).await
+        self.change_coverage(call, org, sink, CoverageChange::Backfill { scope, resends: body.all })
+            .await
     }
 
     /// Cancels a sink's backfills, and accepts that it lacks what it has skipped.
@@ -116,7 +121,8 @@ impl Sinks {
         call: &Call,
         of: (&str, &str),
     ) -> Result<Reply<SinkCoverage>, Error> {
-        self.change_coverage(call, of, CoverageChange::Dismiss).await
+        let (org, sink) = of;
+        self.change_coverage(call, org, sink, CoverageChange::Dismiss).await
     }
 
     /// Starts the repair that a sink waits for or, unless `is_confirmed`, continues without it.
@@ -129,13 +135,15 @@ impl Sinks {
         of: (&str, &str),
         is_confirmed: bool,
     ) -> Result<Reply<SinkCoverage>, Error> {
-        self.change_coverage(call, of, CoverageChange::Repair(is_confirmed)).await
+        let (org, sink) = of;
+        self.change_coverage(call, org, sink, CoverageChange::Repair(is_confirmed)).await
     }
 
     async fn change_coverage(
         &self,
         call: &Call,
-        (org, sink): (&str, &str),
+        org: &str,
+        sink: &str,
         change: CoverageChange,
     ) -> Result<Reply<SinkCoverage>, Error> {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;

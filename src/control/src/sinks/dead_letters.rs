@@ -43,11 +43,12 @@ impl DeadLetters {
     pub async fn list(
         &self,
         call: &Call,
-        (org, sink): (&str, &str),
+        ids: (&str, &str),
         choice: &DeadLetterSelector,
         after: Option<u64>,
         limit: usize,
     ) -> Result<Reply<Page<DeadLetter>>, Error> {
+        let (org, sink) = ids;
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let responses = Responses::of(call, org);
         let org = org_id(org)?;
@@ -72,9 +73,10 @@ impl DeadLetters {
     pub async fn get(
         &self,
         call: &Call,
-        (org, sink): (&str, &str),
+        ids: (&str, &str),
         sequence: u64,
     ) -> Result<Reply<DeadLetterWithEvent>, Error> {
+        let (org, sink) = ids;
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         // A dead letter exposes a document's content, so the caller must also be allowed to read the journal.
         authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
@@ -110,14 +112,15 @@ impl DeadLetters {
         choice: DeadLetterSelector,
         dry_run: bool,
     ) -> Result<Reply<u64>, Error> {
-        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
+        let (org, sink) = of;
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         if dry_run {
             return self
                 .count(call, of, &choice, |letter| letter.state == DeadLetterState::Refused)
                 .await;
         }
-        let org_id = org_id(of.0)?;
-        let sink_id = sink_id(of.1)?;
+        let org_id = org_id(org)?;
+        let sink_id = sink_id(sink)?;
         let command = RedriveDeadLetters { org_id, sink_id, choice };
         counted(self.store.propose(call, Command::RedriveLetters(command)).await?)
     }
@@ -134,12 +137,13 @@ impl DeadLetters {
         reason: String,
         dry_run: bool,
     ) -> Result<Reply<u64>, Error> {
-        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
+        let (org, sink) = of;
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         if dry_run {
             return self.count(call, of, &choice, |_| true).await;
         }
-        let org_id = org_id(of.0)?;
-        let sink_id = sink_id(of.1)?;
+        let org_id = org_id(org)?;
+        let sink_id = sink_id(sink)?;
         let command = DiscardDeadLetters { org_id, sink_id, choice, reason };
         counted(self.store.propose(call, Command::DiscardLetters(command)).await?)
     }

@@ -13,11 +13,8 @@ impl Sinks {
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn decoding(
-        &self,
-        call: &Call,
-        (org, sink): (&str, &str),
-    ) -> Result<Reply<Decoding>, Error> {
+    pub async fn decoding(&self, call: &Call, ids: (&str, &str)) -> Result<Reply<Decoding>, Error> {
+        let (org, sink) = ids;
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let org = org_id(org)?;
         let sink = sink_id(sink)?;
@@ -37,9 +34,10 @@ impl Sinks {
     pub async fn set_decoding(
         &self,
         call: &Call,
-        (org, sink): (&str, &str),
+        ids: (&str, &str),
         decoding: Decoding,
     ) -> Result<Reply<Decoding>, Error> {
+        let (org, sink) = ids;
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let command = SetSinkDecoding::new(org_id(org)?, sink_id(sink)?, decoding);
         Ok(self

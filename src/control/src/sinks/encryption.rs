@@ -32,8 +32,9 @@ impl Sinks {
     pub async fn credential_names(
         &self,
         call: &Call,
-        (org, sink): (&str, &str),
+        ids: (&str, &str),
     ) -> Result<Reply<(Vec<&'static str>, Option<u64>)>, Error> {
+        let (org, sink) = ids;
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let (stored, index) = {
             let snapshot = self.store.read(call).await?;
@@ -214,7 +215,8 @@ pub(crate) fn checked_settings(
     node: &NodeSettings,
     call: &Call,
     org: &str,
-    (given, options): (&SinkKind, SinkOptions),
+    given: &SinkKind,
+    options: SinkOptions,
     credentials: &mut Option<SinkCredentials>,
 ) -> Result<Settings, Error> {
     authorize_destination(call, org, given)?;

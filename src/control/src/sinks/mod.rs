@@ -157,8 +157,9 @@ impl Sinks {
     ) -> Result<(Settings, Option<SecretText>), Error> {
         let node = &self.sink_settings;
         let given = new.take_destination();
-        let given = (&given, new.spec.options.take().unwrap_or_default());
-        let settings = checked_settings(node, call, org.as_str(), given, &mut new.credentials)?;
+        let options = new.spec.options.take().unwrap_or_default();
+        let settings =
+            checked_settings(node, call, org.as_str(), &given, options, &mut new.credentials)?;
         ownership::require_own(&self.store, node, call, Some(org), &settings.sink_type).await?;
         self.check_filter(call, org, None, new.filter.get_or_insert_default()).await?;
         check_basic_auth(
@@ -215,9 +216,10 @@ impl Sinks {
         expected_revision: Option<u64>,
         seek: Seek,
     ) -> Result<Reply<Sink>, Error> {
-        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
-        let org_id = org_id(of.0)?;
-        let sink_id = sink_id(of.1)?;
+        let (org, sink) = of;
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
+        let org_id = org_id(org)?;
+        let sink_id = sink_id(sink)?;
         let to = match seek {
             Seek::To(target) => target,
             Seek::Time(time_ms) => {

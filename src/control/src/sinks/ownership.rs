@@ -30,7 +30,8 @@ pub(crate) async fn require_own(
     org: Option<&OrgId>,
     settings: &SinkType,
 ) -> Result<(), Error> {
-    let (Some(org), Some(wanted)) = (org, settings.channel(node)) else { return Ok(()) };
+    let Some(org) = org else { return Ok(()) };
+    let Some(wanted) = settings.channel(node) else { return Ok(()) };
     if call.caller.may(Operation::ReachInside, Resource::Platform) {
         return Ok(());
     }

@@ -29,9 +29,10 @@ impl Sinks {
     pub async fn preview_update(
         &self,
         call: &Call,
-        (org, sink): (&str, &str),
+        ids: (&str, &str),
         changes: SinkSpec,
     ) -> Result<Reply<SinkUpdatePreview>, Error> {
+        let (org, sink) = ids;
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let changes = SinkRequest::parse(changes, SpecUsage::Update)?;
         let org = org_id(org)?;

@@ -102,7 +102,7 @@ impl Sinks {
         org: &str,
         sink: &str,
     ) -> Result<Reply<Progress>, Error> {
-        self.read_sink(call, (org, sink), progress).await
+        self.read_sink(call, org, sink, progress).await
     }
 
     /// Returns a sink's delivery status.
@@ -110,8 +110,9 @@ impl Sinks {
     /// # Errors
     /// `not_found`.
     pub async fn status(&self, call: &Call, of: (&str, &str)) -> Result<Reply<SinkStatus>, Error> {
-        let mut reply = self.read_sink(call, of, status).await?;
-        reply.value.reason.iter_mut().for_each(|reason| Responses::of(call, of.0).filter(reason));
+        let (org, sink) = of;
+        let mut reply = self.read_sink(call, org, sink, status).await?;
+        reply.value.reason.iter_mut().for_each(|reason| Responses::of(call, org).filter(reason));
         Ok(reply)
     }
 
@@ -127,8 +128,9 @@ impl Sinks {
         let read = |reader: &dyn Reader, sink: &Sink| {
             Ok(query::sink_history(reader, &sink.org_id, &sink.sink_id)?.attempts)
         };
-        let mut reply = self.read_sink(call, of, read).await?;
-        let responses = Responses::of(call, of.0);
+        let (org, sink) = of;
+        let mut reply = self.read_sink(call, org, sink, read).await?;
+        let responses = Responses::of(call, org);
         reply.value.iter_mut().for_each(|attempt| responses.filter(&mut attempt.answer));
         Ok(reply)
     }
@@ -136,7 +138,8 @@ impl Sinks {
     pub(super) async fn read_sink<T>(
         &self,
         call: &Call,
-        (org, sink): (&str, &str),
+        org: &str,
+        sink: &str,
         read: fn(&dyn Reader, &Sink) -> Result<T, ReadError>,
     ) -> Result<Reply<T>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;

@@ -18,16 +18,21 @@ use super::{Sinks, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply, existing_organization, org_id};
 
+/// The sink that a test event is made for, which may not be stored yet.
+struct TestedSink<'a> {
+    org: &'a OrgId,
+    sink: &'a str,
+    filter: &'a SinkFilter,
+    payload: Payload,
+}
+
 impl Sinks {
     /// Sends a test event to a sink, even if it is disabled. A failed delivery is a result, not an error.
     ///
     /// # Errors
     /// `not_found`, `key_provider_unavailable`.
-    pub async fn test(
-        &self,
-        call: &Call,
-        (org, sink): (&str, &str),
-    ) -> Result<Reply<Attempt>, Error> {
+    pub async fn test(&self, call: &Call, ids: (&str, &str)) -> Result<Reply<Attempt>, Error> {
+        let (org, sink) = ids;
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let org = org_id(org)?;
         let stored = self.read_stored(call, &org, &sink_id(sink)?).await?;
@@ -35,8 +40,13 @@ impl Sinks {
         let mut settings = Settings::read(&stored.sink.sink_type).map_err(Error::internal)?;
         keep_route(&mut settings, self.store.read_local().await?.reader(), &stored.sink)?;
         let credentials = self.decrypt(&stored).await?;
-        let events = (&stored.sink.filter, stored.sink.payload.unwrap_or_default());
-        self.send_test(call, (&org, sink), &settings, credentials, events).await
+        let tested = TestedSink {
+            org: &org,
+            sink,
+            filter: &stored.sink.filter,
+            payload: stored.sink.payload.unwrap_or_default(),
+        };
+        self.send_test(call, tested, &settings, credentials).await
     }
 
     /// Validates a sink as if creating it and sends it a test event, without storing it.
@@ -65,18 +75,23 @@ impl Sinks {
         if self.store.cluster_version() < SINK_ROUTES_FROM {
             settings.options.route = Some(SinkRoute::Direct);
         }
-        let events = (&new.filter.unwrap_or_default(), new.spec.payload.unwrap_or_default().into());
-        self.send_test(call, (&org, "new"), &settings, new.credentials, events).await
+        let tested = TestedSink {
+            org: &org,
+            sink: "new",
+            filter: &new.filter.unwrap_or_default(),
+            payload: new.spec.payload.unwrap_or_default().into(),
+        };
+        self.send_test(call, tested, &settings, new.credentials).await
     }
 
     async fn send_test(
         &self,
         call: &Call,
-        (org, sink): (&OrgId, &str),
+        tested: TestedSink<'_>,
         settings: &Settings,
         credentials: Option<SinkCredentials>,
-        (filter, payload): (&SinkFilter, Payload),
     ) -> Result<Reply<Attempt>, Error> {
+        let TestedSink { org, sink, filter, payload } = tested;
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         existing_organization(&snapshot, org)?;
         let target = format!("sink/{org}/{sink}: {}", destination(&settings.stored()));

@@ -27,10 +27,11 @@ impl Sinks {
     pub async fn update_from_spec(
         &self,
         call: &Call,
-        (org, sink): (&str, &str),
+        ids: (&str, &str),
         expected_revision: Option<u64>,
         changes: SinkSpec,
     ) -> Result<Reply<WrittenSink>, Error> {
+        let (org, sink) = ids;
         let changes = SinkRequest::parse(changes, SpecUsage::Update)?;
         self.update_parsed(call, org, sink, expected_revision, changes).await
     }
@@ -61,9 +62,16 @@ impl Sinks {
             None
         };
         let old = stored.as_ref().map(|stored| &stored.sink.sink_type);
-        let given = (changes.sink_type, spec.options);
-        let settings =
-            self.updated_settings(call, &org_id, old, given, &mut changes.credentials).await?;
+        let settings = self
+            .updated_settings(
+                call,
+                &org_id,
+                old,
+                changes.sink_type,
+                spec.options,
+                &mut changes.credentials,
+            )
+            .await?;
         let mut command = UpdateSink {
             org_id: org_id.clone(),
             sink_id: sink_id.clone(),
@@ -110,7 +118,8 @@ impl Sinks {
         call: &Call,
         org: &OrgId,
         stored: Option<&SinkKind>,
-        (sink_type, options): (Option<SinkKind>, Option<SinkOptions>),
+        sink_type: Option<SinkKind>,
+        options: Option<SinkOptions>,
         credentials: &mut Option<SinkCredentials>,
     ) -> Result<Option<Settings>, Error> {
         let old = stored.map(Settings::read).transpose().map_err(Error::internal)?;
@@ -136,7 +145,7 @@ impl Sinks {
             }
         };
         let node = &*self.sink_settings;
-        let settings = checked_settings(node, call, org.as_str(), (&given, options), credentials)?;
+        let settings = checked_settings(node, call, org.as_str(), &given, options, credentials)?;
         require_own(&self.store, node, call, Some(org), &settings.sink_type).await?;
         Ok(Some(settings))
     }

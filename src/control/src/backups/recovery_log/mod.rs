@@ -111,10 +111,8 @@ impl RecoveryLog {
         while self.catch_up(&problems).await {
             sleep(RETRY_DELAY).await;
         }
-        let (Some(destination), store) = (self.destination.clone(), self.checkpoints.store.clone())
-        else {
-            return;
-        };
+        let Some(destination) = self.destination.clone() else { return };
+        let store = self.checkpoints.store.clone();
         if store.leader() != Some(store.node_id()) {
             sleep(FOLLOWER_DELAY).await;
         }

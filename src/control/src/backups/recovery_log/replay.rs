@@ -40,9 +40,8 @@ impl RecoveryLog {
     /// The log is missing, outdated or unreadable, or the cluster is unavailable. Another call continues.
     pub async fn replay(&self) -> Result<(), Error> {
         let store = &self.checkpoints.store;
-        let (Some(origin), Some(prefix)) =
-            (query::origin(store.read_local().await?.reader())?, self.prefix().await?)
-        else {
+        let origin = query::origin(store.read_local().await?.reader())?;
+        let Some((origin, prefix)) = origin.zip(self.prefix().await?) else {
             return Err(file::unavailable("the backup is from a release that kept no log"));
         };
         let as_of = origin.as_of.unwrap_or(0);

@@ -23,10 +23,8 @@ impl RecoveryLog {
     /// # Errors
     /// The destination, the key provider or the cluster is unavailable.
     pub async fn write(&mut self) -> Result<(), Error> {
-        let (Some(destination), Some(prefix)) = (self.destination.clone(), self.prefix().await?)
-        else {
-            return Ok(());
-        };
+        let Some(prefix) = self.prefix().await? else { return Ok(()) };
+        let Some(destination) = self.destination.clone() else { return Ok(()) };
         let store = self.checkpoints.store.clone();
         let Some((mut content, seal_domain, is_held)) =
             store.read_local().await?.read_long(read).await?.value

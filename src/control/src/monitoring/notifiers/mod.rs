@@ -149,10 +149,11 @@ impl Notifiers {
     pub async fn set(
         &self,
         call: &Call,
-        (org, name): (Option<&str>, &str),
+        ids: (Option<&str>, &str),
         body: NotifierBody,
         expected_revision: Option<u64>,
     ) -> Result<Reply<NotifierView>, Error> {
+        let (org, name) = ids;
         let owner = owner_to_change(call, org)?;
         let name = parse_name(name)?;
         let mut settings = settings_of(&body)?;
@@ -197,9 +198,10 @@ impl Notifiers {
     pub async fn delete(
         &self,
         call: &Call,
-        (org, name): (Option<&str>, &str),
+        ids: (Option<&str>, &str),
         expected_revision: Option<u64>,
     ) -> Result<Reply<()>, Error> {
+        let (org, name) = ids;
         let command = SetNotifier::new(
             (owner_to_change(call, org)?, parse_name(name)?),
             expected_revision,
@@ -215,8 +217,9 @@ impl Notifiers {
     pub async fn test(
         &self,
         call: &Call,
-        (org, name): (Option<&str>, &str),
+        ids: (Option<&str>, &str),
     ) -> Result<Reply<NotifierTest>, Error> {
+        let (org, name) = ids;
         let owner = owner_to_change(call, org)?;
         let name = parse_name(name)?;
         let snapshot = self.store.read_linearizable(0).await?;
@@ -224,8 +227,14 @@ impl Notifiers {
         let index = snapshot.index();
         let mut value = NotifierTest::default();
         let target = format!("{}: notifier {name}", chain_target(owner.as_ref()));
-        let name = (AuditAction::TestSink, Some(AuditName::TestNotifier));
-        self.access_log.record_named(call, snapshot.reader(), owner.as_ref(), name, target)?;
+        self.access_log.record_named(
+            call,
+            snapshot.reader(),
+            owner.as_ref(),
+            AuditAction::TestSink,
+            Some(AuditName::TestNotifier),
+            target,
+        )?;
         let messages = [message::test(&notifier)];
         let result = self.open(snapshot, &notifier).await?.deliver(&messages).await;
         // The operator who tests the endpoint also gets its own words.
@@ -258,7 +267,8 @@ impl Notifiers {
             &self.sink_settings,
             call,
             chain_name(owner),
-            (&given, SinkOptions::default()),
+            &given,
+            SinkOptions::default(),
             &mut credentials,
         );
         let destination =
