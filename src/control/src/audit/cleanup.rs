@@ -54,29 +54,36 @@ async fn step(
             trimmed.insert(chain, *at);
             continue;
         }
-        let (before, due) = removable(work, chain.clone()).await?;
-        if due > 0 {
+        let before = removable(work, chain.clone()).await?;
+        if before.entries > 0 {
             work.propose(Extension::TrimAudit(TrimAudit::new(work.fence, chain.clone())).into())
                 .await?;
         }
         // A trim stops at an entry that doesn't verify.
-        match removable(work, chain.clone()).await? {
-            (floor, left) if floor > before && left > BACKLOG_ENTRIES_MIN => has_more = true,
-            _ => drop(trimmed.insert(chain, Instant::now())),
+        let after = removable(work, chain.clone()).await?;
+        if after.floor > before.floor && after.entries > BACKLOG_ENTRIES_MIN {
+            has_more = true;
+        } else {
+            trimmed.insert(chain, Instant::now());
         }
     }
     Ok(has_more)
 }
 
-/// Returns the number of a chain's last removed entry, and how many more may be removed.
-async fn removable(work: &LeaderWork, chain: Option<OrgId>) -> Result<(u64, u64), Failure> {
+/// The part of an audit chain that may be removed.
+struct Removable {
+    /// The number of the last entry that is already removed.
+    floor: u64,
+    /// How many more may be removed.
+    entries: u64,
+}
+
+async fn removable(work: &LeaderWork, chain: Option<OrgId>) -> Result<Removable, Failure> {
     let now = work.handle.retention_time();
     let read = work.read(move |view| {
         let floor = query::audit_floor(view, chain.as_ref())?.number;
-        Ok((
-            floor,
-            query::removable_audit(view, chain.as_ref(), now)?.map_or(0, |last| last - floor),
-        ))
+        let last = query::removable_audit(view, chain.as_ref(), now)?;
+        Ok(Removable { floor, entries: last.map_or(0, |last| last - floor) })
     });
     Ok(read.await?)
 }

@@ -25,8 +25,10 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_FACTOR: u32 = 100;
 const INTERVAL_MAX: Duration = Duration::from_secs(20);
 
-/// Minimum time between two searches for documents of relayed devices, in ms, and how much it takes per document.
-const SEARCH_INTERVAL_MS: (u64, u64) = (5000, 2);
+/// Minimum time between two searches for documents of relayed devices.
+const SEARCH_INTERVAL_MS_MIN: u64 = 5000;
+/// The time between two searches per document of the formation, if that exceeds the minimum.
+const SEARCH_INTERVAL_PER_DOCUMENT_MS: u64 = 2;
 
 /// What this leader has observed of an active formation. Times are Unix ms.
 #[derive(Clone)]
@@ -80,8 +82,8 @@ pub(crate) fn look(
         let new = || Watch { since: now, relayed: Evidence::new(), searched_at: 0 };
         let mut watch = before.get(&id).cloned().unwrap_or_else(new);
         let mut roster = Roster::read(view, formation, gateway, now)?;
-        let (minimum, per_document) = SEARCH_INTERVAL_MS;
-        let interval = minimum.max(per_document * u64::from(roster.formation.documents));
+        let documents = u64::from(roster.formation.documents);
+        let interval = SEARCH_INTERVAL_MS_MIN.max(SEARCH_INTERVAL_PER_DOCUMENT_MS * documents);
         if now.abs_diff(watch.searched_at) >= interval {
             // A document may expire before its device is overdue.
             watch.relayed.extend(relays::contacts(view, &roster)?);
@@ -94,9 +96,10 @@ pub(crate) fn look(
         roster.add_relayed_contacts(&watch.relayed, watch.searched_at);
         let mut transitions = transitions(&roster, watch.since);
         if !transitions.is_empty() {
-            let sinks = query::sinks(view, &id.0, None, usize::MAX)?;
+            let (org, app) = &id;
+            let sinks = query::sinks(view, org, None, usize::MAX)?;
             if !sinks.iter().any(|sink| {
-                sink.filter.has_formation(&id.1) && SinkOptions::of(&sink.sink_type).presence
+                sink.filter.has_formation(app) && SinkOptions::of(&sink.sink_type).presence
             }) {
                 transitions.iter_mut().for_each(|transition| transition.event = None);
             }

@@ -10,12 +10,12 @@ use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::internal::current_key;
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::roster::{Device, Evidence, Roster};
+use super::roster::{Arrival, Device, Evidence, Roster};
 
 /// Returns the relay of each device without a connection.
 pub(super) fn find(reader: &dyn Reader, roster: &Roster) -> Result<Vec<RelayView>, ReadError> {
     let formation = &roster.formation;
-    let view = |(device, (observed_at, via)): (PublicKey, (u64, PublicKey))| {
+    let view = |(device, Arrival { observed_at, via }): (PublicKey, Arrival)| {
         let mut view = RelayView::default();
         view.endpoint_id = device.to_string();
         view.observed_at = observed_at;
@@ -51,8 +51,9 @@ pub(crate) fn search(
             for device in key.as_str().split([':', '/']).filter_map(|part| by_name.get(part)) {
                 let last_seen = device.peer.as_ref().map_or(0, |peer| peer.last_seen);
                 if head.last_modified > last_seen && device.keys().all(|own| own != sender) {
-                    let known = newest.entry(device.key).or_insert((0, sender));
-                    *known = (head.last_modified, sender).max(*known);
+                    let arrival = Arrival { observed_at: head.last_modified, via: sender };
+                    let known = newest.entry(device.key).or_insert(arrival);
+                    *known = arrival.max(*known);
                 }
             }
             true

@@ -55,8 +55,17 @@ pub struct Device {
     heartbeat_at: Option<u64>,
 }
 
-/// When the newest document that names a device arrived from another one, in Unix ms, and from which key.
-pub(crate) type Evidence = BTreeMap<PublicKey, (u64, PublicKey)>;
+/// For each device, the newest document that names it and that another one delivered.
+pub(crate) type Evidence = BTreeMap<PublicKey, Arrival>;
+
+/// The arrival of a relayed document. A later one is greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Arrival {
+    /// Unix time in ms.
+    pub(crate) observed_at: u64,
+    /// The key that delivered the document.
+    pub(crate) via: PublicKey,
+}
 
 impl Device {
     fn new(key: PublicKey) -> Self {
@@ -320,8 +329,8 @@ impl Roster {
     /// Adds the result of [`super::relays::contacts`], which was read at a Unix time in ms.
     pub(super) fn add_relayed_contacts(&mut self, evidence: &Evidence, read_at: u64) {
         for device in self.devices.iter_mut().filter(|device| device.peer.is_none()) {
-            if let Some((observed_at, _)) = evidence.get(&device.key) {
-                device.last_contact = device.last_contact.max(Some(*observed_at));
+            if let Some(arrival) = evidence.get(&device.key) {
+                device.last_contact = device.last_contact.max(Some(arrival.observed_at));
                 device.known_until = Some(read_at);
             }
         }

@@ -30,19 +30,19 @@ async fn pass(work: &LeaderWork) -> Activation {
         let mut after = None;
         let mut previous = Vec::new();
         loop {
-            let id = formation.clone();
+            let (org, app) = formation.clone();
             let start = after.clone();
             let now = work.handle.retention_time();
-            let overdue = work.read(move |view| overdue(view, (&id.0, &id.1), start, now)).await?;
+            let overdue = work.read(move |view| overdue(view, &org, &app, start, now)).await?;
             // Without progress, this node's clock is ahead of the cluster's.
             if overdue.is_empty() || overdue == previous {
                 break;
             }
-            let documents = overdue.iter().map(|(document, ..)| document.clone()).collect();
+            let documents = overdue.iter().map(|one| one.document.clone()).collect();
             let command = TrimPastVersions::new(work.fence, formation.clone(), documents);
             work.propose(Extension::TrimPastVersions(command).into()).await?;
             // A command deletes a bounded number of versions, so the same documents are examined again.
-            after = overdue.first().and_then(|(.., preceding)| preceding.clone());
+            after = overdue.first().and_then(|first| first.preceding.clone());
             previous = overdue;
         }
     }
@@ -71,28 +71,36 @@ fn with_versions(view: &dyn Reader) -> Result<Vec<(OrgId, AppId)>, ReadError> {
     Ok(found)
 }
 
-/// A document, when its oldest version was superseded, and the document that precedes it.
-type Overdue = (DocumentKey, u64, Option<DocumentKey>);
+/// A document whose oldest version is overdue.
+#[derive(PartialEq)]
+struct Overdue {
+    document: DocumentKey,
+    /// When that version was superseded. A change shows that a trim has made progress.
+    superseded_at: u64,
+    /// The document that precedes it in the scan.
+    preceding: Option<DocumentKey>,
+}
 
 /// Returns the next documents whose oldest version is overdue.
 fn overdue(
     view: &dyn Reader,
-    formation: (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     mut after: Option<DocumentKey>,
     now: u64,
 ) -> Result<Vec<Overdue>, ReadError> {
-    let policies = query::collection_policies(view, formation.0, formation.1)?;
+    let policies = query::collection_policies(view, org, app)?;
     let mut found = Vec::new();
     while found.len() < DOCUMENTS_PER_COMMAND_MAX
         && let Some((document, until)) =
-            query::next_with_past_versions(view, formation, after.as_ref())?
+            query::next_with_past_versions(view, (org, app), after.as_ref())?
     {
         let kept_ms = policies.of(&document).and_then(|policy| policy.keep_versions_ms);
         let preceding = after.replace(document.clone());
         if kept_ms
             .is_none_or(|ms| until.saturating_add(ms).saturating_add(ms / SLACK_DIVISOR) < now)
         {
-            found.push((document, until, preceding));
+            found.push(Overdue { document, superseded_at: until, preceding });
         }
     }
     Ok(found)

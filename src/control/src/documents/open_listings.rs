@@ -20,7 +20,8 @@ const AGE_MAX: Duration = Duration::from_secs(1800);
 /// Identifies the content of a formation's documents, on every node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ViewId {
-    formation: (OrgId, AppId),
+    org: OrgId,
+    app: AppId,
     /// Tells a formation from an earlier one with its ID.
     mesh_id: String,
     /// The organization's newest event.
@@ -30,7 +31,8 @@ pub(super) struct ViewId {
 impl ViewId {
     pub(super) fn of(snapshot: &Snapshot, scope: &FormationRef) -> Result<Self, Error> {
         Ok(Self {
-            formation: (scope.org.clone(), scope.app.clone()),
+            org: scope.org.clone(),
+            app: scope.app.clone(),
             mesh_id: scope.formation(snapshot)?.mesh_id,
             sequence: query::counters(snapshot.reader(), &scope.org)?.journal_last,
         })
@@ -41,8 +43,16 @@ impl ViewId {
     }
 }
 
-/// Each view with the time of its first page, and the time of its latest.
-type Views = VecDeque<(ViewId, (Snapshot, Instant), Instant)>;
+struct OpenView {
+    id: ViewId,
+    snapshot: Snapshot,
+    /// The time of the listing's first page.
+    opened_at: Instant,
+    /// The time of its latest page.
+    used_at: Instant,
+}
+
+type Views = VecDeque<OpenView>;
 
 /// The views of the listings whose next page may be requested, oldest first.
 #[derive(Clone, Default)]
@@ -51,11 +61,10 @@ pub(super) struct Listings(Arc<Mutex<Views>>);
 impl Listings {
     pub(super) fn keep(&self, id: ViewId, snapshot: Snapshot, opened_at: Instant) {
         let mut views = self.lock();
-        views.push_back((id, (snapshot, opened_at), Instant::now()));
+        views.push_back(OpenView { id, snapshot, opened_at, used_at: Instant::now() });
         if views.len() > VIEWS_MAX {
-            let share = |at: &usize| {
-                views.iter().filter(|one| one.0.formation.0 == views[*at].0.formation.0).count()
-            };
+            let share =
+                |at: &usize| views.iter().filter(|one| one.id.org == views[*at].id.org).count();
             if let Some(at) = (0..views.len()).rev().max_by_key(share) {
                 views.remove(at);
             }
@@ -64,8 +73,8 @@ impl Listings {
 
     pub(super) fn take(&self, id: &ViewId) -> Option<(Snapshot, Instant)> {
         let mut views = self.lock();
-        let at = views.iter().position(|(kept, ..)| kept == id)?;
-        views.remove(at).map(|(_, view, _)| view)
+        let at = views.iter().position(|view| view.id == *id)?;
+        views.remove(at).map(|view| (view.snapshot, view.opened_at))
     }
 
     pub(super) fn drop_idle(&self) {
@@ -74,8 +83,7 @@ impl Listings {
 
     fn lock(&self) -> MutexGuard<'_, Views> {
         let mut views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        views
-            .retain(|(_, (_, opened_at), used_at)| is_kept(opened_at.elapsed(), used_at.elapsed()));
+        views.retain(|view| is_kept(view.opened_at.elapsed(), view.used_at.elapsed()));
         views
     }
 }

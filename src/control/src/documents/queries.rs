@@ -67,7 +67,9 @@ pub struct QueryExport {
     progress: Option<(Session, Export)>,
     began: Instant,
     store: Store,
-    access: (Authenticator, Caller, FormationRef),
+    authenticator: Authenticator,
+    caller: Caller,
+    scope: FormationRef,
 }
 
 impl Documents {
@@ -142,8 +144,7 @@ impl Documents {
         let total = scan.total();
         let is_complete = scan.is_complete();
         let warnings = peat_gateway_documents::internal::warnings(&scan).to_vec();
-        let access =
-            (self.authenticator.clone(), call.caller.clone(), FormationRef::parse(org, app)?);
+        let scope = FormationRef::parse(org, app)?;
         let progress = Some((session, Export::new(scan, format)?));
         Ok(Reply {
             value: QueryExport {
@@ -153,7 +154,9 @@ impl Documents {
                 progress,
                 began: Instant::now(),
                 store: self.store.clone(),
-                access,
+                authenticator: self.authenticator.clone(),
+                caller: call.caller.clone(),
+                scope,
             },
             index,
         })
@@ -279,12 +282,11 @@ impl QueryExport {
                 "the export wasn't downloaded in time",
             ));
         }
-        let (authenticator, caller, scope) = &self.access;
-        let caller = authenticator.refresh(caller).await?;
+        let caller = self.authenticator.refresh(&self.caller).await?;
         authorize(
             &caller,
             Operation::ReadDocument,
-            Resource::Formation(scope.org.as_str(), scope.app.as_str()),
+            Resource::Formation(self.scope.org.as_str(), self.scope.app.as_str()),
         )?;
         session.omit_erased(&self.store.read_local().await?)?;
         let write = move |source: &mut Source<'_>, deadline| {

@@ -42,7 +42,13 @@ pub(super) struct Mesh {
 
 /// The genesis that a thread decrypted most recently. Zeroized when the signing queue is empty.
 #[derive(Default)]
-struct GenesisCache(Option<(EncryptedGenesis, Genesis, Mesh)>);
+struct GenesisCache(Option<DecryptedGenesis>);
+
+struct DecryptedGenesis {
+    sealed: EncryptedGenesis,
+    genesis: Genesis,
+    mesh: Mesh,
+}
 
 /// A formation's encrypted genesis and the values of its binding, read from a single view.
 #[derive(PartialEq, Eq)]
@@ -132,7 +138,7 @@ impl Authority {
         let signing = self.cpu_pool.run(move |cache| {
             claim.map_or(Ok(()), |claim| claim.check(unix_ms()))?;
             let cache = cache.get::<GenesisCache>();
-            if cache.0.as_ref().is_none_or(|(of, ..)| *of != sealed) {
+            if cache.0.as_ref().is_none_or(|cached| cached.sealed != sealed) {
                 let binding = sealed.binding();
                 let mesh_id = &sealed.mesh_id;
                 let opening = keyring.open_genesis(&binding, &sealed.genesis.envelope, mesh_id);
@@ -142,10 +148,10 @@ impl Authority {
                     authority: PublicKey(genesis.authority_public_key()),
                     formation_secret: genesis.formation_secret(),
                 };
-                cache.0 = Some((sealed, genesis, mesh));
+                cache.0 = Some(DecryptedGenesis { sealed, genesis, mesh });
             }
-            let (_, genesis, mesh) = cache.0.as_ref().expect("the genesis was decrypted above");
-            work(genesis, mesh)
+            let cached = cache.0.as_ref().expect("the genesis was decrypted above");
+            work(&cached.genesis, &cached.mesh)
         });
         signing.await
     }

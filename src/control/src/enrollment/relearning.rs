@@ -92,10 +92,12 @@ impl Enrollment {
         seen: &mut HashMap<DocumentKey, u64>,
     ) -> Result<(), Error> {
         let (org, app) = ids;
-        let scope = FormationRef { org: org.clone(), app: app.clone() };
+        let org_id = org.clone();
+        let app_id = app.clone();
         let known = seen.clone();
-        let read = move |reader: &dyn Reader| changed(reader, &scope.org, &scope.app, &known);
-        for (key, sequence, document) in self.store.read_local().await?.read_long(read).await?.value
+        let read = move |reader: &dyn Reader| changed(reader, &org_id, &app_id, &known);
+        for ChangedDocument { key, sequence, document } in
+            self.store.read_local().await?.read_long(read).await?.value
         {
             let (collection, subject) = key.as_str().split_once(':').unwrap_or_default();
             let certificate =
@@ -133,13 +135,19 @@ impl Enrollment {
     }
 }
 
+struct ChangedDocument {
+    key: DocumentKey,
+    sequence: u64,
+    document: Value,
+}
+
 /// Returns the revocations and certificates that aren't in `seen` with their current sequence.
 fn changed(
     reader: &dyn Reader,
     org: &OrgId,
     app: &AppId,
     seen: &HashMap<DocumentKey, u64>,
-) -> Result<Vec<(DocumentKey, u64, Value)>, Error> {
+) -> Result<Vec<ChangedDocument>, Error> {
     let mut heads = Vec::new();
     for collection in [REVOCATIONS, CERTIFICATES] {
         query::scan_documents(
@@ -158,7 +166,7 @@ fn changed(
     }
     let read = |(key, sequence)| {
         let document = content(reader, org, app, &key)?.unwrap_or_default();
-        Ok((key, sequence, document))
+        Ok(ChangedDocument { key, sequence, document })
     };
     heads.into_iter().map(read).collect()
 }

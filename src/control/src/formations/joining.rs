@@ -17,8 +17,16 @@ use crate::{Error, Reply};
 /// Maximum number of cached identities. At the limit, all entries are cleared.
 const IDENTITIES_MAX: usize = 10_000;
 
-/// The gateway's endpoint ID and the devices' app ID, by mesh ID and revision of the formation.
-type ByFormation = HashMap<(String, u64), (String, String)>;
+/// What a device needs from a formation's genesis to connect.
+#[derive(Clone)]
+struct Identity {
+    /// The gateway's endpoint ID.
+    gateway_id: String,
+    device_app_id: String,
+}
+
+/// Identities by mesh ID and revision of the formation.
+type ByFormation = HashMap<(String, u64), Identity>;
 
 /// Spares each enrollment from decrypting the genesis. A rotation gives the formation a new revision.
 #[derive(Default)]
@@ -81,7 +89,7 @@ impl Formations {
     async fn mesh_gateway(&self, formation: &Formation) -> Result<MeshGateway, Error> {
         let key = (formation.mesh_id.clone(), formation.revision);
         let cached = self.identities.lock().get(&key).cloned();
-        let (gateway_id, device_app_id) = match cached {
+        let Identity { gateway_id, device_app_id } = match cached {
             Some(identity) => identity,
             None => {
                 let identity = self.derive_identity(formation).await?;
@@ -96,11 +104,11 @@ impl Formations {
         Ok(MeshGateway { gateway_id, device_app_id, mesh_addresses: self.addresses_of(formation) })
     }
 
-    async fn derive_identity(&self, formation: &Formation) -> Result<(String, String), Error> {
+    async fn derive_identity(&self, formation: &Formation) -> Result<Identity, Error> {
         let snapshot = self.store.read_local().await?;
         let (_, genesis) =
             self.decrypt_genesis(snapshot, &formation.org_id, &formation.app_id).await?.value;
         let id = self.endpoint_in(formation, &genesis).await?;
-        Ok((id.to_string(), genesis.mesh_name().to_owned()))
+        Ok(Identity { gateway_id: id.to_string(), device_app_id: genesis.mesh_name().to_owned() })
     }
 }

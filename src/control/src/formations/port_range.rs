@@ -60,7 +60,7 @@ impl PortRange {
         }
         let first = self.addresses.bind.port();
         let exposed = self.exposed.load(Ordering::Relaxed);
-        let (cause, remedy) = problem(first, exposed, formation.mesh_slot)?;
+        let Unreachable { cause, remedy } = problem(first, exposed, formation.mesh_slot)?;
         Some(Gap {
             reason: GapReason::PortNotExposed,
             document: None,
@@ -72,39 +72,44 @@ impl PortRange {
     }
 }
 
+/// Why devices can't reach a port, and how to fix that.
+#[derive(Debug, PartialEq)]
+struct Unreachable {
+    cause: String,
+    remedy: String,
+}
+
 /// Returns the cause and the remedy if `slot` is outside the `exposed` ports that start at `first`.
-fn problem(first: u16, exposed: u64, slot: Option<u16>) -> Option<(String, String)> {
+fn problem(first: u16, exposed: u64, slot: Option<u16>) -> Option<Unreachable> {
     let Some(slot) = slot else {
-        return Some((
-            format!(
+        return Some(Unreachable {
+            cause: format!(
                 "all {MESH_SLOTS_MAX} fixed UDP ports were assigned when the formation was created"
             ),
-            "create it again on the shared port, or after deleting another formation".into(),
-        ));
+            remedy: "create it again on the shared port, or after deleting another formation"
+                .into(),
+        });
     };
     let port = u64::from(first) + u64::from(slot);
     let needed = u64::from(slot) + 1;
     if port > u64::from(u16::MAX) {
-        return Some((
-            format!(
+        return Some(Unreachable {
+            cause: format!(
                 "the formation's UDP port would be {port}, and the highest port is {}",
                 u16::MAX
             ),
-            format!(
+            remedy: format!(
                 "lower the port in PEAT_MESH_BIND to {} or less on every node, which changes every formation's port",
                 u16::MAX - slot
             ),
-        ));
+        });
     }
     (exposed != 0 && needed > exposed).then(|| {
         let last = u64::from(first) + exposed - 1;
-        (
-            format!("UDP port {port} is outside the exposed range {first}-{last}"),
-            format!(
-                "expose the port and set PEAT_MESH_SERVICE_PORTS to at least {needed} on every node \
-                 (in the Helm chart, `mesh.formations` does both)"
-            ),
-        )
+        Unreachable { cause: format!("UDP port {port} is outside the exposed range {first}-{last}"),
+            remedy: format!(
+"expose the port and set PEAT_MESH_SERVICE_PORTS to at least {needed} on every node \
+                 (in the Helm chart, `mesh.formations` does both)") }
     })
 }
 
@@ -123,7 +128,7 @@ mod tests {
             (11_204, 0, None, "all 4096 fixed UDP ports", "on the shared port"),
         ] {
             let found = problem(first, exposed, slot).unwrap();
-            assert!(found.0.contains(cause) && found.1.contains(remedy), "{found:?}");
+            assert!(found.cause.contains(cause) && found.remedy.contains(remedy), "{found:?}");
         }
     }
 }

@@ -13,7 +13,7 @@ use super::Formations;
 use super::rotation::is_named_after_key;
 use crate::access::{Operation, Resource, authorize};
 use crate::devices::relays;
-use crate::devices::roster::{Device, Roster};
+use crate::devices::roster::{Arrival, Device, Roster};
 use crate::formation_ref::FormationRef;
 use crate::{Call, Error, Reply};
 
@@ -151,7 +151,8 @@ fn add_relayed(
         }
     }
     let is_selected = |one: &Device| waiting.contains_key(&one.key);
-    for (key, (observed_at, relay)) in relays::search(reader, &roster, is_selected)? {
+    for (key, Arrival { observed_at, via: relay }) in relays::search(reader, &roster, is_selected)?
+    {
         let report = query::link_report(reader, org, app, &relay)?;
         let has_moved = report.secret_generation == Some(rotation.secret_generation)
             && report.moved_at.is_some_and(|at| observed_at > at + RELAY_BACKLOG_MS);

@@ -58,7 +58,8 @@ impl Formations {
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
         scope.formation(&snapshot)?;
-        let ids = (scope.org.clone(), scope.app.clone());
+        let org = scope.org.clone();
+        let app = scope.app.clone();
         let Reply { value: unfinished, index } =
             snapshot.read_long(move |reader| unfinished(reader, &scope)).await?;
         if unfinished.is_empty() {
@@ -66,7 +67,7 @@ impl Formations {
             return Ok(Reply { value: Vec::new(), index });
         }
         let snapshot = self.store.read(call).await?;
-        let (formation, genesis) = self.decrypt_genesis(snapshot, &ids.0, &ids.1).await?.value;
+        let (formation, genesis) = self.decrypt_genesis(snapshot, &org, &app).await?.value;
         let mut gateway = self.endpoint_in(&formation, &genesis).await?.to_string();
         gateway.truncate(SHORT_ID_DIGITS);
         let waiting = unfinished.into_iter().filter(|(_, targets)| targets.contains(&gateway));

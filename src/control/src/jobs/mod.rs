@@ -20,14 +20,28 @@ use crate::cluster::vitals::Nodes;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Reply, Snapshot, existing_organization, org_id};
 
-/// Returns the operation required to view this kind of job, and the one required to start or cancel it.
-fn operations(kind: JobKind, owner: Option<&str>) -> (Operation, Operation) {
+/// The operations that a kind of job requires.
+struct Operations {
+    view: Operation,
+    /// Required to start or cancel the job.
+    control: Operation,
+}
+
+fn operations(kind: JobKind, owner: Option<&str>) -> Operations {
     match kind {
-        JobKind::Redrive | JobKind::VerifySink => (Operation::ReadSink, Operation::UpdateSink),
-        JobKind::Rewrap => (Operation::ReadKeys, Operation::RotateKeys),
-        JobKind::Verify if owner.is_some() => (Operation::ReadAudit, Operation::ReadAudit),
-        JobKind::Verify => (Operation::ReadClusterAudit, Operation::ReadClusterAudit),
-        JobKind::Backup => (Operation::ReadCluster, Operation::SaveSnapshot),
+        JobKind::Redrive | JobKind::VerifySink => {
+            Operations { view: Operation::ReadSink, control: Operation::UpdateSink }
+        }
+        JobKind::Rewrap => Operations { view: Operation::ReadKeys, control: Operation::RotateKeys },
+        JobKind::Verify if owner.is_some() => {
+            Operations { view: Operation::ReadAudit, control: Operation::ReadAudit }
+        }
+        JobKind::Verify => {
+            Operations { view: Operation::ReadClusterAudit, control: Operation::ReadClusterAudit }
+        }
+        JobKind::Backup => {
+            Operations { view: Operation::ReadCluster, control: Operation::SaveSnapshot }
+        }
     }
 }
 
@@ -55,7 +69,7 @@ impl Jobs {
 
     /// Returns a job.
     pub async fn get(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
-        pick(self.list(call, parts(id).0).await?, id)
+        pick(self.list(call, JobId::parse(id).owner).await?, id)
     }
 
     /// Starts a verification or a backup.
@@ -65,7 +79,7 @@ impl Jobs {
         kind: JobKind,
         owner: Option<&str>,
     ) -> Result<Reply<JobView>, Error> {
-        authorize(&call.caller, operations(kind, owner).1, resource(owner))?;
+        authorize(&call.caller, operations(kind, owner).control, resource(owner))?;
         let command = match (kind, owner) {
             (JobKind::Verify, _) => StartJob::Verify(owner.map(org_id).transpose()?),
             (JobKind::Backup, None) => StartJob::Backup,
@@ -103,9 +117,9 @@ impl Jobs {
 
     /// Cancels a job. A job that has already finished is returned unchanged.
     pub async fn cancel(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
-        let (owner, index) = parts(id);
+        let JobId { owner, index } = JobId::parse(id);
         let job = self.get(call, id).await?;
-        authorize(&call.caller, operations(job.value.kind, owner).1, resource(owner))?;
+        authorize(&call.caller, operations(job.value.kind, owner).control, resource(owner))?;
         if job.value.state != JobState::Running {
             return Ok(job);
         }
@@ -129,10 +143,22 @@ fn job_id(owner: &str, index: u64) -> String {
     format!("{owner}.{index}")
 }
 
-/// Splits a job ID. A malformed ID yields index 0, which matches no job.
-fn parts(id: &str) -> (Option<&str>, u64) {
-    let (owner, index) = id.split_once('.').unwrap_or((CLUSTER_CHAIN, ""));
-    (Some(owner).filter(|owner| *owner != CLUSTER_CHAIN), index.parse().unwrap_or(0))
+/// The parts of a job ID.
+struct JobId<'a> {
+    /// The organization; `None` for a job of the cluster.
+    owner: Option<&'a str>,
+    index: u64,
+}
+
+impl<'a> JobId<'a> {
+    /// Splits a job ID. A malformed ID yields index 0, which matches no job.
+    fn parse(id: &'a str) -> Self {
+        let (owner, index) = id.split_once('.').unwrap_or((CLUSTER_CHAIN, ""));
+        Self {
+            owner: Some(owner).filter(|owner| *owner != CLUSTER_CHAIN),
+            index: index.parse().unwrap_or(0),
+        }
+    }
 }
 
 fn resource(owner: Option<&str>) -> Resource<'_> {
@@ -153,7 +179,7 @@ async fn visible(
     let org = owner.map(org_id).transpose()?;
     org.iter().try_for_each(|org| existing_organization(&snapshot, org))?;
     let mut jobs = snapshot.read_long(move |reader| all_of(reader, org.as_ref())).await?;
-    jobs.value.retain(|job| call.caller.may(operations(job.kind, owner).0, resource(owner)));
+    jobs.value.retain(|job| call.caller.may(operations(job.kind, owner).view, resource(owner)));
     for comparison in jobs.value.iter_mut().filter_map(|job| job.comparison.as_mut()) {
         comparison.differences.retain(|difference| {
             let formation = Resource::Formation(owner.unwrap_or_default(), &difference.app_id);
@@ -169,7 +195,7 @@ fn all_of(reader: &dyn Reader, owner: Option<&OrgId>) -> Result<Vec<JobView>, Er
         jobs.push(view(query::job_progress(reader, &job)?, job));
     }
     jobs.extend(query::key_rewrap(reader)?.filter(|_| owner.is_none()).map(rewrap_view));
-    jobs.sort_by_key(|job| Reverse(parts(&job.job_id).1));
+    jobs.sort_by_key(|job| Reverse(JobId::parse(&job.job_id).index));
     Ok(jobs)
 }
 

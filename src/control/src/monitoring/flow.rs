@@ -26,17 +26,30 @@ pub(crate) const STEP_MS: u64 = 5000;
 /// Number of samples retained per organization, which covers 15 minutes.
 const SAMPLES_KEPT: usize = 180;
 
-/// An organization's flow and its creation time, which keeps a reused ID from inheriting the history.
-type Reading = (u64, Arc<Flow>);
+/// An organization's flow at one time.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Reading {
+    /// When the organization was created, which keeps a reused ID from inheriting the history.
+    pub(crate) created_at: u64,
+    pub(crate) flow: Arc<Flow>,
+}
+
 /// The flow of each organization that has a formation or a sink.
 pub(crate) type Flows = BTreeMap<OrgId, Reading>;
 
 /// A node's samples.
 #[derive(Default)]
 pub(crate) struct Recorder {
-    /// The latest readings, and the index of the last change that they include.
-    newest: tokio::sync::Mutex<(u64, Arc<Flows>)>,
+    newest: tokio::sync::Mutex<Newest>,
     history: Mutex<BTreeMap<OrgId, VecDeque<(u64, Reading)>>>,
+}
+
+/// The latest readings.
+#[derive(Default)]
+struct Newest {
+    /// The index of the last change that they include.
+    index: u64,
+    flows: Arc<Flows>,
 }
 
 impl Recorder {
@@ -60,10 +73,12 @@ impl Recorder {
         let now = unix_ms();
         let history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
         let samples = history.get(org).into_iter().flatten();
-        let past = samples
-            .filter(|(at, (created_at, _))| (since..now).contains(at) && *created_at == current.0);
+        let past = samples.filter(|(at, reading)| {
+            (since..now).contains(at) && reading.created_at == current.created_at
+        });
         let all = past.map(|(at, reading)| (*at, reading)).chain([(now, current)]);
-        let points = all.map(|(at, (_, flow))| FlowPoint { at, flow: Flow::clone(flow) }).collect();
+        let points =
+            all.map(|(at, reading)| FlowPoint { at, flow: Flow::clone(&reading.flow) }).collect();
         FlowSeries { org_id: org.to_string(), points }
     }
 }
@@ -136,13 +151,13 @@ impl EventFlow {
         // Concurrent callers wait here and share one read.
         let mut newest = self.recorder.newest.lock().await;
         // A view is published shortly before its change notification.
-        if newest.0 < moved || changes.applied < min_index {
+        if newest.index < moved || changes.applied < min_index {
             let snapshot = self.store.read_local().await?;
             let index = snapshot.index();
             let read = tokio::task::spawn_blocking(move || read_flows(snapshot.reader())).await;
-            *newest = (index, Arc::new(read.map_err(Error::internal)??));
+            *newest = Newest { index, flows: Arc::new(read.map_err(Error::internal)??) };
         }
-        Ok(newest.1.clone())
+        Ok(newest.flows.clone())
     }
 }
 
@@ -175,7 +190,7 @@ fn read_flows(reader: &dyn Reader) -> Result<Flows, Error> {
             flow.sinks.insert(sink.sink_id.to_string(), visible);
         }
         let created_at = query::organization(reader, &org)?.map_or(0, |found| found.created_at);
-        flows.insert(org, (created_at, Arc::new(flow)));
+        flows.insert(org, Reading { created_at, flow: Arc::new(flow) });
     }
     Ok(flows)
 }

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access::{Operation, Resource};
 use crate::cluster::status::Status;
-use crate::monitoring::flow::{EventFlow, Flows, STEP_MS};
+use crate::monitoring::flow::{EventFlow, Flows, Reading, STEP_MS};
 use crate::requests::scope::Scope;
 use crate::store::Store;
 use crate::{Call, Error, Reply};
@@ -30,8 +30,11 @@ const LOG_TARGET: &str = "peat_gateway_control::flow_history";
 
 /// How long the history is retained.
 pub const RANGE_MS_MAX: u64 = 24 * 3_600_000;
-/// The interval length and the retention of each resolution, in ms, finest first.
-const RESOLUTIONS: [(u64, u64); 2] = [(STEP_MS, 15 * 60_000), (5 * 60_000, RANGE_MS_MAX)];
+/// The resolutions of the history, finest first.
+const RESOLUTIONS: [Resolution; 2] = [
+    Resolution { step_ms: STEP_MS, range_ms: 15 * 60_000 },
+    Resolution { step_ms: 5 * 60_000, range_ms: RANGE_MS_MAX },
+];
 /// Maximum time between two samples. A longer time, such as after a suspend, is left as a gap.
 const SAMPLE_GAP_MS_MAX: u64 = 3 * STEP_MS;
 /// Interval between saves while the flow changes. A crash loses at most this much history.
@@ -40,6 +43,12 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(3600);
 /// The file in the data directory.
 const FILE: &str = "flow-history.json";
+
+/// The length of an interval, and how long intervals are retained.
+struct Resolution {
+    step_ms: u64,
+    range_ms: u64,
+}
 
 /// Values by the start of their interval.
 type Series<T> = BTreeMap<u64, T>;
@@ -65,9 +74,9 @@ impl Tier {
     /// Adds what happened between two samples to the interval that starts at `at`.
     fn add(&mut self, at: u64, elapsed_ms: u64, then: u64, before: &Flows, now: &Flows) {
         *self.observed_ms.entry(at).or_default() += elapsed_ms;
-        for (org, (created_at, flow)) in now {
-            let earlier = before.get(org).filter(|(created, _)| created == created_at);
-            let earlier = earlier.map(|(_, flow)| flow);
+        for (org, Reading { created_at, flow }) in now {
+            let earlier = before.get(org).filter(|earlier| earlier.created_at == *created_at);
+            let earlier = earlier.map(|earlier| &earlier.flow);
             let series = self.organizations.entry(org.to_string()).or_default();
             if series.created_at != *created_at {
                 *series = OrganizationSeries { created_at: *created_at, ..Default::default() };
@@ -83,10 +92,12 @@ impl Tier {
                 let delivered = sink.delivered.unwrap_or(0).saturating_sub(counted.unwrap_or(0));
                 let failed = !matches!(sink.state, SinkState::Running | SinkState::Paused);
                 if delivered > 0 || sink.behind > 0 || sink.dead_letters > 0 || failed {
-                    let sum = series.sinks.entry(id.clone()).or_default().entry(at).or_default();
-                    let lag = sum.1.max(sink.behind);
-                    let letters = sum.2.max(sink.dead_letters);
-                    *sum = (sum.0 + delivered, lag, letters, sum.3 || failed);
+                    let (deliveries, peak_lag, peak_dead_letters, has_failed) =
+                        series.sinks.entry(id.clone()).or_default().entry(at).or_default();
+                    *deliveries += delivered;
+                    *peak_lag = sink.behind.max(*peak_lag);
+                    *peak_dead_letters = sink.dead_letters.max(*peak_dead_letters);
+                    *has_failed |= failed;
                 }
             }
         }
@@ -145,7 +156,7 @@ fn record(tiers: &mut Tiers, before: &Sample, now: &Sample) {
     if !(1..=SAMPLE_GAP_MS_MAX).contains(&elapsed_ms) {
         return;
     }
-    for (tier, (step_ms, range_ms)) in tiers.iter_mut().zip(RESOLUTIONS) {
+    for (tier, Resolution { step_ms, range_ms }) in tiers.iter_mut().zip(RESOLUTIONS) {
         let at = before.at.midpoint(now.at) / step_ms * step_ms;
         if tier.observed_ms.keys().next_back() != Some(&at) {
             tier.retain(at.saturating_sub(range_ms), at);
@@ -189,9 +200,9 @@ impl FlowHistory {
                     return Err(Error::not_found("organization", org));
                 }
                 let tiers = tiers.lock().unwrap_or_else(PoisonError::into_inner);
-                let resolution = usize::from(range_ms > RESOLUTIONS[0].1);
+                let resolution = usize::from(range_ms > RESOLUTIONS[0].range_ms);
                 let tier = &tiers[resolution];
-                let step_ms = RESOLUTIONS[resolution].0;
+                let step_ms = RESOLUTIONS[resolution].step_ms;
                 let mut selected = Vec::new();
                 for (org, series) in &tier.organizations {
                     if scope.is_visible(caller, Operation::ReadSink, Resource::Organization(org))
@@ -300,7 +311,8 @@ mod tests {
             warnings: 0,
         };
         let flow = Flow { head, sinks: [("sink".to_owned(), sink)].into() };
-        let flows = [(OrgId::from_trusted("acme"), (created_at, Arc::new(flow)))].into();
+        let flows =
+            [(OrgId::from_trusted("acme"), Reading { created_at, flow: Arc::new(flow) })].into();
         Sample { at, flows: Arc::new(flows) }
     }
 

@@ -216,10 +216,10 @@ impl Sinks {
         expected_revision: Option<u64>,
         seek: Seek,
     ) -> Result<Reply<Sink>, Error> {
-        let (org, sink) = of;
+        let (org, id) = of;
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let org_id = org_id(org)?;
-        let sink_id = sink_id(sink)?;
+        let sink_id = sink_id(id)?;
         let to = match seek {
             Seek::To(target) => target,
             Seek::Time(time_ms) => {

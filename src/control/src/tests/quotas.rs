@@ -6,7 +6,10 @@ use super::super::usage::near_quotas;
 use super::*;
 
 /// Counts the rows that are looked up or visited.
-struct Counting<'a>(&'a dyn Reader, Cell<usize>);
+struct Counting<'a> {
+    inner: &'a dyn Reader,
+    rows: Cell<usize>,
+}
 
 impl Reader for Counting<'_> {
     fn look(
@@ -15,8 +18,8 @@ impl Reader for Counting<'_> {
         key: &[u8],
         see: &mut dyn FnMut(&[u8]),
     ) -> Result<bool, ReadError> {
-        self.1.update(|rows| rows + 1);
-        self.0.look(space, key, see)
+        self.rows.update(|rows| rows + 1);
+        self.inner.look(space, key, see)
     }
 
     fn scan(
@@ -27,8 +30,8 @@ impl Reader for Counting<'_> {
         reverse: bool,
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), ReadError> {
-        self.0.scan(space, start, end, reverse, &mut |key, value| {
-            self.1.update(|rows| rows + 1);
+        self.inner.scan(space, start, end, reverse, &mut |key, value| {
+            self.rows.update(|rows| rows + 1);
             visit(key, value)
         })
     }
@@ -37,9 +40,9 @@ impl Reader for Counting<'_> {
 /// Returns the warnings, and the number of rows that were read for them.
 async fn check(cluster: &Memory) -> (Vec<String>, usize) {
     let snapshot = cluster.read(Consistency::default(), READ_TIMEOUT).await.unwrap();
-    let reader = Counting(snapshot.reader(), Cell::new(0));
+    let reader = Counting { inner: snapshot.reader(), rows: Cell::new(0) };
     let near = near_quotas(&reader).unwrap();
-    (near.iter().map(|one| format!("{} {}", one.org, one.quota)).collect(), reader.1.get())
+    (near.iter().map(|one| format!("{} {}", one.org, one.quota)).collect(), reader.rows.get())
 }
 
 #[tokio::test]

@@ -39,9 +39,10 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 const IDLE_INTERVAL: Duration = Duration::from_secs(600);
 /// A write that takes longer is reported while it continues.
 const SLOW_WRITE: Duration = Duration::from_secs(30);
-/// The pause between two writes is this multiple of the time that the first took, within [`PAUSE`].
+/// The pause between two writes is this multiple of the time that the first took, within the limits below.
 const PAUSE_FACTOR: u32 = 4;
-const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long a follower leaves the creation of the signing key to the leader.
 const FOLLOWER_DELAY: Duration = Duration::from_secs(2);
 
@@ -99,7 +100,7 @@ impl RecoveryLog {
     async fn wait_for_leader(&self) {
         let elected = async {
             while self.checkpoints.store.read_linearizable(0).await.is_err() {
-                sleep(PAUSE.0).await;
+                sleep(PAUSE_MIN).await;
             }
         };
         // Without a leader, the replay fails and says so.
@@ -139,7 +140,7 @@ impl RecoveryLog {
                 sleep(RETRY_DELAY).await;
                 continue;
             }
-            sleep((started.elapsed() * PAUSE_FACTOR).clamp(PAUSE.0, PAUSE.1)).await;
+            sleep((started.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
             let changed = changes.wait_for(|now| {
                 (now.formations, now.revocations, now.settings)
                     != (seen.formations, seen.revocations, seen.settings)

@@ -26,7 +26,7 @@ impl RecoveryLog {
         let Some(prefix) = self.prefix().await? else { return Ok(()) };
         let Some(destination) = self.destination.clone() else { return Ok(()) };
         let store = self.checkpoints.store.clone();
-        let Some((mut content, seal_domain, is_held)) =
+        let Some(Draft { mut content, seal_domain, is_held }) =
             store.read_local().await?.read_long(read).await?.value
         else {
             return Ok(());
@@ -109,19 +109,25 @@ impl RecoveryLog {
     }
 }
 
-/// Returns the file's content, the seal domain, and whether the cluster is held.
-fn read(reader: &dyn Reader) -> Result<Option<(Content, [u8; 16], bool)>, Error> {
+/// The file's content according to the state, and what else a write needs from the same view.
+struct Draft {
+    content: Content,
+    seal_domain: [u8; 16],
+    is_held: bool,
+}
+
+fn read(reader: &dyn Reader) -> Result<Option<Draft>, Error> {
     let Some(settings) = query::settings(reader)? else { return Ok(None) };
     let restored_at = query::origin(reader)?
         .map_or(0, |origin| origin.restored_at)
         .max(restore_state(reader)?.arrived_at);
     let written_at = query::clock(reader)?.now.max(restored_at);
     let records = recovery_records(reader)?;
-    Ok(Some((
-        Content { written_at, records, cluster_id: settings.cluster_id, restored_at },
-        settings.seal_domain,
-        is_held(reader)?,
-    )))
+    Ok(Some(Draft {
+        content: Content { written_at, records, cluster_id: settings.cluster_id, restored_at },
+        seal_domain: settings.seal_domain,
+        is_held: is_held(reader)?,
+    }))
 }
 
 /// Whether an operator has lifted the revocation of a node ID by certifying a key for it. No other record is ever undone.
@@ -130,7 +136,12 @@ fn is_lifted(reader: &dyn Reader, record: &RecoveryRecord) -> Result<bool, Error
 }
 
 /// What a record is about. A newer record about the same thing replaces it.
-pub(super) type Identity = (String, u8, String);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Identity {
+    mesh: String,
+    rank: u8,
+    subject: String,
+}
 
 fn identity(RecoveryRecord { org_id, app_id, mesh_id, fact }: &RecoveryRecord) -> Identity {
     let subject = match fact {
@@ -140,5 +151,5 @@ fn identity(RecoveryRecord { org_id, app_id, mesh_id, fact }: &RecoveryRecord) -
         RecoveryFact::RevokedNode(node) => node.to_string(),
         RecoveryFact::Erasure(document, _) => document.to_string(),
     };
-    (format!("{org_id}/{app_id}/{mesh_id}"), fact.rank(), subject)
+    Identity { mesh: format!("{org_id}/{app_id}/{mesh_id}"), rank: fact.rank(), subject }
 }

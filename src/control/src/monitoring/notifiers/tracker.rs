@@ -11,7 +11,14 @@ const SETTLE_MS: u64 = 60_000;
 /// The kind of the problem that stands for those beyond [`NOTIFIED_PROBLEMS_MAX`].
 const OVERFLOW_KIND: &str = "more";
 
-type Identity = (Option<String>, String, Option<String>, String);
+/// What distinguishes a problem from others while its message changes.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Identity {
+    org_id: Option<String>,
+    kind: String,
+    node: Option<String>,
+    subject: String,
+}
 
 /// What one leader has seen of a notifier's problems. All times are Unix ms.
 pub(super) struct Tracker {
@@ -130,7 +137,12 @@ impl Tracker {
 }
 
 fn identity(problem: &NotifiedProblem) -> Identity {
-    (problem.org_id.clone(), problem.kind.clone(), problem.node.clone(), problem.subject.clone())
+    Identity {
+        org_id: problem.org_id.clone(),
+        kind: problem.kind.clone(),
+        node: problem.node.clone(),
+        subject: problem.subject.clone(),
+    }
 }
 
 fn overflow(now: u64) -> NotifiedProblem {

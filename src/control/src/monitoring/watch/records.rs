@@ -14,7 +14,9 @@ use super::ChangedPath;
 
 /// A record that clients edit.
 trait EditableRecord: PartialEq {
-    fn version(&self) -> (u64, Option<&LastChange>);
+    fn revision(&self) -> u64;
+
+    fn last_change(&self) -> Option<&LastChange>;
 
     /// Returns the API's names of the fields that differ.
     fn differences(&self, old: &Self) -> Vec<String>;
@@ -62,21 +64,25 @@ fn change<T: EditableRecord>(old: Option<T>, new: Option<T>) -> Option<ChangedPa
     if old.as_ref() == Some(&new) {
         return None;
     }
-    let (revision, changed) = new.version();
+    let revision = new.revision();
     // Counters change without a new revision or an author.
-    let is_edit = old.as_ref().is_none_or(|old| old.version().0 != revision);
+    let is_edit = old.as_ref().is_none_or(|old| old.revision() != revision);
     let differences = old.iter().flat_map(|old| new.differences(old));
     Some(ChangedPath {
         revision: is_edit.then_some(revision),
-        by: changed.filter(|_| is_edit).map(|changed| changed.by.clone()),
+        by: new.last_change().filter(|_| is_edit).map(|changed| changed.by.clone()),
         fields: differences.collect(),
         ..ChangedPath::default()
     })
 }
 
 impl EditableRecord for Organization {
-    fn version(&self) -> (u64, Option<&LastChange>) {
-        (self.revision, self.changed.as_ref())
+    fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    fn last_change(&self) -> Option<&LastChange> {
+        self.changed.as_ref()
     }
 
     fn differences(&self, old: &Self) -> Vec<String> {
@@ -88,8 +94,12 @@ impl EditableRecord for Organization {
 }
 
 impl EditableRecord for Formation {
-    fn version(&self) -> (u64, Option<&LastChange>) {
-        (self.revision, self.changed.as_ref())
+    fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    fn last_change(&self) -> Option<&LastChange> {
+        self.changed.as_ref()
     }
 
     fn differences(&self, old: &Self) -> Vec<String> {
@@ -99,8 +109,12 @@ impl EditableRecord for Formation {
 }
 
 impl EditableRecord for Sink {
-    fn version(&self) -> (u64, Option<&LastChange>) {
-        (self.revision, self.changed.as_ref())
+    fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    fn last_change(&self) -> Option<&LastChange> {
+        self.changed.as_ref()
     }
 
     fn differences(&self, old: &Self) -> Vec<String> {

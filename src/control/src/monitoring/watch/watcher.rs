@@ -140,7 +140,7 @@ impl Watcher {
                         Resource::Organization(org.as_str()),
                     )
                 })
-                .map(|(org, (_, flow))| (format!("/orgs/{org}"), Flow::clone(flow)))
+                .map(|(org, reading)| (format!("/orgs/{org}"), Flow::clone(&reading.flow)))
                 .collect();
             send(sender, self.position(), WatchEvent::Flow(visible)).await?;
             sleep(FLOW_INTERVAL).await;
@@ -158,7 +158,8 @@ impl Watcher {
                     Ok(Arc::new((status, self.watches.restore.get(&call).await?)))
                 };
                 let cluster = self.watches.hub.cluster.or_read(read).await?;
-                let outline: Vec<_> = cluster.0.nodes.iter().map(outline).collect();
+                let (status, _) = &*cluster;
+                let outline: Vec<_> = status.nodes.iter().map(outline).collect();
                 if outline != sent || due <= Instant::now() {
                     sent = outline;
                     due = Instant::now() + QUIET_CLUSTER_INTERVAL;
