@@ -58,7 +58,7 @@ impl Bursts {
         let node_count = cluster.node_count();
         let mut turn = 0;
         let mut written_at = None::<Instant>;
-        let log = site.log(DEVICE.0);
+        let log = site.log(DEVICE.name);
         let mut pushed_before = None;
         let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
         watchers.add("completeness", move || {
