@@ -118,7 +118,7 @@ fn read<J: Journal>(journal: &J, source: &Source) -> Result<Option<Chunk>, ReadE
     let mut examined = 0;
     let mut bytes = 0;
     coverage::scan(view, sink, backfill, &mut |app, key, head| {
-        if coverage::is_sent(view, (sink, &record), backfill, (app, &key), head)?
+        if coverage::is_sent(view, sink, &record, backfill, app, &key, head)?
             && let Some(snapshot) = content::document(view, &sink.org_id, app, &key)?
         {
             let delivery = Delivery { is_letter: true, ..feed::with_copy(source, snapshot) };

@@ -42,10 +42,12 @@ pub fn current(view: &dyn Reader, sink: &Sink) -> Result<Coverage, ReadError> {
 /// The state can't be read.
 pub fn gap(
     view: &dyn Reader,
-    (sink, coverage): (&Sink, &Coverage),
-    (app, key): (&AppId, &DocumentKey),
+    record: (&Sink, &Coverage),
+    document: (&AppId, &DocumentKey),
     head: &Document,
 ) -> Result<Option<Gap>, ReadError> {
+    let (sink, coverage) = record;
+    let (app, key) = document;
     let discarded = query::discarded_event(view, sink, app, key)?.map(|(sequence, _)| sequence);
     let latest = if discarded.is_some() && discarded == head.sequence {
         Some(SkipReason::Discarded)
@@ -156,11 +158,14 @@ pub(crate) fn scan(
 /// Whether a backfill sends a document that [`scan`] has visited.
 pub(crate) fn is_sent(
     view: &dyn Reader,
-    record: (&Sink, &Coverage),
+    sink: &Sink,
+    coverage: &Coverage,
     backfill: &Backfill,
-    document: (&AppId, &DocumentKey),
+    app: &AppId,
+    key: &DocumentKey,
     head: &Document,
 ) -> Result<bool, ReadError> {
     Ok(backfill.resends
-        || gap(view, record, document, head)?.is_some_and(|gap| gap.needs_backfill(head)))
+        || gap(view, (sink, coverage), (app, key), head)?
+            .is_some_and(|gap| gap.needs_backfill(head)))
 }

@@ -44,7 +44,10 @@ pub(crate) struct Batch {
 }
 
 /// A batch, and its charge to the memory budget.
-pub(crate) type ChargedBatch = (Batch, Option<Box<dyn Charged>>);
+pub(crate) struct ChargedBatch {
+    pub(crate) batch: Batch,
+    pub(crate) charge: Option<Box<dyn Charged>>,
+}
 
 /// Charges a feed's batches, and makes it wait for memory while its events are large.
 struct Meter<'m> {
@@ -73,7 +76,7 @@ impl Meter<'_> {
         let sizes = || batch.deliveries.iter().map(|delivery| delivery.body.len());
         self.has_large_events = Some(sizes().any(|bytes| bytes >= LARGE_EVENT_BYTES_MIN));
         let charge = self.memory.map(|memory| memory.charge(sizes().sum()));
-        (batch, charge)
+        ChargedBatch { batch, charge }
     }
 }
 
@@ -210,7 +213,8 @@ async fn catch_up(
         let encoding = Arc::clone(source);
         let batch;
         (batch, contents) = tokio::task::spawn_blocking(move || {
-            (contents.read(after).map(|read| snapshots(&encoding, read)), contents)
+            let read = contents.read(after);
+            (read.map(|(events, through)| snapshots(&encoding, events, through)), contents)
         })
         .await
         .ok()?;
@@ -230,7 +234,7 @@ async fn catch_up(
 }
 
 /// Encodes the result of [`Contents::read`].
-fn snapshots(source: &Source, (events, through): (Vec<JournaledEvent>, u64)) -> Batch {
+fn snapshots(source: &Source, events: Vec<JournaledEvent>, through: u64) -> Batch {
     let deliveries = events.into_iter().map(|snapshot| with_copy(source, snapshot)).collect();
     Batch { deliveries, through, lacks_images: false, backfilled: None }
 }

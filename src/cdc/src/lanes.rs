@@ -265,7 +265,9 @@ impl Lanes {
     pub(crate) fn complete(&mut self, index: usize, batch: &[Delivery]) {
         self.forget(batch);
         self.lanes[index].repeat = None;
-        if let (true, Some(first)) = (self.is_isolated(index), batch.first()) {
+        if self.is_isolated(index)
+            && let Some(first) = batch.first()
+        {
             return self.dissolve(index, first);
         }
         self.schedule(index);
@@ -295,10 +297,12 @@ impl Lanes {
         let may_wait = self.limits.writes_objects && !self.is_isolated(index);
         let lane = &mut self.lanes[index];
         lane.is_scheduled = !lane.queue.is_empty();
-        match lane.is_scheduled {
-            true if may_wait && !lane.is_due => self.accumulating.push(index),
-            true => self.ready.push_back(index),
-            false => lane.is_due = false,
+        if !lane.is_scheduled {
+            lane.is_due = false;
+        } else if may_wait && !lane.is_due {
+            self.accumulating.push(index);
+        } else {
+            self.ready.push_back(index);
         }
     }
 

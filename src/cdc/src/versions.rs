@@ -22,10 +22,11 @@ struct Version {
 /// # Errors
 /// Fails if `name` can't read a device's name.
 pub fn summary(
-    (heads, content): (&[Hash32], &str),
+    current: (&[Hash32], &str),
     divergence: &Divergence,
     name: impl Fn(&PublicKey) -> Result<String, ReadError>,
 ) -> Result<String, ReadError> {
+    let (heads, content) = current;
     let alternatives = divergence.alternatives.iter();
     let all = std::iter::once((heads, &divergence.holders, Some(content))).chain(
         alternatives.map(|one| (one.heads.as_slice(), &one.holders, one.content.as_deref())),

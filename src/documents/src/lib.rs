@@ -94,10 +94,11 @@ impl<'r> LoadedDocument<'r> {
     /// The stored rows are unreadable.
     pub fn new(
         reader: &'r dyn Reader,
-        (org, app): (OrgId, AppId),
+        formation: (OrgId, AppId),
         key: DocumentKey,
         stored: DocumentContent,
     ) -> Result<Self, Error> {
+        let (org, app) = formation;
         let changes = stored.changes.iter().map(|change| change.bytes.as_slice());
         let state = State::load(&stored.base, changes).map_err(Error::internal)?;
         let record = stored.document;
@@ -167,7 +168,7 @@ impl<'r> LoadedDocument<'r> {
         if past.is_current(&self.record, at) {
             return Ok(AsOf::Known(view.into()));
         }
-        let version = match past.version_at((&self.key, &self.record), at)? {
+        let version = match past.version_at(&self.key, &self.record, at)? {
             Some(version) if version.modified == 0 => return Ok(AsOf::Absent),
             Some(version) => version,
             None => return Ok(AsOf::NotKept),

@@ -14,7 +14,6 @@ const REPLAYED_VERSIONS: (usize, usize) = (64, 1024);
 
 /// When a version was superseded, as a Unix time in ms, and its document sequence.
 pub(crate) type Position = (u64, u64);
-type Head<'h> = (&'h DocumentKey, &'h Document);
 
 /// The past of one formation's documents.
 pub(crate) struct Past<'p> {
@@ -50,7 +49,8 @@ impl<'p> Past<'p> {
     /// creation, it is the default.
     pub(crate) fn version_at(
         &self,
-        head @ (key, _): Head<'_>,
+        key: &DocumentKey,
+        record: &Document,
         at: u64,
     ) -> Result<Option<Version>, Error> {
         if self.is_lost(at) || self.erasing.contains(key) {
@@ -60,7 +60,7 @@ impl<'p> Past<'p> {
             return Ok(Some(kept.into()));
         }
         let mut replayed =
-            self.stored(head).replay(Window { until: at, end: u64::MAX, count: 1 })?;
+            self.stored(key, record).replay(Window { until: at, end: u64::MAX, count: 1 })?;
         Ok(match replayed.versions.pop() {
             Some(((superseded_at, _), version)) => (at < superseded_at).then_some(version),
             None => replayed
@@ -73,7 +73,8 @@ impl<'p> Past<'p> {
     /// Visits the versions that were observed by `until` and precede `before`, newest first, while `visit` returns `true`.
     pub(crate) fn scan(
         &self,
-        head @ (key, record): Head<'_>,
+        key: &DocumentKey,
+        record: &Document,
         before: Option<Position>,
         until: u64,
         visit: &mut dyn FnMut(Position, Version) -> bool,
@@ -92,7 +93,7 @@ impl<'p> Past<'p> {
         let mut proceeds = Ok(true);
         query::scan_past_versions(self.reader, self.formation, key, start, &mut |kept| {
             let PastVersion { from, until: superseded_at, document_sequence, .. } = kept;
-            proceeds = self.scan_replayed(head, document_sequence + 1, end, until, visit);
+            proceeds = self.scan_replayed(key, record, document_sequence + 1, end, until, visit);
             end = document_sequence;
             // The first row only says that the document didn't exist yet.
             if matches!(proceeds, Ok(true)) && from != 0 && from <= until {
@@ -101,7 +102,7 @@ impl<'p> Past<'p> {
             matches!(proceeds, Ok(true))
         })?;
         if proceeds? {
-            self.scan_replayed(head, 1, end, until, visit)?;
+            self.scan_replayed(key, record, 1, end, until, visit)?;
         }
         Ok(())
     }
@@ -109,7 +110,8 @@ impl<'p> Past<'p> {
     /// Visits the replayed versions in a range of document sequences. Returns `false` as soon as `visit` does.
     fn scan_replayed(
         &self,
-        head: Head<'_>,
+        key: &DocumentKey,
+        record: &Document,
         start: u64,
         mut end: u64,
         until: u64,
@@ -117,7 +119,7 @@ impl<'p> Past<'p> {
     ) -> Result<bool, Error> {
         let mut count = REPLAYED_VERSIONS.0;
         while start < end {
-            let replayed = self.stored(head).replay(Window { until, end, count })?;
+            let replayed = self.stored(key, record).replay(Window { until, end, count })?;
             for (position, version) in replayed.versions.into_iter().rev() {
                 if position.1 >= start && !visit(position, version) {
                     return Ok(false);
@@ -130,7 +132,7 @@ impl<'p> Past<'p> {
     }
 
     /// Returns a document without loading its current state, which a replay doesn't need.
-    fn stored(&self, (key, record): Head<'_>) -> LoadedDocument<'p> {
+    fn stored(&self, key: &DocumentKey, record: &Document) -> LoadedDocument<'p> {
         LoadedDocument {
             reader: self.reader,
             org: self.formation.0.clone(),

@@ -164,9 +164,8 @@ impl LoadedDocument<'_> {
             if let State::Materialized(document) = &mut state {
                 apply(document, &event)?;
             }
-            let (Some(arrival), Some(superseded_at)) = (event.arrival, event.superseded_at) else {
-                continue;
-            };
+            let Some(arrival) = event.arrival else { continue };
+            let Some(superseded_at) = event.superseded_at else { continue };
             // In a base, a second head may be a version that was only an alternative at that time.
             let is_proven = match event.sequence.cmp(&self.record.base_sequence) {
                 std::cmp::Ordering::Less => event.is_connected && state.heads().len() == 1,

@@ -40,10 +40,8 @@ impl Redactor {
     ) -> bool {
         let is_legacy = |root: &Node<'_>| LEGACY_KEYS.iter().any(|key| root.get(key).is_some());
         let Some(decoded) = decode::record(collection, stored) else { return false };
-        let (Some(stored), Some(decoded)) = (Node::parse(stored), Node::parse(decoded.as_bytes()))
-        else {
-            return false;
-        };
+        let Some(stored) = Node::parse(stored) else { return false };
+        let Some(decoded) = Node::parse(decoded.as_bytes()) else { return false };
         if !is_legacy(&stored) || is_legacy(&decoded) {
             return false;
         }

@@ -191,9 +191,9 @@ fn parse_path(text: &str) -> Result<Vec<Segment>, String> {
 
 fn parse_segment(characters: &[Character]) -> Result<Segment, String> {
     let is_kept = |(character, is_escaped): &Character| *is_escaped || !character.is_whitespace();
-    let (Some(first), Some(last)) =
-        (characters.iter().position(is_kept), characters.iter().rposition(is_kept))
-    else {
+    let first = characters.iter().position(is_kept);
+    let last = characters.iter().rposition(is_kept);
+    let Some((first, last)) = first.zip(last) else {
         return Err(r"it has an empty key; for a dot inside a key, write \.".to_owned());
     };
     let characters = &characters[first..=last];

@@ -117,7 +117,8 @@ impl Redactor {
         };
         let path: Vec<Step<'j>> =
             patch.get("path")?.items()?.iter().map(step).collect::<Option<_>>()?;
-        if let ([Step::Key(key)], Some(value)) = (path.as_slice(), patch.get("value"))
+        if let [Step::Key(key)] = path.as_slice()
+            && let Some(value) = patch.get("value")
             && is_wrapped_text(key, value)
         {
             return None;
@@ -142,7 +143,9 @@ impl Redactor {
         {
             return None;
         }
-        if let ("insert" | "delete", [list @ .., Step::Index(_)]) = (&*action, path.as_slice()) {
+        if matches!(&*action, "insert" | "delete")
+            && let [list @ .., Step::Index(_)] = path.as_slice()
+        {
             stale.shift(list);
         }
         separate(out);

@@ -43,7 +43,9 @@ fn edit(document: &mut AutoCommit, rng: &mut Rng, fields: &[&str]) -> Result<(),
                 && field.split('.').zip(&keys).all(|(step, key)| step == "*" || step == *key)
         };
         let text = if fields.iter().any(covers) { SECRET } else { "x" }.repeat(rng.usize(1..4));
-        if let (ObjType::Text, Prop::Seq(at)) = (kind, &prop) {
+        if kind == ObjType::Text
+            && let Prop::Seq(at) = &prop
+        {
             if *at > 0 && rng.u8(..4) == 0 {
                 let mark = Mark::new("note".to_owned(), text, 0, *at);
                 return document.mark(&object, mark, ExpandMark::None);

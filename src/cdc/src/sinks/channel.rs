@@ -72,24 +72,42 @@ impl fmt::Display for Channel {
 /// Whether two names can be equal once their placeholders are filled in. Ignores the text between two placeholders, so
 /// it errs toward `true`.
 fn can_match(one: &str, two: &str) -> bool {
-    match (fixed_ends(one), fixed_ends(two)) {
+    match (FixedEnds::of(one), FixedEnds::of(two)) {
         (None, None) => one == two,
-        (Some(ends), None) => fits(two, ends),
-        (None, Some(ends)) => fits(one, ends),
-        (Some((a, y)), Some((b, z))) => {
-            (a.starts_with(b) || b.starts_with(a)) && (y.ends_with(z) || z.ends_with(y))
-        }
+        (Some(ends), None) => ends.enclose(two),
+        (None, Some(ends)) => ends.enclose(one),
+        (Some(one), Some(two)) => one.are_compatible(&two),
     }
 }
 
-/// Returns the text before the first placeholder and after the last one.
-fn fixed_ends(name: &str) -> Option<(&str, &str)> {
-    Some((name.split_once(kafka::FORMATION)?.0, name.rsplit_once(kafka::FORMATION)?.1))
+/// The text before a name's first placeholder and after its last one.
+struct FixedEnds<'n> {
+    prefix: &'n str,
+    suffix: &'n str,
 }
 
-fn fits(name: &str, (prefix, suffix): (&str, &str)) -> bool {
-    let middle = name.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix));
-    middle.is_some_and(|middle| !middle.is_empty())
+impl<'n> FixedEnds<'n> {
+    /// Returns `None` if the name has no placeholder.
+    fn of(name: &'n str) -> Option<Self> {
+        let (prefix, _) = name.split_once(kafka::FORMATION)?;
+        let (_, suffix) = name.rsplit_once(kafka::FORMATION)?;
+        Some(Self { prefix, suffix })
+    }
+
+    /// Whether `name` has these ends, with some text between them.
+    fn enclose(&self, name: &str) -> bool {
+        let middle = name.strip_prefix(self.prefix).and_then(|rest| rest.strip_suffix(self.suffix));
+        middle.is_some_and(|middle| !middle.is_empty())
+    }
+
+    /// Whether one name can have both pairs of ends.
+    fn are_compatible(&self, other: &Self) -> bool {
+        let prefixes_agree =
+            self.prefix.starts_with(other.prefix) || other.prefix.starts_with(self.prefix);
+        let suffixes_agree =
+            self.suffix.ends_with(other.suffix) || other.suffix.ends_with(self.suffix);
+        prefixes_agree && suffixes_agree
+    }
 }
 
 #[cfg(test)]

@@ -32,15 +32,15 @@ pub fn validate_credentials(
         *text = SecretText::new(trim(text.expose()));
     }
     for (field, text) in credentials.fields() {
-        let bytes_max = match TLS_FIELDS.contains(&field) {
-            true if kind.accepts_certificates() && field == "ca" => CA_BYTES_MAX,
-            true if kind.accepts_certificates() => PEM_BYTES_MAX,
-            true => {
+        let bytes_max = if TLS_FIELDS.contains(&field) {
+            if !kind.accepts_certificates() {
                 return Err(Invalid::of(field, "is set, but TLS is not enabled for this sink"));
             }
-            false if field == "hash_key" => CREDENTIAL_BYTES_MAX,
-            false if kind.credential_fields().contains(&field) => CREDENTIAL_BYTES_MAX,
-            false => return Err(Invalid::of(field, "is not supported by this sink type")),
+            if field == "ca" { CA_BYTES_MAX } else { PEM_BYTES_MAX }
+        } else if field == "hash_key" || kind.credential_fields().contains(&field) {
+            CREDENTIAL_BYTES_MAX
+        } else {
+            return Err(Invalid::of(field, "is not supported by this sink type"));
         };
         if !(1..=bytes_max).contains(&text.len()) {
             return Err(Invalid::of(field, &format!("must be 1 to {bytes_max} bytes long")));

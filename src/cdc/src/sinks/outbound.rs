@@ -52,7 +52,8 @@ pub(super) struct HttpClient {
 impl HttpClient {
     /// Builds the client without connecting. `timeout` applies to each request.
     pub(super) fn new(
-        (url, route): (Url, Option<SinkRoute>),
+        url: Url,
+        route: Option<SinkRoute>,
         tls: rustls::ClientConfig,
         timeout: Duration,
         context: &OpenContext<'_>,
@@ -179,7 +180,7 @@ mod tests {
         {
             let url = "https://objects.test".parse().unwrap();
             let tls = peat_gateway_net::trust::settings(None);
-            let client = HttpClient::new((url, route), tls, RESPONSE_TIMEOUT, &context).unwrap();
+            let client = HttpClient::new(url, route, tls, RESPONSE_TIMEOUT, &context).unwrap();
             assert_eq!(client.permitted().await.is_ok(), is_permitted, "{route:?}");
         }
     }

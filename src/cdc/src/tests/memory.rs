@@ -288,8 +288,8 @@ impl Journal for MemoryJournal {
 
     async fn report(&self, _sink: &Sink, reports: SinkUpdate) -> Result<(), WorkError> {
         let mut state = self.state.lock().unwrap();
-        if let (SinkUpdate::Tried { trouble, .. }, Some(cursor)) =
-            (&reports, state.cursors.get_mut(&sink_id()))
+        if let SinkUpdate::Tried { trouble, .. } = &reports
+            && let Some(cursor) = state.cursors.get_mut(&sink_id())
         {
             cursor.trouble.clone_from(trouble);
         }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use peat_gateway_state::ids::AppId;
+use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::{Cursor, DifferenceKind, Document, EventKind};
 use peat_gateway_state::{ReadError, Reader, query};
 use tokio_util::sync::CancellationToken;
@@ -50,7 +50,7 @@ impl Verification {
         let this = Arc::clone(self);
         let wanted = only.clone();
         let is_wanted = move |id: &DocumentId| {
-            wanted.as_ref().map_or_else(|| this.selects(id), |only| only.contains(id))
+            wanted.as_ref().map_or_else(|| this.selects(&id.0, &id.1), |only| only.contains(id))
         };
         let replicas = replicas::read(&*self.opened.destination, &formations, is_wanted).await?;
 
@@ -99,7 +99,7 @@ impl Verification {
             .collect())
     }
 
-    fn selects(&self, (app, key): &DocumentId) -> bool {
+    fn selects(&self, app: &AppId, key: &DocumentKey) -> bool {
         self.sink.filter.matches(app, key, EventKind::Snapshot)
     }
 }
@@ -138,7 +138,7 @@ impl Pass<'_> {
                 let Some(((_, last), _)) = page.last() else { break };
                 after = Some(last.clone());
                 for (id, head) in page {
-                    if self.job.selects(&id) {
+                    if self.job.selects(app, &id.1) {
                         self.add(id, Some(&head))?;
                         self.job.reporter.compared.fetch_add(1, Ordering::Relaxed);
                     }
@@ -190,7 +190,10 @@ impl Pass<'_> {
         let is_equal = match (live, replica) {
             (None, None) if head.is_none() => return Ok(Verdict::Ignored),
             (None, None) => true,
-            (Some(head), Some(replica)) => self.is_equal(id, head, replica)?,
+            (Some(head), Some(replica)) => {
+                let (app, key) = id;
+                self.is_equal(app, key, head, replica)?
+            }
             _ => false,
         };
         let sequence = head.and_then(|head| head.sequence);
@@ -199,7 +202,8 @@ impl Pass<'_> {
 
     fn is_equal(
         &self,
-        (app, key): &DocumentId,
+        app: &AppId,
+        key: &DocumentKey,
         head: &Document,
         replica: &Replica,
     ) -> Result<bool, ReadError> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{EventKind, JournalEvent, Provenance, event_id};
 use peat_gateway_state::{ReadError, Reader};
@@ -67,7 +67,7 @@ impl Verification {
             && let Some((id, sequence)) = queue.pop_front()
         {
             let current = content::document(view, &self.sink.org_id, &id.0, &id.1)?;
-            let event = current.unwrap_or_else(|| self.tombstone(&id));
+            let event = current.unwrap_or_else(|| self.tombstone(&id.0, &id.1));
             let delivery = self.opened.renderer.delivery(&event, true);
             bytes += delivery.body.len();
             if bytes > limits.batch_bytes && !batch.is_empty() {
@@ -126,7 +126,7 @@ impl Verification {
     }
 
     /// Returns a tombstone for a document that the gateway doesn't have.
-    fn tombstone(&self, (app, key): &DocumentId) -> JournaledEvent {
+    fn tombstone(&self, app: &AppId, key: &DocumentKey) -> JournaledEvent {
         // The ID is unique, so that consumers don't discard the event as a duplicate of an earlier repair.
         let change_hash = Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into());
         let event = JournalEvent {

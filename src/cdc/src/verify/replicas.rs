@@ -136,11 +136,9 @@ impl Replica {
     ///
     /// Events before a log's first one don't count as holes, because retention removes them.
     fn after(self, earlier: Option<Self>) -> Self {
-        let (State::Changes { .. }, Some(new), Some(mut earlier)) =
-            (&self.state, self.newest, earlier)
-        else {
-            return self;
-        };
+        let State::Changes { .. } = self.state else { return self };
+        let Some(new) = self.newest else { return self };
+        let Some(mut earlier) = earlier else { return self };
         let Some(old) = earlier.newest else { return self };
         let position = new.document_sequence;
         if position > old.document_sequence {

@@ -94,7 +94,7 @@ impl<J: Journal> Worker<J> {
             || (delivery.is_retried_letter()
                 && self.dead_letters.queue.is_automatic(delivery.sequence));
         if is_final && self.can_dead_letter(delivery) {
-            self.dead_letter((shared, strikes + 1), delivery, failure);
+            self.dead_letter(shared, strikes + 1, delivery, failure);
             return None;
         }
         if !was_isolated {
@@ -169,7 +169,7 @@ impl<J: Journal> Worker<J> {
             };
             if self.is_final(lane, failures, delivery, failure, is_suspect) {
                 if self.can_dead_letter(delivery) {
-                    self.dead_letter((lane, failures), delivery, failure);
+                    self.dead_letter(lane, failures, delivery, failure);
                     return None;
                 }
                 backoff = self.policy.rejected;
@@ -278,12 +278,7 @@ impl<J: Journal> Worker<J> {
     }
 
     /// Dead-letters a failed event and, in strict order, the queued events of the same document.
-    fn dead_letter(
-        &mut self,
-        (lane, attempts): (usize, u32),
-        delivery: &Delivery,
-        failure: &Failure,
-    ) {
+    fn dead_letter(&mut self, lane: usize, attempts: u32, delivery: &Delivery, failure: &Failure) {
         let queue = &mut self.dead_letters.queue;
         let is_repeated = queue.is_automatic(delivery.sequence);
         if delivery.is_retried_letter() {

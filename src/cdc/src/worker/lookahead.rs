@@ -8,7 +8,7 @@
 use std::collections::HashSet;
 
 use peat_gateway_state::ReadError;
-use peat_gateway_state::ids::AppId;
+use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::{Backfill, Coverage};
 
 use crate::content::{self, Contents};
@@ -44,7 +44,7 @@ impl Lookahead {
         blocked: HashSet<DocumentId>,
         by_content_through: Option<u64>,
     ) -> Self {
-        let tried = blocked.iter().map(collection).collect();
+        let tried = blocked.iter().map(|(app, key)| collection(app, key)).collect();
         Self { after, seen: blocked, tried, by_content_through }
     }
 
@@ -80,7 +80,7 @@ impl Lookahead {
                 let is_usable = source.wants(event)
                     && self.seen.insert(document.clone())
                     && (contents.is_some() || !source.renderer.lacks_images(event));
-                if is_usable && self.tried.insert(collection(&document)) {
+                if is_usable && self.tried.insert(collection(&document.0, &document.1)) {
                     self.after = stored.sequence;
                     return Ok(Some(source.renderer.delivery(&stored, true)));
                 }
@@ -125,7 +125,7 @@ impl BackfillSearch {
             return Ok(None);
         }
         backfill.position = backfill.position.take().max(self.position.take());
-        self.tried.extend(blocked.iter().map(collection));
+        self.tried.extend(blocked.iter().map(|(app, key)| collection(app, key)));
         let mut chosen = None;
         let mut candidates = 0_usize;
         let mut examined = 0;
@@ -136,14 +136,16 @@ impl BackfillSearch {
                 && !blocked.contains(&document)
                 && coverage::is_sent(
                     view.as_ref(),
-                    (sink, record),
+                    sink,
+                    record,
                     &backfill,
-                    (app, &document.1),
+                    app,
+                    &document.1,
                     head,
                 )?
             {
                 candidates += 1;
-                if self.tried.insert(collection(&document)) {
+                if self.tried.insert(collection(&document.0, &document.1)) {
                     chosen = Some(document);
                     return Ok(false);
                 }
@@ -161,6 +163,6 @@ impl BackfillSearch {
     }
 }
 
-fn collection((app, key): &DocumentId) -> (AppId, String) {
+fn collection(app: &AppId, key: &DocumentKey) -> (AppId, String) {
     (app.clone(), key.collection().to_owned())
 }

@@ -279,8 +279,9 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    fn accept(&mut self, (batch, charge): ChargedBatch) {
-        self.pending_charge = charge;
+    fn accept(&mut self, charged: ChargedBatch) {
+        self.pending_charge = charged.charge;
+        let batch = charged.batch;
         if let Some(done) = batch.backfilled {
             self.backfill = InFlight::new(&batch.deliveries, done);
         }

@@ -130,14 +130,14 @@ impl Walk<'_> {
             let (text, writer) = wrapped_at(document, wrapper, heads)?;
             Some((ExactJson::parse(text.as_bytes())?, writer))
         };
-        let Some(current) = version(&document.get_heads()) else { return Ok(()) };
+        let Some((content, write)) = version(&document.get_heads()) else { return Ok(()) };
         let mut concurrent = Vec::new();
         for (value, id) in document.get_all(ROOT, wrapper).map_err(Error::internal)? {
             if let Some(content) = wrapped_bytes(&value).and_then(ExactJson::parse) {
                 concurrent.push((content, self.origin(document.hash_for_opid(&id))?));
             }
         }
-        self.fields = wrapped::list(current, &concurrent, |change| {
+        self.fields = wrapped::list(&content, write, &concurrent, |change| {
             let meta = document.get_change_meta_by_hash(&change);
             let earlier = meta.and_then(|change| version(&change.deps));
             Ok(Some(Version { origin: self.origin(Some(change))?, earlier }))

@@ -150,7 +150,7 @@ impl Walk<'_> {
             return Ok(());
         };
         self.fields =
-            wrapped::list((content, winner.id.clone()), &concurrent, |id| self.version(&id))?;
+            wrapped::list(&content, winner.id.clone(), &concurrent, |id| self.version(&id))?;
         Ok(())
     }
 

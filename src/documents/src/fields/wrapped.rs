@@ -22,12 +22,13 @@ pub(super) struct Version<Id> {
 /// Lists the fields of `content`. `concurrent` has the values that no write has replaced. `version` returns `None`
 /// if it isn't known what a write replaced.
 pub(super) fn list<Id>(
-    (content, mut write): (ExactJson, Id),
+    content: &ExactJson,
+    mut write: Id,
     concurrent: &[(ExactJson, Option<ChangeOrigin>)],
     version: impl Fn(Id) -> Result<Option<Version<Id>>, Error>,
 ) -> Result<Vec<DocumentField>, Error> {
     let mut fields = Vec::new();
-    add_leaves(&mut fields, &content, Vec::new());
+    add_leaves(&mut fields, content, Vec::new());
     for (conflicting, origin) in concurrent {
         for field in &mut fields {
             let lost = at(conflicting, &field.path).filter(|lost| **lost != field.current.value);

@@ -22,8 +22,6 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(600);
 /// A full cache drops a formation's entries at this age, because some may be of documents that no longer exist.
 const FULL_AGE_MAX: Duration = Duration::from_secs(600);
 
-type Owner<'o> = (&'o OrgId, &'o AppId);
-
 /// The JSON of recently queried documents.
 #[derive(Default)]
 pub struct ContentCache {
@@ -58,7 +56,7 @@ impl ContentCache {
     }
 
     /// Returns a formation's entries. If they have run out of room, the least recently used formation gives way.
-    pub(super) fn of(&mut self, (org, app): Owner<'_>) -> &mut FormationCache {
+    pub(super) fn of(&mut self, org: &OrgId, app: &AppId) -> &mut FormationCache {
         let id = (org.clone(), app.clone());
         let now = Instant::now();
         let own = self.formations.remove(&id);
@@ -84,7 +82,8 @@ impl FormationCache {
     pub(super) fn json(
         &mut self,
         reader: &dyn Reader,
-        owner: Owner<'_>,
+        org: &OrgId,
+        app: &AppId,
         key: &DocumentKey,
         head: &Document,
     ) -> Result<Option<Arc<str>>, ReadError> {
@@ -101,12 +100,12 @@ impl FormationCache {
             Some(Entry { state: Some(state), document_sequence, .. })
                 if document_sequence >= head.base_sequence =>
             {
-                advance(reader, owner, key, head, *state, document_sequence)?
+                advance(reader, org, app, key, head, *state, document_sequence)?
             }
             _ => None,
         };
         let state = match advanced {
-            None => load(reader, owner, key, head)?,
+            None => load(reader, org, app, key, head)?,
             advanced => advanced,
         };
         let Some(state) = state else { return Ok(None) };
@@ -146,7 +145,8 @@ impl FormationCache {
 /// Applies the events after `through` to a state. Returns `None` unless that results in the document's heads.
 fn advance(
     reader: &dyn Reader,
-    owner: Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     key: &DocumentKey,
     head: &Document,
     mut state: Materialized,
@@ -157,7 +157,7 @@ fn advance(
         return Ok(None);
     }
     let mut is_applied = true;
-    query::scan_changes(reader, owner, key, through + 1, &mut |_, row| {
+    query::scan_changes(reader, (org, app), key, through + 1, &mut |_, row| {
         let apply = |change: Change| state.apply(&change).is_ok();
         is_applied = changes_of(&row.bytes).is_ok_and(|changes| changes.into_iter().all(apply));
         is_applied
@@ -168,7 +168,8 @@ fn advance(
 /// Decodes a document. Most are a single row, so this avoids the range scans of [`query::document_state`].
 fn load(
     reader: &dyn Reader,
-    owner @ (org, app): Owner<'_>,
+    org: &OrgId,
+    app: &AppId,
     key: &DocumentKey,
     head: &Document,
 ) -> Result<Option<State>, ReadError> {
@@ -185,7 +186,7 @@ fn load(
     };
     let mut rows = Vec::new();
     if head.changes > 0 {
-        query::scan_changes(reader, owner, key, through + 1, &mut |_, row| {
+        query::scan_changes(reader, (org, app), key, through + 1, &mut |_, row| {
             rows.push(row.bytes);
             true
         })?;

@@ -55,7 +55,7 @@ pub(super) fn rank(candidate: &Candidate<'_>, sort: &[(String, bool)]) -> Rank {
 }
 
 /// Returns the size of a rank's text.
-pub(super) fn bytes((value, key): &Rank) -> usize {
+pub(super) fn bytes(value: &SortValue, key: &str) -> usize {
     key.len() + value_bytes(value)
 }
 

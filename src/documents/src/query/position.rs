@@ -212,7 +212,8 @@ fn pair(north: &Value, east: &Value) -> Option<GeoPosition> {
     let degrees =
         |value, max: f64| compare::number(value)?.as_f64().filter(|degrees| degrees.abs() <= max);
     let mut position = GeoPosition::default();
-    (position.latitude, position.longitude) = (degrees(north, 90.0)?, degrees(east, 180.0)?);
+    position.latitude = degrees(north, 90.0)?;
+    position.longitude = degrees(east, 180.0)?;
     // A receiver without a fix reports 0,0.
     (position != GeoPosition::default()).then_some(position)
 }

@@ -226,14 +226,15 @@ impl Scan {
         self.total += 1;
         let rank = order::rank(&candidate, &query.sort);
         if self.after.as_ref().is_none_or(|after| rank > *after) {
-            self.found_bytes += order::bytes(&rank);
+            self.found_bytes += order::bytes(&rank.0, &rank.1);
             self.found.insert(rank);
         }
         if self.found_bytes > FOUND_BYTES_MAX {
             self.limit = self.limit.min(self.found.len() - 1);
         }
         if self.found.len() > self.limit + 1 {
-            self.found_bytes -= self.found.pop_last().as_ref().map_or(0, order::bytes);
+            self.found_bytes -=
+                self.found.pop_last().map_or(0, |(value, key)| order::bytes(&value, &key));
         }
         if self.extent == Extent::Columns {
             add_columns(&mut self.columns, None, &content);

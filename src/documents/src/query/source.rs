@@ -69,12 +69,13 @@ impl<'s> Source<'s> {
         formation: (&'s OrgId, &'s AppId),
         cache: &'s mut ContentCache,
     ) -> Result<Self, ReadError> {
+        let (org, app) = formation;
         Ok(Self {
             reader,
-            ahead: ReadAhead::new(reader, keys::formation_range(formation.0, formation.1).1),
+            ahead: ReadAhead::new(reader, keys::formation_range(org, app).1),
             formation,
-            cache: cache.of(formation),
-            policies: query::collection_policies(reader, formation.0, formation.1)?,
+            cache: cache.of(org, app),
+            policies: query::collection_policies(reader, org, app)?,
             past: Past::new(reader, formation)?,
             erased: BTreeSet::new(),
             names: BTreeMap::new(),
@@ -89,11 +90,12 @@ impl<'s> Source<'s> {
     /// Returns a document at a Unix time in ms, or at the present; `None` if that wasn't kept or can't be decoded.
     pub fn version(
         &mut self,
-        (key, head): (&DocumentKey, &Document),
+        document: (&DocumentKey, &Document),
         at: Option<u64>,
     ) -> Result<Option<Version>, ReadError> {
+        let (key, head) = document;
         if let Some(at) = at.filter(|at| !self.past.is_current(head, *at)) {
-            return unless_unreadable(self.past.version_at((key, head), at)).map(Option::flatten);
+            return unless_unreadable(self.past.version_at(key, head, at)).map(Option::flatten);
         }
         let mut version = Self::without_content(head);
         if head.deleted {
@@ -101,7 +103,8 @@ impl<'s> Source<'s> {
             return Ok(Some(version));
         }
         let reader = if head.checkpoint.is_none() { &self.ahead } else { self.reader };
-        version.json = self.cache.json(reader, self.formation, key, head)?;
+        let (org, app) = self.formation;
+        version.json = self.cache.json(reader, org, app, key, head)?;
         Ok(version.json.is_some().then_some(version))
     }
 
@@ -120,7 +123,7 @@ impl<'s> Source<'s> {
         mut visit: impl FnMut((u64, u64), Version) -> bool,
     ) -> Result<(), ReadError> {
         let Some(head) = self.head(key)? else { return Ok(()) };
-        unless_unreadable(self.past.scan((key, &head), before, until, &mut visit)).map(drop)
+        unless_unreadable(self.past.scan(key, &head, before, until, &mut visit)).map(drop)
     }
 
     /// Describes a version as the API returns it.

@@ -35,7 +35,8 @@ pub(super) struct Bucket {
 impl Bucket {
     /// Builds the client without connecting. `folder` follows the prefix in the options.
     pub(super) fn new(
-        (s3, options): (&S3Options, &SinkOptions),
+        s3: &S3Options,
+        options: &SinkOptions,
         folder: &str,
         context: &OpenContext<'_>,
     ) -> Result<Self, Invalid> {
@@ -45,7 +46,7 @@ impl Bucket {
         let url = server_url::parse(&endpoint, &["http", "https"])?;
         let tls = Tls::read(context.credentials)?;
         let tls = if url.scheme() == "https" { tls.or_aws_authorities()? } else { tls };
-        let client = HttpClient::new((url, options.route), tls.rustls(), UPLOAD_TIMEOUT, context)?;
+        let client = HttpClient::new(url, options.route, tls.rustls(), UPLOAD_TIMEOUT, context)?;
         let identity = aws::Identity::new(region, options, context.credentials)?;
         let encryption = json!(s3.sse);
         let settings = s3::Settings {

@@ -75,7 +75,7 @@ pub(super) fn open(
     match &options.s3 {
         #[cfg(feature = "s3")]
         Some(s3) => {
-            let bucket = bucket::Bucket::new((s3, options), &folder, context)?;
+            let bucket = bucket::Bucket::new(s3, options, &folder, context)?;
             return Ok(Arc::new(Partitions::new(bucket, sink, options)));
         }
         #[cfg(not(feature = "s3"))]

@@ -207,7 +207,9 @@ impl ClientContext for Listener {
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
-        if let (Some(tokens), Code::Authentication) = (&self.tokens, code(&error)) {
+        if let Some(tokens) = &self.tokens
+            && code(&error) == Code::Authentication
+        {
             tokens.reject();
         }
         self.latest.send_modify(|latest| match code(&error) {

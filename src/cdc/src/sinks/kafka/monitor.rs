@@ -160,7 +160,8 @@ impl Monitor {
             let read =
                 previous.get(partition).filter(|(end, _)| *end == mark.end).map(|tail| tail.1);
             tails.insert(partition.clone(), (mark.end, read.unwrap_or(mark.end)));
-            if let (Some(read), Some(Ok(leaders))) = (read, topics.get(&partition.0))
+            if let Some(read) = read
+                && let Some(Ok(leaders)) = topics.get(&partition.0)
                 && leaders.get(&partition.1) == Some(&true)
             {
                 idle.push(Gap {
@@ -268,7 +269,7 @@ impl Monitor {
             let partition = (topic.clone(), number);
             let known = ledger.marks.get(&partition).copied().unwrap_or_default();
             if written.first < known.end {
-                let reason = truncated(&partition, written.first, known);
+                let reason = truncated(topic, number, written.first, known);
                 ledger.record_loss(&reason, RepairFrom::Origin);
                 break;
             }
@@ -345,9 +346,9 @@ fn compare(
     }
     let queries = available.iter().map(|((topic, number), _)| (topic, *number, Offset::End));
     let ends = inspector::offsets(client, queries)?.unwrap_or_default();
-    for ((partition, mark), end) in available.iter().zip(ends) {
+    for (((topic, number), mark), end) in available.iter().zip(ends) {
         if let Some(end) = end.filter(|end| *end < mark.end) {
-            return Ok(Some(truncated(partition, end, *mark)));
+            return Ok(Some(truncated(topic, *number, end, *mark)));
         }
     }
     find_rewritten(client, &available)
@@ -374,7 +375,7 @@ fn first_newer(
     inspector::offsets(client, queries)
 }
 
-fn truncated((topic, number): &Partition, end: i64, mark: Mark) -> String {
+fn truncated(topic: &Topic, number: i32, end: i64, mark: Mark) -> String {
     format!(
         "partition {number} of {topic} went back from offset {} to {end}; the topic was recreated, restored or truncated",
         mark.end

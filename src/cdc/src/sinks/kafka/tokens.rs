@@ -72,8 +72,9 @@ impl Tokens {
         let Some(kafka) = &options.kafka else { return Ok(None) };
         let issuer = if let Some(url) = &kafka.oauth_token_url {
             let tls = Tls::read(context.credentials)?.with_system_cas();
-            let server = (server_url::parse(url, &["http", "https"])?, options.route);
-            let client = Box::new(HttpClient::new(server, tls, RESPONSE_TIMEOUT, context)?);
+            let url = server_url::parse(url, &["http", "https"])?;
+            let client =
+                Box::new(HttpClient::new(url, options.route, tls, RESPONSE_TIMEOUT, context)?);
             let fields =
                 [("scope", &kafka.oauth_scope), ("audience", &kafka.oauth_audience)].into_iter();
             let fields = fields
@@ -99,7 +100,7 @@ impl Tokens {
             return Ok(());
         }
         let is_rejected = self.slot().as_ref().is_some_and(|token| token.is_rejected);
-        if let (Issuer::Msk { identity, .. }, true) = (&self.issuer, is_rejected) {
+        if is_rejected && let Issuer::Msk { identity, .. } = &self.issuer {
             reject_aws_credentials(&identity.0).await;
         }
         let issued = match &self.issuer {

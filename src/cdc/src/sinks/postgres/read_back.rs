@@ -39,7 +39,8 @@ pub(super) async fn send_all(
             return Ok(());
         }
         for row in page {
-            (app, key) = (column(&row, 0)?, column(&row, 1)?);
+            app = column(&row, 0)?;
+            key = column(&row, 1)?;
             let content: Option<String> = column(&row, 2)?;
             let stored = Stored {
                 app: AppId::from_trusted(app.as_str()),

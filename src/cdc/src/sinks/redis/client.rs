@@ -234,11 +234,13 @@ impl Stream {
         command.arg(id).arg(writer).arg(event_id).arg(added);
         let has_rejected = self.progress().has_rejected;
         for event in batch {
-            let mode = match event.is_letter {
-                true if !self.detects_loss && event_log::may_be_repair(event) => Mode::Repair,
-                true => Mode::Letter,
-                false if has_rejected => Mode::Overtaking,
-                false => Mode::Ordered,
+            let mode = if event.is_letter {
+                let is_repair = !self.detects_loss && event_log::may_be_repair(event);
+                if is_repair { Mode::Repair } else { Mode::Letter }
+            } else if has_rejected {
+                Mode::Overtaking
+            } else {
+                Mode::Ordered
             };
             command.arg(event.sequence).arg(event.event_id.to_string());
             command.arg(mode.code()).arg(&event.body[..]);

@@ -17,8 +17,8 @@ impl SinkType {
     /// Prepares the settings of an update that has no password. In `redis://word@host`, the word is normally a
     /// password. If it is the user of the `stored` settings, which clients send back, it remains the user.
     pub fn keep_stored_user(given: SinkKind, stored: &SinkKind) -> SinkKind {
-        if let (Ok(Self::Redis(mut new)), Ok(Self::Redis(old))) =
-            (Self::read(&given), Self::read(stored))
+        if let Ok(Self::Redis(mut new)) = Self::read(&given)
+            && let Ok(Self::Redis(old)) = Self::read(stored)
             && let Ok(Address { user: Some(user), .. }) = Address::parse(&old.url)
         {
             new.url = address::mark_user(&new.url, &user);

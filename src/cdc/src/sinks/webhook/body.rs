@@ -31,7 +31,9 @@ impl Body {
                 event.body.clone()
             }
         };
-        if let ([event], None) = (events, settings.batch_max) {
+        if let [event] = events
+            && settings.batch_max.is_none()
+        {
             let mut headers = match format {
                 WebhookFormat::CloudeventsBinary => cloudevents::headers(org, event).into(),
                 WebhookFormat::Plain | WebhookFormat::Cloudevents => Vec::new(),

@@ -3,11 +3,11 @@
 use super::*;
 
 /// Returns the warnings of all pages.
-fn warnings(formation: &mut Formation, text: &str, page: (usize, usize)) -> Vec<String> {
+fn warnings(formation: &mut Formation, text: &str, limit: usize, steps: usize) -> Vec<String> {
     let mut all = Vec::new();
     let mut cursor = None::<String>;
     loop {
-        let result = formation.page(text, page, cursor.as_deref());
+        let result = formation.page(text, limit, steps, cursor.as_deref());
         all.extend(result.warnings);
         cursor = result.next_cursor;
         if cursor.is_none() {
@@ -49,28 +49,28 @@ fn comparisons_and_sorting_do_not_depend_on_how_a_number_or_a_time_is_written() 
         ] {
             for (field, wanted) in [("n", number(1, below(3))), ("t", time(1, below(3)))] {
                 let query = format!("filter={field}{operator}{wanted}");
-                assert_eq!(formation.find(&query, (9, 9)), expected, "{query} in {contents:?}");
-                assert_eq!(warnings(&mut formation, &query, (9, 9)), [""; 0], "{query}");
+                assert_eq!(formation.find(&query, 9, 9), expected, "{query} in {contents:?}");
+                assert_eq!(warnings(&mut formation, &query, 9, 9), [""; 0], "{query}");
             }
         }
         for sort in ["sort=-n", "sort=-u", "sort=@collection, -u"] {
-            assert_eq!(formation.find(sort, (1, 9)), [2, 1, 0], "{sort} in {contents:?}");
+            assert_eq!(formation.find(sort, 1, 9), [2, 1, 0], "{sort} in {contents:?}");
         }
     }
     let mut mixed = Formation::of(&[
         r#"{"t":"2026-03-01T09:00:00Z","n":"n/a"}"#,
         r#"{"t":"2026-02-28","n":30}"#,
     ]);
-    assert_eq!(mixed.find(r#"filter=t >= "2026-03""#, (9, 9)), [0]);
-    assert_eq!(mixed.find(r#"filter=n > "20""#, (9, 9)), [1]);
-    assert_eq!(mixed.find(r#"filter=t = "2026-03-01""#, (9, 9)), [0]);
+    assert_eq!(mixed.find(r#"filter=t >= "2026-03""#, 9, 9), [0]);
+    assert_eq!(mixed.find(r#"filter=n > "20""#, 9, 9), [1]);
+    assert_eq!(mixed.find(r#"filter=t = "2026-03-01""#, 9, 9), [0]);
     let mut percent = Formation::of(&[r#"{"n":"100%"}"#, r#"{"n":"5 %"}"#]);
-    assert_eq!(percent.find(r#"filter=n < "20%""#, (9, 9)), [1]);
+    assert_eq!(percent.find(r#"filter=n < "20%""#, 9, 9), [1]);
     let mut serials = Formation::of(&[r#"{"id":"000408","a=b":1}"#, r#"{"id":"408"}"#]);
-    assert_eq!(serials.find(r#"filter=id = "000408" and a=b eq 1"#, (9, 9)), [0]);
-    assert_eq!(serials.find(r#"filter=id = "408" and @modified < "2020-01-01""#, (9, 9)), [1]);
+    assert_eq!(serials.find(r#"filter=id = "000408" and a=b eq 1"#, 9, 9), [0]);
+    assert_eq!(serials.find(r#"filter=id = "408" and @modified < "2020-01-01""#, 9, 9), [1]);
     assert_eq!(
-        serials.page("fields=@key", (1, 9), None).documents[0].content.get(),
+        serials.page("fields=@key", 1, 9, None).documents[0].content.get(),
         r#"{"@key":"units:0"}"#
     );
 }
@@ -81,7 +81,7 @@ fn a_question_that_no_document_can_answer_is_a_warning_however_it_is_paged() {
         vec![r#"{"battery":5,"seen":"2026-03-01","power":{"cells":[{"v":3}]},"tags":[]}"#; 6];
     contents.push(r#"{"rare":1,"battery":null,"unset":null}"#);
     let mut formation = Formation::of(&contents);
-    for page in [(9, 9), (1, 9), (1, 1), (2, 3)] {
+    for (limit, steps) in [(9, 9), (1, 9), (1, 1), (2, 3)] {
         for (query, expected) in [
             ("filter=Battery != 20", Some(r#"did you mean "battery""#)),
             (
@@ -100,11 +100,11 @@ fn a_question_that_no_document_can_answer_is_a_warning_however_it_is_paged() {
             ("bbox=0,0,1,1", Some("--position-fields")),
             (r#"filter=rare != 2 or tags co "a" or power.cells[v = 3]&fields=@sender"#, None),
         ] {
-            let found = warnings(&mut formation, query, page);
-            assert_eq!(found.len(), expected.iter().len(), "{query} {page:?}: {found:?}");
+            let found = warnings(&mut formation, query, limit, steps);
+            assert_eq!(found.len(), expected.iter().len(), "{query} ({limit}, {steps}): {found:?}");
             // A scan that was interrupted may only know that nothing matched.
             let is_exact =
-                |text| found[0].contains(text) || (page.1 < 9 && found[0].contains("that can be "));
+                |text| found[0].contains(text) || (steps < 9 && found[0].contains("that can be "));
             assert!(expected.is_none_or(is_exact), "{query}: {found:?}");
         }
     }

@@ -87,7 +87,8 @@ impl Formation {
     fn page(
         &mut self,
         text: &str,
-        (limit, steps): (usize, usize),
+        limit: usize,
+        steps: usize,
         cursor: Option<&str>,
     ) -> QueryResult {
         let query = Query::parse(&parameters(text), None).expect("a valid query");
@@ -106,11 +107,11 @@ impl Formation {
     }
 
     /// Returns the numbers in the keys of all matches.
-    fn find(&mut self, text: &str, page: (usize, usize)) -> Vec<usize> {
+    fn find(&mut self, text: &str, limit: usize, steps: usize) -> Vec<usize> {
         let mut found = Vec::new();
         let mut cursor = None::<String>;
         loop {
-            let result = self.page(text, page, cursor.as_deref());
+            let result = self.page(text, limit, steps, cursor.as_deref());
             found.extend(
                 result
                     .documents
@@ -169,7 +170,7 @@ fn filters_words_and_boxes_select_what_they_say() {
         ("sort=-ns", &[3, 0, 1, 2, 4]),
         ("sort=battery", &[0, 1, 2, 3, 4]),
     ] {
-        assert_eq!(formation.find(query, (100, 100)), expected, "{query}");
+        assert_eq!(formation.find(query, 100, 100), expected, "{query}");
     }
 }
 
@@ -212,8 +213,11 @@ fn pages_of_any_size_list_each_match_once_and_in_order() {
             expected.sort_by_key(|at| {
                 (levels[*at].map_or(9 * sign * sign, |level| level * sign), at.to_string())
             });
-            let found = formation
-                .find(&format!("filter=level ne 1&sort={sort}"), (1 + below(7), 1 + below(9)));
+            let found = formation.find(
+                &format!("filter=level ne 1&sort={sort}"),
+                1 + below(7),
+                1 + below(9),
+            );
             assert_eq!(found, expected, "seed {seed}, sort {sort}");
         }
     }
@@ -239,7 +243,7 @@ fn cached_content_follows_changes_merges_and_replaced_histories() {
             }
             formation.store("units:0", &mut document);
             let content: Value =
-                serde_json::from_str(formation.page("", (1, 9), None).documents[0].content.get())
+                serde_json::from_str(formation.page("", 1, 9, None).documents[0].content.get())
                     .unwrap();
             assert_eq!(
                 content,
@@ -262,7 +266,7 @@ fn document_that_cannot_be_decoded_makes_the_result_incomplete() {
         .1;
     *row =
         codec::encode(&ChangeRow { hash: Hash32([0; 32]), bytes: vec![1, 2, 3], following: None });
-    let result = formation.page("filter=a eq 1", (9, 9), None);
+    let result = formation.page("filter=a eq 1", 9, 9, None);
     assert_eq!((result.documents.len(), result.unknown, result.complete), (1, 1, false));
 }
 
@@ -319,7 +323,7 @@ fn random_filters_are_rejected_or_evaluated_without_a_panic() {
         let text = format!("filter={filter}");
         if Query::parse(&parameters(&text), None).is_ok() {
             accepted += 1;
-            assert!(formation.page(&text, (1, 9), None).complete, "{filter}");
+            assert!(formation.page(&text, 1, 9, None).complete, "{filter}");
         }
     }
     assert!(accepted > 20, "{accepted}");
