@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use super::feed::{self, Batch, Source};
 use super::journal::{Journal, READ_BYTES_MAX, READ_EVENTS_MAX, read_blocking};
 use super::sinks::Delivery;
-use super::{content, coverage};
+use super::{coverage, snapshot};
 
 /// Maximum number of documents that one chunk examines. The next one continues after them.
 const EXAMINED_MAX: usize = 100_000;
@@ -119,7 +119,7 @@ fn read<J: Journal>(journal: &J, source: &Source) -> Result<Option<Chunk>, ReadE
     let mut bytes = 0;
     coverage::scan(view, sink, backfill, &mut |app, key, head| {
         if coverage::is_sent(view, sink, &record, backfill, app, &key, head)?
-            && let Some(snapshot) = content::document(view, &sink.org_id, app, &key)?
+            && let Some(snapshot) = snapshot::document(view, &sink.org_id, app, &key)?
         {
             let delivery = Delivery { is_letter: true, ..feed::with_copy(source, snapshot) };
             bytes += delivery.body.len();

@@ -10,18 +10,14 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_materialized::State;
-use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use peat_gateway_state::query::{self, DocumentContent, JournaledEvent};
-use peat_gateway_state::record::{
-    DeletionReason, Document, EventKind, JournalEvent, Provenance, Sink, event_id,
-};
-use peat_gateway_state::{ReadError, Reader, Space};
-use sha2::{Digest, Sha256};
+use peat_gateway_state::ids::{AppId, DocumentKey};
+use peat_gateway_state::query::{self, JournaledEvent};
+use peat_gateway_state::record::Sink;
+use peat_gateway_state::{ReadError, Reader};
 
 use super::journal::{READ_BYTES_MAX, READ_EVENTS_MAX};
-use super::unwrap;
-use super::versions::summary;
+use super::snapshot;
+pub use super::snapshot::state;
 
 /// Maximum number of documents listed per scan. If there are more, the head records are scanned again.
 const SCAN_DOCUMENTS_MAX: usize = 100_000;
@@ -57,9 +53,9 @@ impl Contents {
             covered = *sequence;
             let is_wanted = query::document(view, org_id, app, key)?.is_some_and(|head| {
                 let was_never_seen = head.deleted && head.last_modified < *created_at;
-                filter.matches(app, key, kind(&head)) && !was_never_seen
+                filter.matches(app, key, snapshot::kind(&head)) && !was_never_seen
             });
-            if is_wanted && let Some(event) = document(view, org_id, app, key)? {
+            if is_wanted && let Some(event) = snapshot::document(view, org_id, app, key)? {
                 bytes += event.event.patches.len();
                 events.push(event);
             }
@@ -69,66 +65,4 @@ impl Contents {
         }
         Ok((events, covered))
     }
-}
-
-/// Returns a document as a snapshot, or as a tombstone if it is deleted. The same state always produces the
-/// same event.
-pub(crate) fn document(
-    view: &dyn Reader,
-    org: &OrgId,
-    app: &AppId,
-    key: &DocumentKey,
-) -> Result<Option<JournaledEvent>, ReadError> {
-    let Some(stored) = query::document_state(view, org, app, key)? else { return Ok(None) };
-    let head = &stored.document;
-    let loaded = (!head.deleted).then(|| state(&stored)).transpose()?;
-    let patches = loaded.as_ref().map_or_else(|| "[]".to_owned(), State::content_text);
-    // Hash the document sequence too, because a deleted and restored document has the same heads as before.
-    let heads = head.heads.iter().fold(Sha256::new(), |all, one| all.chain_update(one.0));
-    let change_hash =
-        Hash32(heads.chain_update(head.document_sequence.to_be_bytes()).finalize().into());
-    let name = |device: &PublicKey| query::device_name(view, org, app, device);
-    let content = if head.deleted { "null" } else { &patches };
-    let versions = head.divergence.as_ref().map(|all| summary((&head.heads, content), all, name));
-    let notes = head.deleted.then(|| query::document_notes(view, (org, app), key)).transpose()?;
-    let reason = notes.and_then(|notes| notes.deletion).map(|deletion| deletion.reason);
-    let reason = reason.filter(|reason| *reason != DeletionReason::Tombstone);
-    let provenance = Provenance {
-        received_from: head.holder.as_ref().filter(|_| reason.is_none()).map(name).transpose()?,
-        diverged: versions.is_some(),
-        versions: versions.transpose()?,
-    };
-    let mut event = JournalEvent {
-        event_id: event_id(org, app, key, kind(head), &change_hash),
-        app_id: app.clone(),
-        document: key.clone(),
-        kind: kind(head),
-        change_hash,
-        document_sequence: head.document_sequence,
-        observed_at: head.last_modified,
-        actor: reason.map(DeletionReason::actor).unwrap_or_default(),
-        patches: patches.into_bytes(),
-        // If the document's latest event predates cluster version 8, its encoding must not change.
-        provenance: Some(provenance)
-            .filter(|known| reason.is_some() || *known != Provenance::default()),
-        wrapping: loaded.as_ref().and_then(unwrap::wrapping_of),
-        images: None,
-    };
-    let sequence = head.sequence.unwrap_or(0);
-    event.bind_id(sequence, query::bound_ids_from(view)?);
-    Ok(Some(JournaledEvent { sequence, event }))
-}
-
-/// Builds a document's current state from its base or checkpoint and the changes after that.
-pub fn state(stored: &DocumentContent) -> Result<State, ReadError> {
-    let changes = stored.changes.iter().map(|change| change.bytes.as_slice());
-    State::load(&stored.base, changes).map_err(|error| ReadError::Decode {
-        space: Space::Document.name(),
-        reason: error.to_string(),
-    })
-}
-
-/// Returns the kind of the event that [`document`] returns.
-pub(crate) fn kind(head: &Document) -> EventKind {
-    if head.deleted { EventKind::Tombstone } else { EventKind::Snapshot }
 }

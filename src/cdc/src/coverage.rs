@@ -8,9 +8,9 @@ use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use super::content;
 use super::sinks::Settings;
 use super::sinks::credentials::{SecretText, SinkCredentials};
+use super::snapshot;
 
 /// Why a destination lacks something of a document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub fn current(view: &dyn Reader, sink: &Sink) -> Result<Coverage, ReadError> {
     let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
     if let Ok(settings) = Settings::read(&sink.sink_type) {
         let changed_at = sink.changed.as_ref().map_or(0, |changed| changed.at);
-        coverage.open(&sink.filter, opening(&settings, &cursor), 0, changed_at);
+        coverage.open(&sink.filter, settings.opening(&cursor), 0, changed_at);
     }
     Ok(coverage)
 }
@@ -87,12 +87,17 @@ pub fn describe(reason: SkipReason) -> &'static str {
     }
 }
 
-/// Describes the destination that delivery resumes with.
-pub(crate) fn opening(settings: &Settings, cursor: &Cursor) -> Opening {
-    let mut opening = Opening::default();
-    opening.destination = fingerprint(settings.place().as_bytes());
-    opening.through = cursor.highest();
-    opening
+impl Settings {
+    /// Describes the destination that delivery resumes with.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn opening(&self, cursor: &Cursor) -> Opening {
+        let mut opening = Opening::default();
+        opening.destination = fingerprint(self.place().as_bytes());
+        opening.through = cursor.highest();
+        opening
+    }
 }
 
 /// Identifies the settings that determine the bytes of a sink's events.
@@ -142,7 +147,8 @@ pub(crate) fn scan(
         let after = position.as_ref().filter(|(last, _)| *last == app).map(|(_, key)| key);
         let mut continues = Ok(true);
         let mut each = |key: DocumentKey, head: Document| {
-            if scope.contains(&app, &key) && sink.filter.matches(&app, &key, content::kind(&head)) {
+            if scope.contains(&app, &key) && sink.filter.matches(&app, &key, snapshot::kind(&head))
+            {
                 continues = visit(&app, key, &head);
             }
             matches!(continues, Ok(true))

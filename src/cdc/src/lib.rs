@@ -20,9 +20,10 @@
 //! never advances past an event that the destination hasn't acknowledged, so a crash at any point can cause
 //! duplicates but never loses events. A redelivered event has the same ID and the same bytes.
 //!
+//! * `startup`: starts the supervisor and the verification on a new leader.
 //! * `supervisor`: starts and stops the workers.
 //! * `feed`: reads the journal ahead of a worker.
-//! * `content`: reads document snapshots when the journal no longer has the events.
+//! * `content`: reads document snapshots when the journal no longer has the events. `snapshot` builds each one.
 //! * `render`: applies a sink's payload, unwrapping and `redaction`. `encoder` serializes the result, and `schemas`
 //!   describes it.
 //! * `replay`: rebuilds whole documents for events that were journaled with patches only.
@@ -65,6 +66,8 @@ mod replay;
 mod retry;
 pub mod schemas;
 pub mod sinks;
+mod snapshot;
+mod startup;
 mod supervisor;
 mod throttle;
 mod trimmer;
@@ -77,12 +80,9 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_host::internal::DeliveryMemory;
 use peat_gateway_leader::LeaderWork;
-use tokio_util::task::AbortOnDropHandle;
 
 pub use encoder::{test_event, test_event_with};
 pub use peat_gateway_api_types::SinkState;
@@ -93,23 +93,7 @@ pub use sinks::file::retention::expire_files;
 ///
 /// Only one call may be active per process, because it unregisters its metrics when it returns.
 pub async fn run(work: LeaderWork, settings: sinks::NodeSettings, registry: prometheus::Registry) {
-    deliver(work, settings, registry, None).await;
-}
-
-async fn deliver(
-    work: LeaderWork,
-    settings: sinks::NodeSettings,
-    registry: prometheus::Registry,
-    memory: Option<Arc<dyn DeliveryMemory>>,
-) {
-    let shutdown = work.shutdown.clone();
-    let metrics = metrics::Registered::new(registry);
-    let journal = Arc::new(journal::ReplicatedJournal::new(work.clone()).within(memory));
-    let gates = Arc::new(gate::Gates::default());
-    let verifying = verify::run(work, Arc::clone(&journal), settings.clone(), Arc::clone(&gates));
-    let _verifying = AbortOnDropHandle::new(tokio::spawn(verifying));
-    let timing = supervisor::Timing::default();
-    Box::pin(supervisor::run(journal, settings, gates, metrics.metrics(), timing, shutdown)).await;
+    startup::deliver(work, settings, registry, None).await;
 }
 
 fn milliseconds(time: Duration) -> u64 {

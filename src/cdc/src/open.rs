@@ -15,9 +15,8 @@ use super::decoder::Decoder;
 use super::journal::{CredentialsError, Journal, WorkError};
 use super::render::Renderer;
 use super::sinks::credentials::{DecodeError, SinkCredentials};
-use super::sinks::settings::keep_route;
 use super::sinks::{Destination, Invalid, NodeSettings, OpenContext, Settings};
-use super::{content, coverage};
+use super::{coverage, snapshot};
 
 /// Everything that is needed to send a sink its events.
 pub(crate) struct Opened {
@@ -84,7 +83,7 @@ async fn open<J: Journal>(
     let format = coverage::format_fingerprint(sink, &settings, &credentials, decoder.fingerprint);
     let mut renderer = Renderer::new(sink, &credentials, decoder)?;
     if let Some(mut recorded) = journal.coverage(sink)? {
-        let mut opening = coverage::opening(&settings, cursor);
+        let mut opening = settings.opening(cursor);
         opening.format = Some(format);
         let is_recorded = (recorded.destination, recorded.format, &recorded.filter)
             == (Some(opening.destination), opening.format, &sink.filter);
@@ -97,7 +96,7 @@ async fn open<J: Journal>(
     renderer.predates_reasons =
         settings.options == SinkOptions::default() && journal.predates_version_9(sink)?;
     if settings.http_server().is_some() {
-        keep_route(&mut settings, journal.view().as_ref(), sink)?;
+        settings.keep_route(journal.view().as_ref(), sink)?;
     }
     let renderer = Arc::new(renderer);
     let reader = Arc::clone(journal);
@@ -110,7 +109,7 @@ async fn open<J: Journal>(
         epoch: journal.epoch(),
         node,
         documents: Arc::new(move |app, key| {
-            let stored = content::document(reader.view().as_ref(), &org, app, key)?;
+            let stored = snapshot::document(reader.view().as_ref(), &org, app, key)?;
             Ok(stored.map(|stored| preparer.prepare(&stored)))
         }),
         has_formation: {

@@ -24,23 +24,6 @@ use serde_json::value::RawValue;
 pub use error::Error;
 pub use history::ChangePage;
 
-/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
-pub mod internal {
-    use std::collections::BTreeSet;
-
-    use crate::DocumentKey;
-
-    /// Leaves out the documents that have been erased since a source's view was taken.
-    pub fn omit_erased(source: &mut crate::query::Source<'_>, erased: BTreeSet<DocumentKey>) {
-        source.erased = erased;
-    }
-
-    /// Returns the warnings of a scan that is done.
-    pub fn warnings(scan: &crate::query::Scan) -> &[String] {
-        &scan.warnings
-    }
-}
-
 /// The representation of a document's content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Form {

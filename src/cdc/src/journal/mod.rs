@@ -246,7 +246,7 @@ pub(crate) trait Journal: Send + Sync + 'static {
         app: &AppId,
         key: &DocumentKey,
     ) -> Result<Option<JournaledEvent>, ReadError> {
-        crate::content::document(self.view().as_ref(), org, app, key)
+        crate::snapshot::document(self.view().as_ref(), org, app, key)
     }
 
     /// Whether a sink was created before the cluster had version 9.

@@ -164,21 +164,20 @@ impl Settings {
     pub(crate) fn http_server(&self) -> Option<String> {
         self.options.s3.as_ref().map(file::endpoint).or_else(|| self.token_url().cloned())
     }
-}
 
-/// Makes a stored sink that names no route keep the one that it had when it was created.
-///
-/// # Errors
-/// The state can't be read.
-pub fn keep_route(
-    settings: &mut Settings,
-    view: &dyn Reader,
-    sink: &Sink,
-) -> Result<(), ReadError> {
-    if sink.created_at < proxied_sinks_from(view)? {
-        settings.options.route.get_or_insert(SinkRoute::Direct);
+    /// Makes a stored sink that names no route keep the one that it had when it was created.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn keep_route(&mut self, view: &dyn Reader, sink: &Sink) -> Result<(), ReadError> {
+        if sink.created_at < proxied_sinks_from(view)? {
+            self.options.route.get_or_insert(SinkRoute::Direct);
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 impl Kind for Settings {

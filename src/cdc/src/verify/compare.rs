@@ -17,8 +17,8 @@ use super::findings::{Findings, Verdict};
 use super::job::Verification;
 use super::replicas::{self, Replica, State};
 use super::{DocumentId, Error};
-use crate::content;
 use crate::dead_letters::overtaking::is_overtaken;
+use crate::snapshot;
 
 /// Number of head records read per scan.
 const SCAN_DOCUMENTS_MAX: usize = 1000;
@@ -209,7 +209,7 @@ impl Pass<'_> {
     ) -> Result<bool, ReadError> {
         let State::Content(found) = replica.state else { return Ok(replica.has_all_changes(head)) };
         let Verification { sink, opened, .. } = self.job;
-        let Some(snapshot) = content::document(self.view, &sink.org_id, app, key)? else {
+        let Some(snapshot) = snapshot::document(self.view, &sink.org_id, app, key)? else {
             return Ok(false);
         };
         let expected = opened.renderer.prepare(&snapshot).event.patches;

@@ -14,8 +14,8 @@ use sha2::{Digest, Sha256};
 use super::findings::Findings;
 use super::job::Verification;
 use super::{DocumentId, Error};
-use crate::content;
 use crate::sinks::{Delivery, FailureClass};
+use crate::snapshot;
 
 /// Maximum number of documents per batch, which limits how long regular delivery waits.
 const BATCH_DOCUMENTS_MAX: usize = 256;
@@ -66,7 +66,7 @@ impl Verification {
         while batch.len() < limits.batch_events.clamp(1, BATCH_DOCUMENTS_MAX)
             && let Some((id, sequence)) = queue.pop_front()
         {
-            let current = content::document(view, &self.sink.org_id, &id.0, &id.1)?;
+            let current = snapshot::document(view, &self.sink.org_id, &id.0, &id.1)?;
             let event = current.unwrap_or_else(|| self.tombstone(&id.0, &id.1));
             let delivery = self.opened.renderer.delivery(&event, true);
             bytes += delivery.body.len();

@@ -11,12 +11,13 @@ use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::{Backfill, Coverage};
 
-use crate::content::{self, Contents};
+use crate::content::Contents;
 use crate::coverage;
 use crate::feed::Source;
 use crate::journal::Journal;
 use crate::lanes::DocumentId;
 use crate::sinks::Delivery;
+use crate::snapshot;
 
 /// Maximum number of reads per probe. The next probe continues after them.
 const READS_MAX: usize = 64;
@@ -158,7 +159,7 @@ impl BackfillSearch {
         })?;
         self.passes += usize::from(self.position.is_none());
         let Some((app, key)) = chosen else { return Ok(None) };
-        let snapshot = content::document(view.as_ref(), &sink.org_id, &app, &key)?;
+        let snapshot = snapshot::document(view.as_ref(), &sink.org_id, &app, &key)?;
         Ok(snapshot.map(|snapshot| source.renderer.delivery(&snapshot, true)))
     }
 }

@@ -143,7 +143,7 @@ impl Documents {
         let (session, scan) = finish(session, scan).await?;
         let total = scan.total();
         let is_complete = scan.is_complete();
-        let warnings = peat_gateway_documents::internal::warnings(&scan).to_vec();
+        let warnings = scan.warnings().to_vec();
         let scope = FormationRef::parse(org, app)?;
         let progress = Some((session, Export::new(scan, format)?));
         Ok(Reply {

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use peat_gateway_documents::internal::omit_erased;
 use peat_gateway_documents::query::{ContentCache, Source};
 use peat_gateway_state::ids::{DocumentKey, OrgId};
 use peat_gateway_state::internal::erased_after;
@@ -107,7 +106,7 @@ impl Session {
             let source =
                 Source::new(self.snapshot.reader(), (&self.scope.org, &self.scope.app), &mut cache);
             let result = source.map_err(Error::from).and_then(|mut source| {
-                omit_erased(&mut source, self.erased.clone());
+                source.omit_erased(self.erased.clone());
                 work(&mut source, Instant::now() + TURN)
             });
             drop(sender.send(result.map(|value| (self, value))));

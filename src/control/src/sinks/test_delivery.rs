@@ -3,7 +3,6 @@
 use std::time::Instant;
 
 use peat_gateway_api_types::{SinkRoute, SinkSpec, SpecUsage};
-use peat_gateway_cdc::internal::keep_route;
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_cdc::sinks::{Failure, Kind as _, OpenContext, Settings};
 use peat_gateway_cdc::{attempt_log, test_event_with};
@@ -38,7 +37,7 @@ impl Sinks {
         let stored = self.read_stored(call, &org, &sink_id(sink)?).await?;
         let stored = stored.ok_or_else(|| Error::not_found("sink", sink))?;
         let mut settings = Settings::read(&stored.sink.sink_type).map_err(Error::internal)?;
-        keep_route(&mut settings, self.store.read_local().await?.reader(), &stored.sink)?;
+        settings.keep_route(self.store.read_local().await?.reader(), &stored.sink)?;
         let credentials = self.decrypt(&stored).await?;
         let tested = TestedSink {
             org: &org,

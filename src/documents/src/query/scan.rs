@@ -57,7 +57,7 @@ pub struct Scan {
     doubts: Doubts,
     has_read_content: bool,
     /// Set when the last document has been examined.
-    pub(crate) warnings: Vec<String>,
+    warnings: Vec<String>,
 }
 
 /// Where a page ends: the sort order, the last match, and the numbers of the remaining [`Doubts`].
@@ -120,6 +120,14 @@ impl Scan {
     /// Whether a page can be returned before the scan is done. The next page then continues the scan.
     pub fn may_pause(&self) -> bool {
         self.extent == Extent::Page
+    }
+
+    /// Returns the warnings of a scan that is done.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     /// Returns the number of matches so far.

@@ -55,7 +55,7 @@ pub struct Source<'s> {
     pub(super) policies: CollectionPolicies,
     past: Past<'s>,
     /// The documents that have been erased since the view was taken.
-    pub(crate) erased: BTreeSet<DocumentKey>,
+    pub(super) erased: BTreeSet<DocumentKey>,
     names: BTreeMap<PublicKey, Vec<String>>,
 }
 
@@ -80,6 +80,14 @@ impl<'s> Source<'s> {
             erased: BTreeSet::new(),
             names: BTreeMap::new(),
         })
+    }
+
+    /// Leaves out the documents that have been erased since the view was taken.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn omit_erased(&mut self, erased: BTreeSet<DocumentKey>) {
+        self.erased = erased;
     }
 
     /// Returns a document's head record.

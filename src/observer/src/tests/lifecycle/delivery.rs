@@ -1,7 +1,7 @@
 //! The organization's sink: how operators change it, and what its worker delivers (rule 4).
 
 use peat_gateway_cdc::coverage;
-use peat_gateway_cdc::internal::{gap_warnings, opening, snapshot};
+use peat_gateway_cdc::internal::{gap_warnings, snapshot};
 use peat_gateway_cdc::sinks::Settings;
 use peat_gateway_state::Command;
 use peat_gateway_state::command::{
@@ -81,7 +81,7 @@ impl World {
         };
         let cursor = query::cursor(&*view, &org(), &sink()).unwrap().unwrap();
         let settings = Settings::read(&stored.sink_type).unwrap();
-        let mut opening = opening(&settings, &cursor);
+        let mut opening = settings.opening(&cursor);
         let redacts = stored.redaction.as_ref().is_some_and(|fields| !fields.drop.is_empty());
         opening.format = Some(redacts.into());
         self.model.consumer.open(opening.destination, redacts);
