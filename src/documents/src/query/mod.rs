@@ -10,10 +10,10 @@
 
 mod cache;
 mod compare;
-mod doubts;
 mod export;
 mod fields;
 mod filter;
+mod lints;
 mod order;
 mod position;
 mod read_ahead;

@@ -10,9 +10,9 @@ use peat_gateway_state::{ReadError, query};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::doubts::Doubts;
 use super::fields::COLUMNS_MAX;
 use super::filter::{Candidate, WHOLE_VALUE};
+use super::lints::Doubts;
 use super::order::{self, Rank, SortValue};
 use super::{InvalidQuery, Query, Source, invalid, position};
 
