@@ -1,6 +1,6 @@
-//! Notices a query that can't mean what it says, such as one about a field that no document has.
+//! Warns about a query that is valid but probably mistaken, such as one about a field that no document has.
 //!
-//! A scan starts by doubting every field and comparison, and drops each doubt at the first document that answers it.
+//! A scan starts with a lint for every field and comparison, and drops each lint at the first document that satisfies it.
 
 use std::fmt;
 
@@ -14,13 +14,13 @@ use super::{Query, order};
 const NO_POSITION: &str =
     "no document has a position; name its fields with `formation policy update --position-fields`";
 
-/// What no examined document has answered yet.
+/// The lints that no examined document has satisfied yet. Those that remain after a scan become warnings.
 #[derive(Debug)]
-pub(super) struct Doubts(Vec<Doubt>);
+pub(super) struct PendingLints(Vec<Lint>);
 
 #[derive(Debug)]
-struct Doubt {
-    /// Its position among the query's doubts, by which a cursor names it.
+struct Lint {
+    /// Its position among the query's lints, by which a cursor names it.
     number: usize,
     subject: Subject,
     /// A path that differs only in case, or a value that couldn't be compared.
@@ -51,8 +51,8 @@ enum Evidence {
     Value(&'static str),
 }
 
-impl Doubts {
-    /// Starts with all of a query's doubts, or with those that an earlier page has left.
+impl PendingLints {
+    /// Starts with all of a query's lints, or with those that an earlier page has left.
     pub(super) fn new(query: &Query, left: Option<&[usize]>) -> Self {
         // With a prefix, the scan doesn't see the collection's other documents.
         let collection = query.collection.clone().filter(|name| *name == query.prefix);
@@ -62,12 +62,12 @@ impl Doubts {
         all.extend(query.sort.iter().map(|(path, _)| Subject::Field(path.clone(), Use::Sort)));
         all.extend(query.fields.0.iter().map(|path| Subject::Field(path.clone(), Use::Read)));
         all.retain(|one| !matches!(one, Subject::Field(path, _) if filter::is_metadata(path)));
-        let doubts = all.into_iter().enumerate().map(|(number, subject)| Doubt {
+        let lints = all.into_iter().enumerate().map(|(number, subject)| Lint {
             number,
             subject,
             evidence: Evidence::None,
         });
-        Self(doubts.filter(|one| left.is_none_or(|left| left.contains(&one.number))).collect())
+        Self(lints.filter(|one| left.is_none_or(|left| left.contains(&one.number))).collect())
     }
 
     pub(super) fn numbers(&self) -> Vec<usize> {
@@ -78,7 +78,7 @@ impl Doubts {
         self.0.is_empty()
     }
 
-    /// Whether a doubt is about the content.
+    /// Whether a lint is about the content.
     pub(super) fn need_content(&self) -> bool {
         self.0.iter().any(|one| !matches!(one.subject, Subject::Collection(_)))
     }
@@ -88,13 +88,13 @@ impl Doubts {
         self.0.retain(|one| !matches!(one.subject, Subject::Collection(_)));
     }
 
-    /// Drops the doubts that a document answers.
+    /// Drops the lints that a document satisfies.
     pub(super) fn see(&mut self, candidate: &Candidate<'_>, has_position: bool) {
-        self.0.retain_mut(|Doubt { subject, evidence, .. }| match subject {
+        self.0.retain_mut(|Lint { subject, evidence, .. }| match subject {
             Subject::Collection(_) => false,
             Subject::Position => !has_position,
             Subject::Field(path, usage) => {
-                let is_answered = candidate.any(path, &mut |value| {
+                let is_satisfied = candidate.any(path, &mut |value| {
                     match evidence {
                         Evidence::Value(_) if value.is_null() => {}
                         _ if value.is_null() => *evidence = Evidence::Empty,
@@ -108,7 +108,7 @@ impl Doubts {
                         }
                     }
                 });
-                if !is_answered && matches!(evidence, Evidence::None | Evidence::Spelling(_)) {
+                if !is_satisfied && matches!(evidence, Evidence::None | Evidence::Spelling(_)) {
                     match spelling(candidate.content, path) {
                         // The field is an empty list.
                         Some(found) if found == *path => return false,
@@ -116,21 +116,21 @@ impl Doubts {
                         None => {}
                     }
                 }
-                !is_answered
+                !is_satisfied
             }
         });
     }
 
-    /// Removes the doubts, and describes them. Those about content need a document that could have answered them.
+    /// Removes the lints, and describes them. Those about content need a document that could have satisfied them.
     pub(super) fn take_warnings(
         &mut self,
         has_read_content: bool,
         is_continued: bool,
     ) -> Vec<String> {
         let mut warnings = Vec::new();
-        for Doubt { subject, evidence, .. } in std::mem::take(&mut self.0) {
+        for Lint { subject, evidence, .. } in std::mem::take(&mut self.0) {
             let warning = match (subject, evidence) {
-                // It is the first doubt, and explains all others.
+                // It is the first lint, and explains all others.
                 (Subject::Collection(name), _) => {
                     return vec![format!("no document is in the collection {name:?}")];
                 }

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::fields::COLUMNS_MAX;
 use super::filter::{Candidate, WHOLE_VALUE};
-use super::lints::Doubts;
+use super::lints::PendingLints;
 use super::order::{self, Rank, SortValue};
 use super::{InvalidQuery, Query, Source, invalid, position};
 
@@ -54,13 +54,13 @@ pub struct Scan {
     unknown: u64,
     is_forgotten: bool,
     pub(super) columns: BTreeSet<String>,
-    doubts: Doubts,
+    lints: PendingLints,
     has_read_content: bool,
     /// Set when the last document has been examined.
     warnings: Vec<String>,
 }
 
-/// Where a page ends: the sort order, the last match, and the numbers of the remaining [`Doubts`].
+/// Where a page ends: the sort order, the last match, and the numbers of the remaining [`PendingLints`].
 #[derive(Serialize, Deserialize)]
 struct Cursor(
     Option<(String, bool)>,
@@ -93,13 +93,13 @@ impl Scan {
             let rest = parsed.filter(|one| one.0 == order_of(&query)).map(|one| (one.1, one.2));
             rest.ok_or_else(|| invalid("cursor", "belongs to a different sort order"))
         });
-        let (after, doubts): (Option<Rank>, Option<Vec<usize>>) = cursor.transpose()?.unzip();
+        let (after, lints): (Option<Rank>, Option<Vec<usize>>) = cursor.transpose()?.unzip();
         let extent =
             if !query.sort.is_empty() && extent == Extent::Page { Extent::Total } else { extent };
         let resumed = after.as_ref().filter(|_| extent == Extent::Page);
         Ok(Self {
             examined: resumed.map(|(_, key)| DocumentKey::from_trusted(key)),
-            doubts: Doubts::new(&query, doubts.as_deref()),
+            lints: PendingLints::new(&query, lints.as_deref()),
             has_read_content: false,
             warnings: Vec::new(),
             query,
@@ -167,17 +167,16 @@ impl Scan {
             for (key, head) in heads {
                 self.examine(source, &key, &head)?;
                 self.examined = Some(key);
-                // A doubt that a full page leaves is most likely a mistake, so it is worth reading on.
+                // A lint that a full page leaves is most likely a mistake, so it is worth reading on.
                 self.is_done =
-                    self.may_pause() && self.found.len() > self.limit && self.doubts.is_empty();
+                    self.may_pause() && self.found.len() > self.limit && self.lints.is_empty();
                 if self.is_done || Instant::now() >= deadline {
                     return Ok(self.is_done);
                 }
             }
             self.is_done = is_last;
         }
-        self.warnings
-            .extend(self.doubts.take_warnings(self.has_read_content, self.after.is_some()));
+        self.warnings.extend(self.lints.take_warnings(self.has_read_content, self.after.is_some()));
         Ok(true)
     }
 
@@ -191,13 +190,13 @@ impl Scan {
         if query.collection.as_ref().is_some_and(|name| name != key.collection()) {
             return Ok(());
         }
-        self.doubts.see_collection();
+        self.lints.see_collection();
         if source.erased.contains(key) {
             return Ok(());
         }
         let mut content = Value::Null;
         let version = if query.reads_content()
-            || self.doubts.need_content()
+            || self.lints.need_content()
             || query.at.is_some()
             || head.deleted
             || self.extent == Extent::Columns
@@ -224,7 +223,7 @@ impl Scan {
         let position = query.bounds.and_then(|_| position::find(&content, source.policies.of(key)));
         let sender = source.names_of(version.sender)?;
         let candidate = Candidate { key, modified: version.modified, sender, content: &content };
-        self.doubts.see(&candidate, position.is_some());
+        self.lints.see(&candidate, position.is_some());
         let is_match = query.filter.as_ref().is_none_or(|filter| candidate.matches(filter))
             && (query.words.is_empty() || candidate.contains(&query.words))
             && query.bounds.is_none_or(|bounds| position.is_some_and(|at| bounds.contains(at)));
@@ -296,7 +295,7 @@ impl Scan {
             (true, false) => self.examined.as_ref().map(|key| (SortValue::Absent, key.to_string())),
             (false, _) => self.returned.clone(),
         };
-        let cursor = last.map(|rank| Cursor(order_of(&self.query), rank, self.doubts.numbers()));
+        let cursor = last.map(|rank| Cursor(order_of(&self.query), rank, self.lints.numbers()));
         result.next_cursor = cursor.and_then(|cursor| serde_json::to_string(&cursor).ok());
         result.warnings = std::mem::take(&mut self.warnings);
         result.total = (!self.may_pause()).then_some(self.total);
