@@ -64,8 +64,14 @@ struct Lane {
     size: BatchSize,
     /// Whether the queue has events that must not wait for [`Lanes::release`].
     is_due: bool,
-    /// The size of the failed batch that the next attempt repeats, and its number of ambiguous failures.
-    repeat: Option<(usize, u32)>,
+    repeat: Option<Repeat>,
+}
+
+/// A failed batch that a lane's next attempt repeats.
+#[derive(Clone, Copy, Debug)]
+struct Repeat {
+    events: usize,
+    ambiguous_failures: u32,
 }
 
 impl Lanes {
@@ -147,7 +153,7 @@ impl Lanes {
         let lane = &mut self.lanes[index];
         let limit = match lane.repeat {
             _ if is_isolated => 1,
-            Some((events, _)) => events,
+            Some(repeat) => repeat.events,
             None => lane.size.limit().min(self.limits.batch_events),
         };
         let is_large =
@@ -327,13 +333,13 @@ impl Lanes {
 
     /// Makes a lane's next attempt repeat the failed one, which had this many events.
     pub(crate) fn repeat(&mut self, index: usize, events: usize, is_ambiguous: bool) {
-        let count = self.repeats(index).unwrap_or(0) + u32::from(is_ambiguous);
-        self.lanes[index].repeat = Some((events, count));
+        let ambiguous_failures = self.repeats(index).unwrap_or(0) + u32::from(is_ambiguous);
+        self.lanes[index].repeat = Some(Repeat { events, ambiguous_failures });
     }
 
     /// If a lane repeats a batch, returns the number of failures that the batch may have caused.
     pub(crate) fn repeats(&self, index: usize) -> Option<u32> {
-        self.lanes[index].repeat.map(|(_, count)| count)
+        self.lanes[index].repeat.map(|repeat| repeat.ambiguous_failures)
     }
 
     /// Adapts a lane's batch size to the result of an attempt.

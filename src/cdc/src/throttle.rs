@@ -28,8 +28,22 @@ const SLACK: Duration = Duration::from_millis(5);
 #[derive(Debug, Default)]
 pub(crate) struct Throttle {
     pacing: Option<Pacing>,
-    /// The start of the current second, its number of successes, and that of the second before.
-    recent: Option<(Instant, u32, u32)>,
+    recent: Option<Window>,
+}
+
+/// The successes as of the latest one.
+#[derive(Clone, Copy, Debug)]
+struct Window {
+    /// The start of the second that `successes.current` counts.
+    since: Instant,
+    successes: Successes,
+}
+
+/// The number of successful attempts in the current second and in the one before.
+#[derive(Clone, Copy, Debug, Default)]
+struct Successes {
+    current: u32,
+    previous: u32,
 }
 
 #[derive(Debug)]
@@ -60,9 +74,10 @@ impl Throttle {
 
     /// Records that the destination accepted an attempt.
     pub(crate) fn record_success(&mut self, now: Instant) {
-        let (current, previous) = self.recent(now);
-        let since = self.recent.map_or(now, |(since, ..)| if current == 0 { now } else { since });
-        self.recent = Some((since, current + 1, previous));
+        let Successes { current, previous } = self.recent(now);
+        let since = self.recent.map_or(now, |window| if current == 0 { now } else { window.since });
+        let successes = Successes { current: current + 1, previous };
+        self.recent = Some(Window { since, successes });
         if let Some(pacing) = &mut self.pacing {
             pacing.rate += (INCREASE * (1.0 + (now - pacing.rejected_at).as_secs_f64())).min(1.0);
             pacing.pauses = 0;
@@ -71,7 +86,7 @@ impl Throttle {
 
     /// Records that the destination responded with 429.
     pub(crate) fn record_rejection(&mut self, now: Instant) {
-        let (current, previous) = self.recent(now);
+        let Successes { current, previous } = self.recent(now);
         let accepted = f64::from(current.max(previous));
         let pacing = self.pacing.get_or_insert_with(|| Pacing {
             rate: (accepted * DECREASE).max(FIRST_RATE_MIN),
@@ -96,14 +111,12 @@ impl Throttle {
     }
 
     /// Returns the successes of the current second and of the one before.
-    fn recent(&self, now: Instant) -> (u32, u32) {
-        match self
-            .recent
-            .map(|(since, current, previous)| ((now - since).as_secs(), current, previous))
-        {
-            Some((0, current, previous)) => (current, previous),
-            Some((1, current, _)) => (0, current),
-            _ => (0, 0),
+    fn recent(&self, now: Instant) -> Successes {
+        let Some(Window { since, successes }) = self.recent else { return Successes::default() };
+        match (now - since).as_secs() {
+            0 => successes,
+            1 => Successes { current: 0, previous: successes.current },
+            _ => Successes::default(),
         }
     }
 }

@@ -33,8 +33,7 @@ pub(crate) struct TrimState {
     /// The sequence up to which trimming is complete. Any older events that remain share a row with newer
     /// ones.
     trimmed_through: u64,
-    /// The oldest retained event, as the sequence before it and the time it was observed, in ms.
-    oldest_retained: Option<(u64, u64)>,
+    oldest_retained: Option<RetainedEvent>,
     /// Whether the journal was nearly full before the round.
     was_nearly_full: bool,
     /// The time since which the journal has remained nearly full despite trimming.
@@ -193,6 +192,15 @@ fn plan<J: Journal>(
     Ok((planned, states))
 }
 
+/// An event that hadn't expired when it was read.
+#[derive(Clone, Copy, Debug)]
+struct RetainedEvent {
+    /// The sequence before it.
+    after: u64,
+    /// When it was observed, as a Unix time in ms.
+    observed_at: u64,
+}
+
 /// Returns the highest sequence, at most `limit`, up to which all events were observed before
 /// `expired_before`. Skips the read if the oldest event, as cached in `oldest_retained`, hasn't expired.
 fn expired_through<J: Journal>(
@@ -200,10 +208,10 @@ fn expired_through<J: Journal>(
     extent: &JournalExtent,
     limit: u64,
     expired_before: u64,
-    oldest_retained: &mut Option<(u64, u64)>,
+    oldest_retained: &mut Option<RetainedEvent>,
 ) -> Result<u64, ReadError> {
     let mut through = extent.trimmed;
-    if let Some((after, observed_at)) = *oldest_retained
+    if let Some(RetainedEvent { after, observed_at }) = *oldest_retained
         && after >= through
         && observed_at >= expired_before
     {
@@ -218,7 +226,7 @@ fn expired_through<J: Journal>(
         for stored in events {
             let observed_at = stored.event.observed_at;
             if observed_at >= expired_before {
-                *oldest_retained = Some((through, observed_at));
+                *oldest_retained = Some(RetainedEvent { after: through, observed_at });
                 return Ok(through);
             }
             if stored.sequence > limit {

@@ -9,8 +9,10 @@ use crate::query::Version;
 use crate::replay::Window;
 use crate::{Error, LoadedDocument};
 
-/// The number of versions that a listing replays at first, and then at a time. Most listings end within the first.
-const REPLAYED_VERSIONS: (usize, usize) = (64, 1024);
+/// The number of versions in the first replay of a listing. Most listings need no more.
+const FIRST_REPLAY_VERSIONS: usize = 64;
+/// The number of versions in each later replay.
+const LATER_REPLAY_VERSIONS: usize = 1024;
 
 /// When a version was superseded, as a Unix time in ms, and its document sequence.
 pub(crate) type Position = (u64, u64);
@@ -117,7 +119,7 @@ impl<'p> Past<'p> {
         until: u64,
         visit: &mut dyn FnMut(Position, Version) -> bool,
     ) -> Result<bool, Error> {
-        let mut count = REPLAYED_VERSIONS.0;
+        let mut count = FIRST_REPLAY_VERSIONS;
         while start < end {
             let replayed = self.stored(key, record).replay(Window { until, end, count })?;
             for (position, version) in replayed.versions.into_iter().rev() {
@@ -126,7 +128,7 @@ impl<'p> Past<'p> {
                 }
             }
             end = replayed.next_end;
-            count = REPLAYED_VERSIONS.1;
+            count = LATER_REPLAY_VERSIONS;
         }
         Ok(true)
     }

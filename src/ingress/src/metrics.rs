@@ -29,8 +29,13 @@ pub(crate) struct Metrics {
 /// What every node knows from the replicated state.
 struct Summary {
     is_up: bool,
-    /// Each organization with its number of dead letters, and whether it has a problem.
-    organizations: Vec<(OrgId, usize, bool)>,
+    organizations: Vec<OrganizationSummary>,
+}
+
+struct OrganizationSummary {
+    org: OrgId,
+    dead_letters: usize,
+    has_problem: bool,
 }
 
 impl Metrics {
@@ -64,7 +69,7 @@ impl Metrics {
                 is_down
                     .then(|| format!("the leader is not consuming commands from NATS; {advice}")),
             );
-            let current: Vec<OrgId> = organizations.iter().map(|(org, ..)| org.clone()).collect();
+            let current: Vec<OrgId> = organizations.iter().map(|one| one.org.clone()).collect();
             for deleted in known.iter().filter(|org| current.binary_search(org).is_err()) {
                 drop(self.dead_letters.remove_label_values(&[deleted.as_str()]));
                 drop(self.degraded.remove_label_values(&[deleted.as_str()]));
@@ -72,7 +77,7 @@ impl Metrics {
             known = current;
             let mut dead_letters = 0;
             let mut degraded = 0;
-            for (org, count, has_problem) in organizations {
+            for OrganizationSummary { org, dead_letters: count, has_problem } in organizations {
                 let labels = [org.as_str()];
                 self.dead_letters
                     .with_label_values(&labels)
@@ -102,9 +107,13 @@ fn summarize(reader: &dyn Reader) -> Result<Summary, ReadError> {
     let mut organizations = Vec::new();
     for organization in query::organizations(reader, None, usize::MAX)? {
         let org = Some(&organization.org_id);
-        let count = query::count_ingress_commands(reader, Space::IngressLetter, org)?;
+        let dead_letters = query::count_ingress_commands(reader, Space::IngressLetter, org)?;
         let has_problem = query::ingress_health(reader, org)?.is_some();
-        organizations.push((organization.org_id, count, has_problem));
+        organizations.push(OrganizationSummary {
+            org: organization.org_id,
+            dead_letters,
+            has_problem,
+        });
     }
     Ok(Summary { is_up: connection_problem(reader)?.is_none(), organizations })
 }

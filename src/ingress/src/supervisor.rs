@@ -144,9 +144,20 @@ async fn supervise(
     }
 }
 
-/// Returns the counters that advance when organizations or formations change, or dead letters are replayed.
-fn revision(changes: &Changes) -> (u64, u64, u64) {
-    (changes.configuration, changes.formations, changes.letters)
+/// The counters that advance when organizations or formations change, or dead letters are replayed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Revision {
+    configuration: u64,
+    formations: u64,
+    dead_letters: u64,
+}
+
+fn revision(changes: &Changes) -> Revision {
+    Revision {
+        configuration: changes.configuration,
+        formations: changes.formations,
+        dead_letters: changes.letters,
+    }
 }
 
 fn read_tenants(reader: &dyn Reader) -> Result<Tenants, ReadError> {

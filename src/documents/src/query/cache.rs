@@ -40,8 +40,9 @@ pub(super) struct FormationCache {
 }
 
 struct Entry {
-    /// Identifies the document's newest event, even if the formation was re-created.
-    event: (Option<u64>, u64),
+    /// With `last_modified`, identifies the document's newest event, even if the formation was re-created.
+    sequence: Option<u64>,
+    last_modified: u64,
     document_sequence: u64,
     json: Arc<str>,
     /// Kept for a document that has changed between two queries, so that the next one applies only the new changes.
@@ -87,9 +88,10 @@ impl FormationCache {
         key: &DocumentKey,
         head: &Document,
     ) -> Result<Option<Arc<str>>, ReadError> {
-        let event = (head.sequence, head.last_modified);
         let is_current = |entry: &&Entry| {
-            (entry.event, entry.document_sequence) == (event, head.document_sequence)
+            entry.sequence == head.sequence
+                && entry.last_modified == head.last_modified
+                && entry.document_sequence == head.document_sequence
         };
         if let Some(entry) = self.entries.get(key).filter(is_current) {
             return Ok(Some(entry.json.clone()));
@@ -124,10 +126,15 @@ impl FormationCache {
             self.is_full = true;
         } else if json.len() <= DOCUMENT_BYTES_MAX {
             self.bytes += bytes;
-            let document_sequence = head.document_sequence;
-            let json = json.clone();
-            self.entries
-                .insert(key.clone(), Entry { event, document_sequence, json, state, bytes });
+            let entry = Entry {
+                sequence: head.sequence,
+                last_modified: head.last_modified,
+                document_sequence: head.document_sequence,
+                json: json.clone(),
+                state,
+                bytes,
+            };
+            self.entries.insert(key.clone(), entry);
         }
         Ok(Some(json))
     }

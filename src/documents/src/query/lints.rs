@@ -59,7 +59,7 @@ impl PendingLints {
         let mut all = Vec::from_iter(collection.map(Subject::Collection));
         all.extend(query.bounds.map(|_| Subject::Position));
         query.filter.iter().for_each(|filter| add_conditions(&mut all, "", filter));
-        all.extend(query.sort.iter().map(|(path, _)| Subject::Field(path.clone(), Use::Sort)));
+        all.extend(query.sort.iter().map(|field| Subject::Field(field.path.clone(), Use::Sort)));
         all.extend(query.fields.0.iter().map(|path| Subject::Field(path.clone(), Use::Read)));
         all.retain(|one| !matches!(one, Subject::Field(path, _) if filter::is_metadata(path)));
         let lints = all.into_iter().enumerate().map(|(number, subject)| Lint {

@@ -28,6 +28,7 @@ use peat_gateway_scim::syntax::Expression;
 pub use cache::ContentCache;
 pub use export::{Export, Format};
 pub use fields::Fields;
+use order::SortField;
 use position::BoundingBox;
 pub use scan::{Extent, Scan};
 pub use source::{Source, Version};
@@ -63,8 +64,7 @@ pub struct Query {
     words: Vec<String>,
     bounds: Option<BoundingBox>,
     fields: Fields,
-    /// Each path, and whether its order is descending.
-    sort: Vec<(String, bool)>,
+    sort: Vec<SortField>,
     at: Option<u64>,
 }
 
@@ -92,7 +92,7 @@ impl Query {
             given(&parameters.sort).into_iter().flat_map(|text| text.split(',')).map(|text| {
                 let path = text.trim().trim_start_matches('-').trim_start();
                 filter::check_path(path).map_err(|problem| invalid("sort", problem))?;
-                Ok((path.to_owned(), text.trim().starts_with('-')))
+                Ok(SortField { path: path.to_owned(), is_descending: text.trim().starts_with('-') })
             });
         let sort = sort.take(SORT_FIELDS_MAX + 1).collect::<Result<Vec<_>, _>>()?;
         if sort.len() > SORT_FIELDS_MAX {
@@ -115,6 +115,6 @@ impl Query {
         self.filter.as_ref().is_some_and(filter::reads_content)
             || !self.words.is_empty()
             || self.bounds.is_some()
-            || self.sort.iter().any(|(path, _)| !filter::is_metadata(path))
+            || self.sort.iter().any(|field| !filter::is_metadata(&field.path))
     }
 }

@@ -11,6 +11,13 @@ use super::filter::Candidate;
 /// The number of characters of a text that decide its order, which bounds the size of a rank.
 const SORTED_CHARACTERS: usize = 64;
 
+/// A field that a query sorts by.
+#[derive(Clone, Debug)]
+pub(super) struct SortField {
+    pub(super) path: String,
+    pub(super) is_descending: bool,
+}
+
 /// A match's sort value, and its key, which orders equal values.
 pub(super) type Rank = (SortValue, String);
 
@@ -33,15 +40,15 @@ pub(super) enum Scalar {
     Text(String),
 }
 
-pub(super) fn rank(candidate: &Candidate<'_>, sort: &[(String, bool)]) -> Rank {
-    let value = |(path, is_descending): &(String, bool)| {
+pub(super) fn rank(candidate: &Candidate<'_>, sort: &[SortField]) -> Rank {
+    let value = |field: &SortField| {
         let mut found = None;
-        candidate.any(path, &mut |value| {
+        candidate.any(&field.path, &mut |value| {
             found = scalar(value);
             found.is_some()
         });
         match found {
-            Some(scalar) if *is_descending => SortValue::Descending(Reverse(scalar)),
+            Some(scalar) if field.is_descending => SortValue::Descending(Reverse(scalar)),
             Some(scalar) => SortValue::Ascending(scalar),
             None => SortValue::Absent,
         }

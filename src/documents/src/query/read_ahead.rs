@@ -7,8 +7,10 @@ use peat_gateway_state::{ReadError, Reader, Space};
 
 /// The spaces that hold the content of a small document.
 const SPACES: [Space; 3] = [Space::Document, Space::DocumentBase, Space::DocumentChange];
-/// Minimum and maximum number of rows per scan. The number doubles for as long as at least a quarter of them are used.
-const WINDOW_ROWS: (usize, usize) = (4, 512);
+/// Minimum number of rows per scan. The number doubles for as long as at least a quarter of them are used.
+const WINDOW_ROWS_MIN: usize = 4;
+/// Maximum number of rows per scan.
+const WINDOW_ROWS_MAX: usize = 512;
 /// Size of the rows at which a scan ends early.
 const WINDOW_BYTES_MAX: usize = 256 << 10;
 
@@ -86,9 +88,12 @@ impl Window {
     }
 
     fn next_rows(&self) -> usize {
-        let (fewest, most) = WINDOW_ROWS;
         let is_sequential = 4 * self.used_rows >= self.rows.len();
-        if is_sequential { (2 * self.rows.len()).clamp(fewest, most) } else { fewest }
+        if is_sequential {
+            (2 * self.rows.len()).clamp(WINDOW_ROWS_MIN, WINDOW_ROWS_MAX)
+        } else {
+            WINDOW_ROWS_MIN
+        }
     }
 }
 

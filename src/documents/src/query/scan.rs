@@ -70,11 +70,11 @@ struct Cursor(
 
 /// Describes a sort order for a cursor.
 fn order_of(query: &Query) -> Option<(String, bool)> {
-    let ((first, is_descending), rest) = query.sort.split_first()?;
+    let (first, rest) = query.sort.split_first()?;
     let rest = rest
         .iter()
-        .map(|(path, is_descending)| format!(",{}{path}", if *is_descending { "-" } else { "" }));
-    Some((rest.fold(first.clone(), |all, one| all + &one), *is_descending))
+        .map(|field| format!(",{}{}", if field.is_descending { "-" } else { "" }, field.path));
+    Some((rest.fold(first.path.clone(), |all, one| all + &one), first.is_descending))
 }
 
 impl Scan {

@@ -12,8 +12,12 @@ use super::folder::{Folder, Member};
 use super::partitions::is_partition;
 use crate::sinks::{Settings, SinkType};
 
-/// A directory's device and inode.
-pub(super) type FolderId = (u64, u64);
+/// Identifies a directory, whichever path leads to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct FolderId {
+    device: u64,
+    inode: u64,
+}
 
 /// A folder that exists on this node.
 pub(super) struct Found {
@@ -93,5 +97,5 @@ fn identify(path: &Path) -> Option<FolderId> {
     let is_top =
         |path: &&Path| !is_partition(&path.file_name().unwrap_or_default().to_string_lossy());
     let metadata = path.ancestors().find(is_top)?.metadata().ok()?;
-    Some((metadata.dev(), metadata.ino()))
+    Some(FolderId { device: metadata.dev(), inode: metadata.ino() })
 }

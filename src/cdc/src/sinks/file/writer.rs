@@ -72,14 +72,15 @@ struct Open {
     /// Total size of the complete lines, in bytes.
     bytes: u64,
     opened: Instant,
-    /// The file's device and inode.
-    id: (u64, u64),
+    device: u64,
+    inode: u64,
 }
 
 impl Open {
     /// Whether the path still refers to this file.
     fn is_at_path(&self) -> bool {
-        std::fs::metadata(&self.path).is_ok_and(|named| (named.dev(), named.ino()) == self.id)
+        std::fs::metadata(&self.path)
+            .is_ok_and(|named| named.dev() == self.device && named.ino() == self.inode)
     }
 }
 
@@ -191,7 +192,14 @@ impl Writer {
         }
         self.number = Some(number);
         let metadata = file.metadata().map_err(|error| failed("inspect", &path, error))?;
-        Ok(Open { file, path, bytes, opened: Instant::now(), id: (metadata.dev(), metadata.ino()) })
+        Ok(Open {
+            file,
+            path,
+            bytes,
+            opened: Instant::now(),
+            device: metadata.dev(),
+            inode: metadata.ino(),
+        })
     }
 
     /// Finds this epoch's newest file, and truncates partial lines left by crashed leaders.

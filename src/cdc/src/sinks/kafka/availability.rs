@@ -28,10 +28,22 @@ const CREATION_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// What the brokers recently responded.
 #[derive(Default)]
 pub(super) struct Availability {
-    /// When each topic was last seen, and the reason that it couldn't be written to.
-    topics: BTreeMap<Topic, (Instant, Option<Code>)>,
-    /// The latest event that was too large, and when it was rejected.
-    oversized: Option<(Instant, Hash32, Code)>,
+    topics: BTreeMap<Topic, TopicStatus>,
+    /// The latest event that was too large.
+    oversized: Option<Rejection>,
+}
+
+struct TopicStatus {
+    seen_at: Instant,
+    /// The reason that the topic couldn't be written to.
+    problem: Option<Code>,
+}
+
+#[derive(Clone, Copy)]
+struct Rejection {
+    at: Instant,
+    event_id: Hash32,
+    code: Code,
 }
 
 impl Availability {
@@ -41,15 +53,16 @@ impl Availability {
         monitor: &Monitor,
         records: &[Record<'_>],
     ) -> Result<(), Failure> {
-        if let Some((at, event_id, code)) = self.oversized
+        if let Some(Rejection { at, event_id, code }) = self.oversized
             && at.elapsed() < EXPIRY
             && let Some(record) = records.iter().find(|one| one.delivery.event_id == event_id)
         {
             return Err(errors::rejection(&record.topic, code));
         }
         let topics: BTreeSet<&Topic> = records.iter().map(|record| &record.topic).collect();
-        let is_fresh =
-            |topic: &Topic| self.topics.get(topic).is_some_and(|(at, _)| at.elapsed() < EXPIRY);
+        let is_fresh = |topic: &Topic| {
+            self.topics.get(topic).is_some_and(|status| status.seen_at.elapsed() < EXPIRY)
+        };
         let stale = topics.iter().copied().filter(|topic| !is_fresh(topic)).cloned().collect();
         self.refresh(monitor, stale).await?;
         match topics.into_iter().find_map(|topic| Some((topic, self.problem(topic)?))) {
@@ -61,20 +74,22 @@ impl Availability {
     /// Records that a broker rejected a record batch, in which `record` was the first or the only record.
     pub(super) fn record_rejection(&mut self, record: &Record<'_>, is_alone: bool, code: Code) {
         if errors::is_missing(code) || code == Code::TopicAuthorizationFailed {
-            self.topics.insert(record.topic.clone(), (Instant::now(), Some(code)));
+            let status = TopicStatus { seen_at: Instant::now(), problem: Some(code) };
+            self.topics.insert(record.topic.clone(), status);
         } else if errors::is_too_large(code) && is_alone {
-            self.oversized = Some((Instant::now(), record.delivery.event_id, code));
+            let event_id = record.delivery.event_id;
+            self.oversized = Some(Rejection { at: Instant::now(), event_id, code });
         }
     }
 
     /// Forgets which topics were usable, so that the next batch looks for a loss first.
     pub(super) fn record_outage(&mut self) {
-        self.topics.retain(|_, (_, problem)| problem.is_some());
+        self.topics.retain(|_, status| status.problem.is_some());
     }
 
     async fn refresh(&mut self, monitor: &Monitor, mut stale: Vec<Topic>) -> Result<(), Failure> {
         let is_any_missing =
-            self.topics.values().any(|(_, code)| code.is_some_and(errors::is_missing));
+            self.topics.values().any(|status| status.problem.is_some_and(errors::is_missing));
         let timeout = if is_any_missing { CREATION_TIMEOUT_SHORT } else { CREATION_TIMEOUT };
         let mut deadline = None;
         while !stale.is_empty() {
@@ -97,7 +112,7 @@ impl Availability {
                 {
                     stale.push(topic);
                 } else {
-                    self.topics.insert(topic, (now, problem));
+                    self.topics.insert(topic, TopicStatus { seen_at: now, problem });
                 }
             }
             if !stale.is_empty() {
@@ -108,6 +123,6 @@ impl Availability {
     }
 
     fn problem(&self, topic: &Topic) -> Option<Code> {
-        self.topics.get(topic)?.1
+        self.topics.get(topic)?.problem
     }
 }

@@ -144,8 +144,16 @@ struct Source<'a> {
     versions: Option<&'a str>,
 }
 
-/// Returns the key and value for an event with the payload `state`, and whether the event is a deletion.
-pub(super) fn encode(body: &[u8], has_schema: bool) -> serde_json::Result<(String, Bytes, bool)> {
+/// The key and value of an event's record.
+pub(super) struct Encoded {
+    pub(super) key: String,
+    pub(super) value: Bytes,
+    /// Whether a tombstone follows the record.
+    pub(super) is_deletion: bool,
+}
+
+/// Encodes an event with the payload `state`.
+pub(super) fn encode(body: &[u8], has_schema: bool) -> serde_json::Result<Encoded> {
     let event: Event<'_> = serde_json::from_slice(body)?;
     let ids = Ids { org_id: event.org_id, app_id: event.app_id, document_id: event.document_id };
     let collection = event.collection.as_deref();
@@ -180,15 +188,15 @@ pub(super) fn encode(body: &[u8], has_schema: bool) -> serde_json::Result<(Strin
         ts_ms: event.observed_at,
     };
     if !has_schema {
-        return Ok((
-            serde_json::to_string(&ids)?,
-            serde_json::to_vec(&envelope)?.into(),
+        return Ok(Encoded {
+            key: serde_json::to_string(&ids)?,
+            value: serde_json::to_vec(&envelope)?.into(),
             is_deletion,
-        ));
+        });
     }
     let key = serde_json::to_string(&WithSchema { schema: &KEY_SCHEMA, payload: &ids })?;
     let value = serde_json::to_vec(&WithSchema { schema: &VALUE_SCHEMA, payload: envelope })?;
-    Ok((key, value.into(), is_deletion))
+    Ok(Encoded { key, value: value.into(), is_deletion })
 }
 
 /// Returns the payload of a key or a value, whether or not it comes with a schema.
@@ -236,7 +244,7 @@ mod tests {
             "after":{document},"change_hash":"00","actor_id":"","observed_at":1,"event_id":"01","kind":"change",
             "sequence":1,"document_sequence":1,"received_from":null,"diverged":false}}"#
         );
-        let (key, value, is_deletion) = encode(body.as_bytes(), true).unwrap();
+        let Encoded { key, value, is_deletion } = encode(body.as_bytes(), true).unwrap();
         assert_eq!(decode_key(key.as_bytes()).unwrap().document_id, "a:1");
         assert!(
             matches!(decode_value(&value), Some(StoredContent::Document(text)) if text == document)

@@ -34,8 +34,7 @@ pub(super) struct Monitor {
     ledger: Option<Mutex<Ledger>>,
     /// `None` if late records are harmless, or can't be repaired.
     gaps: Option<GapReader>,
-    /// For each partition, its mark's end at the previous check, and the offset up to which its tail has been read.
-    tails: Mutex<BTreeMap<Partition, (i64, i64)>>,
+    tails: Mutex<BTreeMap<Partition, Tail>>,
     cluster_read_at: Mutex<Option<Instant>>,
     has_formation: Arc<dyn Fn(&AppId) -> bool + Send + Sync>,
 }
@@ -143,7 +142,7 @@ impl Monitor {
         };
         let gaps = self.inspector.run("look up offsets", requests).await?;
         for gap in &gaps {
-            lock(&self.tails).entry(gap.partition.clone()).or_default().1 = gap.offsets.end;
+            lock(&self.tails).entry(gap.partition.clone()).or_default().read_to = gap.offsets.end;
         }
         self.report_late(reader, gaps).await?;
         Ok(reader.warning().await)
@@ -157,9 +156,12 @@ impl Monitor {
         let mut idle = Vec::new();
         let previous = std::mem::take(&mut *tails);
         for (partition, mark) in &ledger.marks {
-            let read =
-                previous.get(partition).filter(|(end, _)| *end == mark.end).map(|tail| tail.1);
-            tails.insert(partition.clone(), (mark.end, read.unwrap_or(mark.end)));
+            let read = previous
+                .get(partition)
+                .filter(|tail| tail.mark_end == mark.end)
+                .map(|tail| tail.read_to);
+            let tail = Tail { mark_end: mark.end, read_to: read.unwrap_or(mark.end) };
+            tails.insert(partition.clone(), tail);
             if let Some(read) = read
                 && let Some(Ok(leaders)) = topics.get(&partition.0)
                 && leaders.get(&partition.1) == Some(&true)
@@ -304,6 +306,15 @@ impl Monitor {
 }
 
 type Marks = Vec<(Partition, Mark)>;
+
+/// How much of a partition has been read past its mark.
+#[derive(Default)]
+struct Tail {
+    /// The mark's end at the previous check.
+    mark_end: i64,
+    /// The offset up to which the tail has been read.
+    read_to: i64,
+}
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)

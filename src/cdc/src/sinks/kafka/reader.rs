@@ -95,13 +95,20 @@ struct Reader {
     found: mpsc::Sender<Stored>,
 }
 
+/// Orders a document's records across partitions: by timestamp, and then with tombstones first.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Age {
+    timestamp_ms: Option<i64>,
+    has_value: bool,
+}
+
 /// Where a document's records are.
 #[derive(Default)]
 struct Positions {
     /// The partition of the record that was last sent.
     partition: i32,
-    /// That record's timestamp, and whether it has a value.
-    age: (Option<i64>, bool),
+    /// That record's age.
+    age: Age,
     /// That record's key.
     key: Vec<u8>,
     /// The partitions in which the last record with that key has a value.
@@ -207,7 +214,10 @@ impl Reader {
         let partition = message.partition();
         let key = message.key().unwrap_or_default();
         // A repair's tombstone in an old partition may have the same timestamp as the record that replaces it.
-        let age = (message.timestamp().to_millis(), message.payload().is_some());
+        let age = Age {
+            timestamp_ms: message.timestamp().to_millis(),
+            has_value: message.payload().is_some(),
+        };
         let known = documents.entry((stored.app.clone(), stored.document.clone())).or_default();
         // A document moves to another partition if partitions are added or its key changes with the payload. Only
         // the timestamps order its records then.
@@ -218,7 +228,7 @@ impl Reader {
         }
         if known.key == key {
             known.live.retain(|other| *other != partition);
-            known.live.extend(age.1.then_some(partition));
+            known.live.extend(age.has_value.then_some(partition));
         }
         if is_newest {
             known.partition = partition;

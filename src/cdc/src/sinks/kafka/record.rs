@@ -13,7 +13,7 @@ use peat_gateway_state::record::Payload;
 use serde::Deserialize;
 
 use super::config::KafkaSink;
-use super::debezium;
+use super::debezium::{self, Encoded};
 use super::ids::Ids;
 use super::topic::{Template, Topic};
 use crate::sinks::{
@@ -89,10 +89,11 @@ impl Format {
         let mut records = Vec::with_capacity(batch.len());
         for delivery in batch {
             let topic = template.topic_for(delivery.app.as_str(), delivery.document.collection());
-            let (key, value, is_deletion) = self.parts(org, delivery).map_err(|error| {
+            let encoded = self.parts(org, delivery).map_err(|error| {
                 let reason = format!("could not convert the event to a Kafka record: {error}");
                 Failure::new(FailureClass::Rejected, reason)
             })?;
+            let Encoded { key, value, is_deletion } = encoded;
             let tombstone = is_deletion.then(|| Record {
                 delivery,
                 topic: topic.clone(),
@@ -107,19 +108,25 @@ impl Format {
     }
 
     /// Returns an event's key and value, and whether a tombstone follows.
-    fn parts(self, org: &OrgId, delivery: &Delivery) -> serde_json::Result<(String, Bytes, bool)> {
+    fn parts(self, org: &OrgId, delivery: &Delivery) -> serde_json::Result<Encoded> {
         let Delivery { app, document, body, kind, .. } = delivery;
         if self == Self::Patches || *kind == AUDIT_KIND {
-            return Ok((document.to_string(), body.clone(), false));
+            return Ok(Encoded {
+                key: document.to_string(),
+                value: body.clone(),
+                is_deletion: false,
+            });
         }
         if *kind == PRESENCE_KIND {
-            return Ok((format!("{org}/{app}/{document}"), body.clone(), false));
+            let key = format!("{org}/{app}/{document}");
+            return Ok(Encoded { key, value: body.clone(), is_deletion: false });
         }
         if let Self::Debezium { has_schema } = self {
             return debezium::encode(body, has_schema);
         }
         let Operation { op } = serde_json::from_slice(body)?;
-        Ok((format!("{org}/{app}/{document}"), body.clone(), op == "delete"))
+        let key = format!("{org}/{app}/{document}");
+        Ok(Encoded { key, value: body.clone(), is_deletion: op == "delete" })
     }
 }
 

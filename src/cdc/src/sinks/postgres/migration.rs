@@ -9,11 +9,19 @@ use crate::sinks::Failure;
 
 /// Maximum size in bytes of a table, with its indexes, that is rewritten automatically.
 const TABLE_BYTES_MAX: i64 = 256 << 20;
-/// The indexes of `tables.sql`, by table.
-const INDEXES: [(&str, &str, &str); 3] = [
-    ("events", "events_by_document", "org_id, app_id, document_id, sequence"),
-    ("events", "events_by_time", "observed_at"),
-    ("documents", "documents_by_collection", "org_id, app_id, collection"),
+/// The indexes of `tables.sql`.
+const INDEXES: [Index; 3] = [
+    Index {
+        table: "events",
+        name: "events_by_document",
+        columns: "org_id, app_id, document_id, sequence",
+    },
+    Index { table: "events", name: "events_by_time", columns: "observed_at" },
+    Index {
+        table: "documents",
+        name: "documents_by_collection",
+        columns: "org_id, app_id, collection",
+    },
 ];
 
 const SIZE: &str = "SELECT pg_total_relation_size($1::regclass)";
@@ -81,10 +89,16 @@ pub(super) async fn unfilled_warnings(
     Ok(warnings)
 }
 
+struct Index {
+    table: &'static str,
+    name: &'static str,
+    columns: &'static str,
+}
+
 fn indexes(schema: &str, table: &str, how: &str) -> String {
-    let own = INDEXES.iter().filter(|(of, ..)| *of == table);
-    own.map(|(_, index, columns)| {
-        format!(" CREATE INDEX{how} IF NOT EXISTS {index} ON {schema}.{table} ({columns});")
+    let own = INDEXES.iter().filter(|index| index.table == table);
+    own.map(|Index { name, columns, .. }| {
+        format!(" CREATE INDEX{how} IF NOT EXISTS {name} ON {schema}.{table} ({columns});")
     })
     .collect()
 }

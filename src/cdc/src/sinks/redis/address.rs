@@ -74,7 +74,7 @@ impl Address {
 
     fn parse_one(text: &str) -> Result<Self, Invalid> {
         let Parts { scheme, login, rest } = Parts::split(text).ok_or_else(unknown_scheme)?;
-        let (is_tls, is_sentinel) = classify(scheme).ok_or_else(unknown_scheme)?;
+        let Scheme { is_tls, is_sentinel } = classify(scheme).ok_or_else(unknown_scheme)?;
         if login.is_some_and(|login| login.contains(':')) {
             return Err(server_url::invalid("must not contain a password; use the credentials"));
         }
@@ -209,13 +209,19 @@ fn split_list(text: &str) -> Vec<&str> {
     urls
 }
 
-/// Returns whether a scheme uses TLS and whether it names sentinels, or `None` if it is unknown.
-fn classify(scheme: &str) -> Option<(bool, bool)> {
+/// What a URL's scheme specifies.
+struct Scheme {
+    is_tls: bool,
+    is_sentinel: bool,
+}
+
+/// Returns `None` if the scheme is unknown.
+fn classify(scheme: &str) -> Option<Scheme> {
     let scheme = scheme.to_ascii_lowercase();
     let base = scheme.strip_suffix("+sentinel");
     match base.unwrap_or(&scheme) {
-        "redis" | "valkey" => Some((false, base.is_some())),
-        "rediss" | "valkeys" => Some((true, base.is_some())),
+        "redis" | "valkey" => Some(Scheme { is_tls: false, is_sentinel: base.is_some() }),
+        "rediss" | "valkeys" => Some(Scheme { is_tls: true, is_sentinel: base.is_some() }),
         _ => None,
     }
 }
