@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 use super::attempt_log::AttemptLog;
 use super::coverage;
 use super::journal::{Journal, read_blocking};
-use super::sinks::file::shared_folder_warning;
+use super::sinks::shared_folder::shared_folder_warning;
 
 /// The number of documents at which counting stops.
 const COUNTED_MAX: usize = 1000;

@@ -34,6 +34,7 @@ mod retry_after;
 mod server_url;
 mod session;
 pub(crate) mod settings;
+pub(crate) mod shared_folder;
 mod stored;
 mod tls;
 mod webhook;

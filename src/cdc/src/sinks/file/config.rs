@@ -113,7 +113,7 @@ pub(in crate::sinks) fn is_partitioned(options: &SinkOptions) -> bool {
 }
 
 /// Returns the bucket's name and the prefix, without surrounding slashes.
-pub(super) fn bucket(s3: &S3Options) -> Result<(&str, &str), Invalid> {
+pub(in crate::sinks) fn bucket(s3: &S3Options) -> Result<(&str, &str), Invalid> {
     let path = s3.url.strip_prefix("s3://").unwrap_or_default().trim_end_matches('/');
     let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
     let is_segment = |text: &str| {

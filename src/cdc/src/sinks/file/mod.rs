@@ -21,7 +21,6 @@ mod folder;
 mod folders;
 mod partitions;
 pub(crate) mod retention;
-mod sharing;
 mod writer;
 
 #[cfg(test)]
@@ -41,9 +40,8 @@ use peat_gateway_state::ids::OrgId;
 
 use super::{Delivery, DeliveryLimits, Destination, Failure, Invalid, Open, OpenContext, Receipt};
 pub(crate) use config::FileSink;
-pub(super) use config::{check_options, endpoint, is_partitioned};
+pub(super) use config::{bucket, check_options, endpoint, is_partitioned};
 use partitions::Partitions;
-pub(crate) use sharing::shared_folder_warning;
 use writer::Writer;
 
 /// Maximum number of events written per `fdatasync`.

@@ -14,10 +14,10 @@ use tempfile::TempDir;
 
 use super::folders::Folders;
 use super::retention::{Pass, State};
-use super::shared_folder_warning;
 use super::tests::delivery;
 use super::writer::file_name;
 use crate::sinks::credentials::SinkCredentials;
+use crate::sinks::shared_folder::shared_folder_warning;
 use crate::sinks::{NodeSettings, OpenContext, Settings};
 
 const HOUR_MS: u64 = 3_600_000;

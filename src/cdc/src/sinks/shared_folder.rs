@@ -4,8 +4,8 @@
 use peat_gateway_api_types::{Partitioning, SinkOptions};
 use peat_gateway_state::record::Sink;
 
-use super::config::{bucket, is_partitioned};
-use crate::sinks::{Settings, SinkType, server_url};
+use super::file::{bucket, is_partitioned};
+use super::{Settings, SinkType, server_url};
 
 /// Returns a warning if another of the organization's `sinks` shares the folder of `sink`. Rejecting such a sink would
 /// break those that exist.
