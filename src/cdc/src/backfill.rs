@@ -17,7 +17,7 @@ use peat_gateway_state::command::CoverageUpdate;
 use peat_gateway_state::query;
 use tokio::sync::oneshot;
 
-use super::feed::{self, Batch, Source};
+use super::batch::{Batch, Source};
 use super::journal::{Journal, READ_BYTES_MAX, READ_EVENTS_MAX, read_blocking};
 use super::sinks::Delivery;
 use super::{coverage, snapshot};
@@ -121,7 +121,7 @@ fn read<J: Journal>(journal: &J, source: &Source) -> Result<Option<Chunk>, ReadE
         if coverage::is_sent(view, sink, &record, backfill, app, &key, head)?
             && let Some(snapshot) = snapshot::document(view, &sink.org_id, app, &key)?
         {
-            let delivery = Delivery { is_letter: true, ..feed::with_copy(source, snapshot) };
+            let delivery = Delivery { is_letter: true, ..source.with_copy(snapshot) };
             bytes += delivery.body.len();
             deliveries.push(delivery);
         }

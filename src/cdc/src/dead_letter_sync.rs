@@ -14,8 +14,8 @@ use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{DeadLetter, EventKind, JournalEvent, Sink, derived_event_id};
 use tokio::time::Instant;
 
+use super::batch::Source;
 use super::dead_letters::DeadLetters;
-use super::feed::Source;
 use super::journal::{BlockingReadError, Journal, WorkError, read_blocking};
 use super::retry::RetryPolicy;
 use super::sinks::Delivery;

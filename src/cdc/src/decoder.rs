@@ -14,7 +14,6 @@ use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{Decoding, EventKind, JournalEvent, Splice};
 
 use super::redaction::Redactor;
-use super::render::stored_after;
 use super::versions;
 
 /// Decodes one sink's events.
@@ -153,5 +152,14 @@ impl Decoder {
         };
         self.withheld.get_or_init(|| (event.app_id.clone(), event.document.clone()));
         Some(replaced)
+    }
+}
+
+/// Returns the document after an event as the journal stores it; empty for a tombstone.
+pub(crate) fn stored_after(event: &JournalEvent) -> &[u8] {
+    match (event.kind, &event.images) {
+        (EventKind::Snapshot, _) => &event.patches,
+        (EventKind::Change, Some(images)) => &images.after,
+        (EventKind::Change, None) | (EventKind::Tombstone, _) => &[],
     }
 }

@@ -12,16 +12,15 @@ use std::time::Duration;
 use peat_gateway_host::internal::{Charged, DeliveryMemory, Turn};
 use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::query::JournaledEvent;
-use peat_gateway_state::record::{JournalEvent, Sink};
-use tokio::sync::{mpsc, oneshot};
+use peat_gateway_state::record::Sink;
+use tokio::sync::mpsc;
 
 use super::backfill::Backfills;
+use super::batch::{Batch, Source};
 use super::committer::COMMIT_INTERVAL;
 use super::content::Contents;
 use super::journal::{BlockingReadError, Journal, READ_BYTES_MAX, read_blocking};
-use super::render::Renderer;
 use super::replay::Replay;
-use super::sinks::Delivery;
 
 /// Number of batches to read ahead of the worker before reading pauses.
 pub(crate) const BATCHES_AHEAD: usize = 1;
@@ -29,19 +28,6 @@ pub(crate) const BATCHES_AHEAD: usize = 1;
 const LARGE_EVENT_BYTES_MIN: usize = 1 << 20;
 /// The journal is read again after this long without a notification, or after a failed read.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
-
-/// A range of the journal, filtered for one sink.
-#[derive(Debug)]
-pub(crate) struct Batch {
-    /// The matching events, in sequence order.
-    pub(crate) deliveries: Vec<Delivery>,
-    /// The last sequence in the range, including events that were filtered out.
-    pub(crate) through: u64,
-    /// Whether the range ends early, because the next event lacks the images that the sink needs.
-    pub(crate) lacks_images: bool,
-    /// Set if the events are a backfill's snapshots. Signals that all of them are delivered or dead-lettered.
-    pub(crate) backfilled: Option<oneshot::Sender<()>>,
-}
 
 /// A batch, and its charge to the memory budget.
 pub(crate) struct ChargedBatch {
@@ -77,25 +63,6 @@ impl Meter<'_> {
         self.has_large_events = Some(sizes().any(|bytes| bytes >= LARGE_EVENT_BYTES_MIN));
         let charge = self.memory.map(|memory| memory.charge(sizes().sum()));
         ChargedBatch { batch, charge }
-    }
-}
-
-/// Selects and encodes the events that a feed reads.
-pub(crate) struct Source {
-    /// The sink, whose filter events must pass.
-    pub(crate) sink: Sink,
-    /// Encodes the sink's events.
-    pub(crate) renderer: Arc<Renderer>,
-}
-
-impl Source {
-    pub(crate) fn wants(&self, event: &JournalEvent) -> bool {
-        let filter = &self.sink.filter;
-        if event.is_presence() {
-            self.renderer.has_presence && filter.has_formation(&event.app_id)
-        } else {
-            filter.matches(&event.app_id, &event.document, event.kind)
-        }
     }
 }
 
@@ -235,14 +202,8 @@ async fn catch_up(
 
 /// Encodes the result of [`Contents::read`].
 fn snapshots(source: &Source, events: Vec<JournaledEvent>, through: u64) -> Batch {
-    let deliveries = events.into_iter().map(|snapshot| with_copy(source, snapshot)).collect();
+    let deliveries = events.into_iter().map(|snapshot| source.with_copy(snapshot)).collect();
     Batch { deliveries, through, lacks_images: false, backfilled: None }
-}
-
-/// Encodes an event that the journal doesn't have in this form.
-pub(crate) fn with_copy(source: &Source, stored: JournaledEvent) -> Delivery {
-    let delivery = source.renderer.delivery(&stored, false);
-    Delivery { unjournalled: Some(Arc::new(stored.event)), ..delivery }
 }
 
 /// Whether the journal may have events after sequence `after`. If it can't be read, reading the events reports that.
@@ -322,7 +283,7 @@ pub(crate) fn batch(
         }
         if let Some(images) = rebuilt {
             rebuilt_bytes += stored.event.images.insert(images).bytes();
-            deliveries.push(with_copy(source, stored));
+            deliveries.push(source.with_copy(stored));
         } else if source.renderer.lacks_images(&stored.event) {
             return Some(Batch {
                 deliveries,

@@ -22,7 +22,7 @@
 //!
 //! * `startup`: starts the supervisor and the verification on a new leader.
 //! * `supervisor`: starts and stops the workers.
-//! * `feed`: reads the journal ahead of a worker.
+//! * `feed`: reads the journal ahead of a worker, one `batch` at a time.
 //! * `content`: reads document snapshots when the journal no longer has the events. `snapshot` builds each one.
 //! * `render`: applies a sink's payload, unwrapping and `redaction`. `encoder` serializes the result, and `schemas`
 //!   describes it.
@@ -40,6 +40,7 @@
 
 pub mod attempt_log;
 mod backfill;
+mod batch;
 mod batch_size;
 mod circuit_breaker;
 mod committer;

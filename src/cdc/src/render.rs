@@ -11,7 +11,7 @@ use peat_gateway_state::record::{
     DeletionReason, EventKind, JournalEvent, Payload, Sink, derived_event_id,
 };
 
-use super::decoder::Decoder;
+use super::decoder::{Decoder, stored_after};
 use super::encoder::{self, State};
 use super::redaction::Redactor;
 use super::sinks::credentials::SinkCredentials;
@@ -195,14 +195,5 @@ impl Renderer {
             Some(redactor) => Cow::Owned(redactor.document(&content)),
             None => content,
         }
-    }
-}
-
-/// Returns the document after an event as the journal stores it; empty for a tombstone.
-pub(crate) fn stored_after(event: &JournalEvent) -> &[u8] {
-    match (event.kind, &event.images) {
-        (EventKind::Snapshot, _) => &event.patches,
-        (EventKind::Change, Some(images)) => &images.after,
-        (EventKind::Change, None) | (EventKind::Tombstone, _) => &[],
     }
 }

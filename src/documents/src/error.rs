@@ -2,7 +2,9 @@
 
 use peat_gateway_state::ReadError;
 
-use crate::timeline::REPLAY_CHANGES_MAX;
+/// Maximum number of changes that a request replays, which takes about ten seconds. A request for a later change
+/// fails with `history_too_long`, unless it can start from the checkpoint.
+pub(crate) const REPLAY_CHANGES_MAX: usize = 1 << 20;
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 

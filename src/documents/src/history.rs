@@ -13,7 +13,8 @@ use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::query;
 use serde_json::value::RawValue;
 
-use super::timeline::{REPLAY_CHANGES_MAX, Timeline};
+use super::error::REPLAY_CHANGES_MAX;
+use super::timeline::Timeline;
 use super::{Error, LoadedDocument, texts};
 
 /// Total patch size in bytes at which a page is cut short.

@@ -4,6 +4,7 @@
 mod error;
 mod fields;
 mod history;
+mod observed;
 mod past;
 pub mod query;
 mod replay;

@@ -5,7 +5,7 @@ use peat_gateway_state::internal::restore_state;
 use peat_gateway_state::record::{Document, PastVersion};
 use peat_gateway_state::{ReadError, Reader, query};
 
-use crate::query::Version;
+use crate::observed::{Position, Version};
 use crate::replay::Window;
 use crate::{Error, LoadedDocument};
 
@@ -13,9 +13,6 @@ use crate::{Error, LoadedDocument};
 const FIRST_REPLAY_VERSIONS: usize = 64;
 /// The number of versions in each later replay.
 const LATER_REPLAY_VERSIONS: usize = 1024;
-
-/// When a version was superseded, as a Unix time in ms, and its document sequence.
-pub(crate) type Position = (u64, u64);
 
 /// The past of one formation's documents.
 pub(crate) struct Past<'p> {

@@ -13,8 +13,7 @@ use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::query;
 use peat_gateway_state::record::Arrival;
 
-use crate::past::Position;
-use crate::query::Version;
+use crate::observed::{Position, Version};
 use crate::timeline::Timeline;
 use crate::{Error, LoadedDocument};
 

@@ -12,11 +12,8 @@ use peat_gateway_materialized::{Document, changes_of};
 use peat_gateway_state::query;
 
 use super::LoadedDocument;
-use crate::Error;
+use crate::error::{Error, REPLAY_CHANGES_MAX};
 
-/// Maximum number of changes that a request replays, which takes about ten seconds. A request for a later change
-/// fails with `history_too_long`, unless it can start from the checkpoint.
-pub(super) const REPLAY_CHANGES_MAX: usize = 1 << 20;
 /// Maximum number of changes that fields are traced through. A field last changed earlier has no `change`.
 const TRACED_CHANGES_MAX: usize = 16 << 10;
 /// Maximum total size of the changes that fields are traced through.

@@ -4,18 +4,18 @@ use std::fmt;
 
 use peat_gateway_state::ids::OrgId;
 
-use super::{NodeSettings, Server, SinkType, kafka, redis};
+use super::{Kind, NodeSettings, Server, SinkType, kafka, redis};
 
 /// The Kafka topics or the Redis stream that a sink writes to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Channel {
     /// The servers that the sink connects to first.
     pub servers: Vec<Server>,
-    pub(super) name: Name,
+    name: Name,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Name {
+enum Name {
     /// A topic, in which `{app_id}` stands for any formation.
     Topic(String),
     /// Every topic whose name begins with this organization and a dot.
@@ -28,8 +28,16 @@ impl SinkType {
     /// Returns the sink's channel, or `None` if its type keeps organizations apart by itself.
     pub fn channel(&self, node: &NodeSettings) -> Option<Channel> {
         match self {
-            Self::Kafka(sink) => kafka::channel(sink, node),
-            Self::Redis(sink) => redis::channel(sink),
+            Self::Kafka(sink) => {
+                let servers = kafka::servers(&kafka::brokers(sink, node).ok()?);
+                // Either placeholder can stand for any text without a dot.
+                let topic = sink.topic.replace(kafka::COLLECTION, kafka::FORMATION);
+                Some(Channel { servers, name: Name::Topic(topic) })
+            }
+            Self::Redis(sink) => {
+                let name = Name::Stream(redis::database(sink)?, sink.stream.clone());
+                Some(Channel { servers: sink.hosts(), name })
+            }
             Self::Nats(_) | Self::Webhook(_) | Self::File(_) | Self::Postgres(_) => None,
         }
     }

@@ -23,6 +23,7 @@ pub mod credentials;
 mod destination;
 mod event_log;
 pub(crate) mod file;
+mod invalid;
 mod kafka;
 mod kind;
 mod nats;
@@ -55,11 +56,10 @@ pub use destination::{
     Receipt, Stored, StoredContent, TEST_KIND,
 };
 pub(crate) use destination::{Loss, RESPONSE_TIMEOUT};
-pub use kind::NodeSettings;
-pub use kind::{Documents, Invalid, Kind, Open, OpenContext};
+pub use invalid::Invalid;
+pub use kind::{Documents, Kind, NodeSettings, Open, OpenContext, Server};
 #[cfg(feature = "nats")]
 pub use nats::NatsConnection;
-pub use outbound::Server;
 #[cfg(feature = "postgres")]
 pub use postgres::PostgresReader;
 pub use settings::Settings;

@@ -11,16 +11,13 @@ use reqwest::{Client, ClientBuilder, Proxy, Url};
 use tokio::time::Instant;
 
 use super::destination::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT};
-use super::{Failure, Invalid, NodeSettings, OpenContext};
+use super::{Failure, Invalid, NodeSettings, OpenContext, Server};
 
 /// How long a check of a sink's servers remains valid.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long an idle HTTP connection is kept open.
 const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// A server's host and port.
-pub type Server = (String, u16);
 
 impl NodeSettings {
     /// Returns the guard for an organization's webhooks.

@@ -10,8 +10,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::MemoryJournal;
 use crate::attempt_log::AttemptLog;
+use crate::batch::Source;
 use crate::committer::{self, Pending};
-use crate::feed::Source;
 use crate::journal::Journal;
 use crate::metrics::Registered;
 use crate::render::Renderer;

@@ -11,9 +11,9 @@ use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::{Backfill, Coverage};
 
+use crate::batch::Source;
 use crate::content::Contents;
 use crate::coverage;
-use crate::feed::Source;
 use crate::journal::Journal;
 use crate::lanes::DocumentId;
 use crate::sinks::Delivery;

@@ -31,7 +31,9 @@ pub use fields::Fields;
 use order::SortField;
 use position::BoundingBox;
 pub use scan::{Extent, Scan};
-pub use source::{Source, Version};
+pub use source::Source;
+
+pub use crate::observed::Version;
 
 /// Maximum size of the words to search for, in bytes.
 const WORDS_BYTES_MAX: usize = 1024;

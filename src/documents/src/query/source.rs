@@ -1,12 +1,10 @@
 //! Reads a formation's documents as JSON, at the present or at a time in the past.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use peat_gateway_api_types::ObservedVersion;
-use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
-use peat_gateway_state::record::{CollectionPolicies, Document, PastVersion};
+use peat_gateway_state::record::{CollectionPolicies, Document};
 use peat_gateway_state::{ReadError, Reader, keys, query};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -16,34 +14,8 @@ use super::filter::Candidate;
 use super::read_ahead::ReadAhead;
 use super::{Fields, position};
 use crate::Error;
+use crate::observed::Version;
 use crate::past::Past;
-
-/// What a document was at some time.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Version {
-    /// Unix time in ms at which the gateway observed it.
-    pub modified: u64,
-    /// The document sequence of the event that produced it.
-    pub document_sequence: u64,
-    /// The device that sent it.
-    pub sender: Option<PublicKey>,
-    /// Its JSON; `None` if the document didn't exist, or was deleted.
-    pub json: Option<Arc<str>>,
-}
-
-impl From<PastVersion> for Version {
-    fn from(past: PastVersion) -> Self {
-        let unwrapped = past.is_wrapped.then(|| value_wrapper::unwrap_content(&past.content));
-        let json = unwrapped.flatten().or_else(|| String::from_utf8(past.content).ok());
-        Self {
-            modified: past.from,
-            document_sequence: past.document_sequence,
-            sender: past.sender,
-            json: json.filter(|text| !text.is_empty()).map(Into::into),
-        }
-    }
-}
 
 /// One formation in one view of the state.
 pub struct Source<'s> {

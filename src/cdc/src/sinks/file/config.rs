@@ -9,7 +9,7 @@ use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
 use peat_gateway_state::ids::AppId;
 
 use crate::sinks::credentials::SinkCredentials;
-use crate::sinks::kind::{check_range, check_region};
+use crate::sinks::invalid::{check_range, check_region};
 use crate::sinks::{Invalid, Kind, NodeSettings, Server, server_url};
 
 /// The region of a bucket whose options name none.

@@ -3,37 +3,14 @@
 use std::collections::BTreeMap;
 use std::ffi::{CString, c_char};
 
-use rdkafka::admin::AdminClient;
 use rdkafka::bindings::rd_kafka_oauthbearer_set_token;
-use rdkafka::consumer::{BaseConsumer, Consumer};
-use rdkafka::producer::{FutureProducer, Producer};
 use rdkafka::types::{RDKafka, RDKafkaRespErr};
 use zeroize::Zeroizing;
-
-use super::errors::Listener;
 
 /// A client that can authenticate with OAUTHBEARER.
 pub(super) trait Bearer: Send + Sync + 'static {
     /// Returns the library's handle, which is valid for as long as the client.
     fn native(&self) -> *mut RDKafka;
-}
-
-impl Bearer for FutureProducer<Listener> {
-    fn native(&self) -> *mut RDKafka {
-        self.client().native_ptr()
-    }
-}
-
-impl Bearer for BaseConsumer<Listener> {
-    fn native(&self) -> *mut RDKafka {
-        self.client().native_ptr()
-    }
-}
-
-impl Bearer for AdminClient<Listener> {
-    fn native(&self) -> *mut RDKafka {
-        self.inner().native_ptr()
-    }
 }
 
 /// Makes a client use this token from its next authentication on. Returns whether the library has accepted it, which

@@ -8,21 +8,20 @@ use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::command::{COVERAGE_FROM, DELIVERY_FROM, IMAGES_FROM};
 use peat_gateway_state::ids::NAME_BYTES_MAX;
 
-use crate::sinks::channel::{Channel, Name};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{Invalid, Kind, NodeSettings, Server};
 
 /// Placeholder for the event's formation in a topic name.
 pub(in crate::sinks) const FORMATION: &str = "{app_id}";
 /// Placeholder for the collection of the event's document.
-pub(super) const COLLECTION: &str = "{collection}";
+pub(in crate::sinks) const COLLECTION: &str = "{collection}";
 /// Maximum length of a collection in a topic name, in bytes. A longer one is cut.
 pub(super) const COLLECTION_BYTES_MAX: usize = 64;
 /// Maximum length of a topic name that brokers allow, in bytes.
 const TOPIC_BYTES_MAX: usize = 249;
 
 /// Returns the sink's brokers, falling back to the node's, as a comma-separated list.
-pub(super) fn brokers(sink: &KafkaSink, node: &NodeSettings) -> Result<String, Invalid> {
+pub(in crate::sinks) fn brokers(sink: &KafkaSink, node: &NodeSettings) -> Result<String, Invalid> {
     let configured =
         Some(&sink.brokers).filter(|brokers| !brokers.is_empty()).or(node.kafka_brokers.as_ref());
     let why = "no Kafka brokers are configured; set the sink's brokers or PEAT_CDC_KAFKA_BROKERS";
@@ -36,12 +35,6 @@ pub(in crate::sinks) fn servers(brokers: &str) -> Vec<Server> {
         Some((host.to_owned(), port.parse().ok()?))
     };
     listed(brokers).into_iter().filter_map(parse).collect()
-}
-
-pub(in crate::sinks) fn channel(sink: &KafkaSink, node: &NodeSettings) -> Option<Channel> {
-    let servers = servers(&brokers(sink, node).ok()?);
-    // Either placeholder can stand for any text without a dot.
-    Some(Channel { servers, name: Name::Topic(sink.topic.replace(COLLECTION, FORMATION)) })
 }
 
 impl Kind for KafkaSink {

@@ -3,8 +3,12 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use rdkafka::admin::AdminClient;
 use rdkafka::config::FromClientConfigAndContext;
+use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
+use rdkafka::producer::{FutureProducer, Producer};
+use rdkafka::types::RDKafka;
 use tokio::sync::oneshot;
 
 use super::bearer::Bearer;
@@ -66,4 +70,22 @@ pub(super) async fn on_thread<T: Send + 'static>(
         .spawn(move || drop(sender.send(calls())))
         .map_err(|error| Failure::down(format!("could not start a thread: {error}")))?;
     result.await.map_err(|_| Failure::down("the Kafka client panicked"))
+}
+
+impl Bearer for FutureProducer<Listener> {
+    fn native(&self) -> *mut RDKafka {
+        self.client().native_ptr()
+    }
+}
+
+impl Bearer for BaseConsumer<Listener> {
+    fn native(&self) -> *mut RDKafka {
+        self.client().native_ptr()
+    }
+}
+
+impl Bearer for AdminClient<Listener> {
+    fn native(&self) -> *mut RDKafka {
+        self.inner().native_ptr()
+    }
 }

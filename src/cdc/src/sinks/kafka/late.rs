@@ -12,7 +12,6 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use rdkafka::consumer::Consumer;
@@ -23,7 +22,7 @@ use tokio::sync::Mutex;
 
 use super::handle::{Handle, on_thread};
 use super::inspector::{self, Client};
-use super::ledger::Partition;
+use super::ledger::{Gap, Late};
 use super::record::{SEQUENCE_HEADER, SINK_HEADER};
 use super::settings::Connection;
 use super::{errors, reader};
@@ -36,18 +35,6 @@ const FAILURES_MAX: u32 = 4;
 const SHARED_READS_MAX: u32 = 16;
 /// Maximum number of other producers' records that are read in one gap.
 const FOREIGN_RECORDS_MAX: usize = 4096;
-
-/// Offsets of a partition that the sink has no acknowledgment for.
-#[derive(Clone)]
-pub(super) struct Gap {
-    pub(super) partition: Partition,
-    pub(super) offsets: Range<i64>,
-    /// The events up to this sequence aren't delivered again after the gap.
-    pub(super) through: u64,
-}
-
-/// A gap with late records, and the lowest of their sequences.
-pub(super) type Late = (Gap, u64);
 
 /// Reads one sink's gaps.
 pub(super) struct GapReader {

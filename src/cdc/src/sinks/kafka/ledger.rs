@@ -2,13 +2,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use peat_gateway_state::command::RepairFrom;
 use peat_gateway_state::record::CHECKPOINT_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::late::Late;
 use super::topic::{Template, Topic};
 use crate::sinks::{Failure, Loss};
 
@@ -27,6 +27,18 @@ pub(super) struct Mark {
 
 /// A topic and a partition number.
 pub(super) type Partition = (Topic, i32);
+
+/// Offsets of a partition that the sink has no acknowledgment for.
+#[derive(Clone)]
+pub(super) struct Gap {
+    pub(super) partition: Partition,
+    pub(super) offsets: Range<i64>,
+    /// The events up to this sequence aren't delivered again after the gap.
+    pub(super) through: u64,
+}
+
+/// A gap with late records, and the lowest of their sequences.
+pub(super) type Late = (Gap, u64);
 
 /// The marks of all partitions that a sink has written to.
 pub(super) struct Ledger {

@@ -53,5 +53,5 @@ mod topic;
 #[cfg(feature = "kafka")]
 pub(super) use client::open;
 pub(crate) use config::KafkaSink;
-pub(super) use config::{FORMATION, channel, servers};
+pub(super) use config::{COLLECTION, FORMATION, brokers, servers};
 pub(super) use options::check_options;

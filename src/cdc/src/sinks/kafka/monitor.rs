@@ -17,8 +17,8 @@ use tokio::time::Instant;
 
 use super::handle::on_thread;
 use super::inspector::{self, Client, Inspector, Partitions};
-use super::late::{Gap, GapReader};
-use super::ledger::{Ledger, Mark, Partition};
+use super::late::GapReader;
+use super::ledger::{Gap, Ledger, Mark, Partition};
 use super::record::Record;
 use super::settings::Connection;
 use super::topic::{Template, Topic};

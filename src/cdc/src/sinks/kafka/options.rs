@@ -3,7 +3,7 @@
 use peat_gateway_api_types::KafkaOptions;
 
 use super::KafkaSink;
-use crate::sinks::kind::{check_range, check_region};
+use crate::sinks::invalid::{check_range, check_region};
 use crate::sinks::{Invalid, server_url};
 
 /// The librdkafka properties that a sink may set. Any other could reorder or lose records, weaken the connection's

@@ -158,7 +158,7 @@ impl Destination for NatsDestination {
             self.tracker.floor()?;
             let connection = self.connection().await?;
             connection.require_connected(&self.target)?;
-            inspection::check(connection, &self.tracker).await?;
+            connection.check_streams(&self.tracker).await?;
             Ok(Vec::from_iter(self.domains.warning()))
         })
     }

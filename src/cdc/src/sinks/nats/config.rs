@@ -10,7 +10,7 @@ use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
 
 use super::creds_file;
 use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};
-use crate::sinks::kind::check_range;
+use crate::sinks::invalid::check_range;
 use crate::sinks::{Invalid, Kind, NodeSettings, Server, server_url};
 
 /// The port of a URL that has none.

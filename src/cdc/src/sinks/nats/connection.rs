@@ -1,21 +1,22 @@
-//! The connection to a NATS server, and the setup of its stream.
+//! The connection to a NATS server, the setup of its stream, and the check for lost messages.
 
 use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_nats::connection::State;
+use async_nats::header::NATS_MESSAGE_ID;
 use async_nats::jetstream::ErrorCode;
 use async_nats::jetstream::context::{
     Context, ContextBuilder, CreateStreamErrorKind, GetStreamErrorKind,
 };
-use async_nats::jetstream::stream::{Config, StorageType};
+use async_nats::jetstream::stream::{Config, RetentionPolicy, StorageType, Stream};
 use async_nats::{Client, ConnectOptions, Event, ServerError};
 use tokio::sync::watch;
 
-use super::checkpoint::Tracker;
+use super::checkpoint::{Mark, Tracker};
+use super::subject;
 use super::target::{ACK_TIMEOUT, LANES, Target};
-use super::{inspection, subject};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::destination::CONNECT_TIMEOUT;
 use crate::sinks::tls::Tls;
@@ -32,6 +33,8 @@ const DENIAL: &str = "permissions violation";
 const DENIALS_MAX: usize = 16;
 /// Part of the subject of requests for a stream's configuration and state. `$JS.` and any domain precede it.
 pub(super) const STREAM_INFO: &str = "API.STREAM.INFO";
+/// Part of the subject of requests for a stored message.
+pub(super) const MESSAGE_GET: &str = "API.STREAM.MSG.GET";
 /// The value of `prepared_for` that matches no connection.
 const UNPREPARED: u64 = u64::MAX;
 
@@ -180,11 +183,73 @@ impl Connection {
         let disconnects = *self.disconnects.borrow();
         if self.prepared_for.load(Ordering::Relaxed) != disconnects {
             // Several lanes may run these checks concurrently, which is harmless.
-            Box::pin(inspection::check(self, tracker)).await?;
+            Box::pin(self.check_streams(tracker)).await?;
             Box::pin(self.find_or_create_stream(target)).await.map_err(Failure::down)?;
             self.prepared_for.store(disconnects, Ordering::Relaxed);
         }
         Ok(())
+    }
+
+    /// Checks that the streams still have what they acknowledged, as far as the user may query them.
+    pub(super) async fn check_streams(&self, tracker: &Tracker) -> Result<(), Failure> {
+        // The marks are read first, so every response is at least as recent as they are.
+        for (name, mark) in tracker.marks()? {
+            let lose = |cause: &str| Err(tracker.lose(&name, mark.sequence, cause));
+            let stream = self.context.get_stream(&name);
+            let stream = match self.if_permitted(STREAM_INFO, stream).await {
+                None => continue,
+                Some(Ok(stream)) => stream,
+                Some(Err(error)) => match error.kind() {
+                    GetStreamErrorKind::JetStream(response)
+                        if response.error_code() == ErrorCode::STREAM_NOT_FOUND =>
+                    {
+                        return lose("no longer exists");
+                    }
+                    _ => {
+                        let denials = self.permission_errors();
+                        let reason =
+                            format!("could not look up the stream {name}: {error}{denials}");
+                        return Err(Failure::down(reason));
+                    }
+                },
+            };
+            let info = stream.cached_info();
+            // Without a leader, the response comes from a replica that may lag.
+            if info.cluster.as_ref().is_some_and(|cluster| cluster.leader.is_none()) {
+                continue;
+            }
+            let last = info.state.last_sequence;
+            // Such a stream keeps no message, so it has none to lose. NATS 2.9 lowers its sequence in a restart.
+            if info.config.retention == RetentionPolicy::Interest && info.state.consumer_count == 0
+            {
+                tracker.forget(&name);
+                continue;
+            }
+            if last < mark.sequence {
+                return lose(&format!("was recreated or restored, and is back at message {last}"));
+            }
+            let [created, written] = [info.created, info.state.last_timestamp]
+                .map(|time| (time.unix_timestamp_nanos() / 1_000_000) as i64);
+            // After a stream is edited, some servers report the time of an earlier restart as its creation time. A changed
+            // time alone therefore proves nothing.
+            let is_new =
+                last != mark.sequence && mark.existed_at.is_some_and(|known| created > known);
+            match self.has_message(&stream, &mark).await {
+                Some(false) => {
+                    return lose("was recreated or restored, and now has other messages");
+                }
+                None if is_new => return lose("was recreated"),
+                _ => tracker.confirm(&name, created.max(written)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the message at the mark's sequence is the acknowledged one. `None` if it has been removed or can't be read.
+    async fn has_message(&self, stream: &Stream, mark: &Mark) -> Option<bool> {
+        let message = stream.get_raw_message(mark.sequence);
+        let message = self.if_permitted(MESSAGE_GET, message).await?.ok()?;
+        Some(message.headers.get(NATS_MESSAGE_ID).is_some_and(|id| id.as_str() == mark.id))
     }
 
     async fn find_or_create_stream(&self, target: &Target) -> Result<(), String> {

@@ -8,9 +8,8 @@ use peat_gateway_state::command::{DELIVERY_FROM, REPAIR_FROM};
 use peat_gateway_state::record::{SINK_TEXT_BYTES_MAX, SinkKind};
 
 use super::address::{self, Address};
-use crate::sinks::channel::{Channel, Name};
 use crate::sinks::credentials::SinkCredentials;
-use crate::sinks::kind::check_range;
+use crate::sinks::invalid::check_range;
 use crate::sinks::{Invalid, Kind, NodeSettings, Server, SinkType, server_url};
 
 impl SinkType {
@@ -28,9 +27,9 @@ impl SinkType {
     }
 }
 
-pub(in crate::sinks) fn channel(sink: &RedisSink) -> Option<Channel> {
-    let database = Address::parse(&sink.url).ok()?.database;
-    Some(Channel { servers: sink.hosts(), name: Name::Stream(database, sink.stream.clone()) })
+/// Returns the number of the sink's database, or `None` if its URL is invalid.
+pub(in crate::sinks) fn database(sink: &RedisSink) -> Option<u16> {
+    Some(Address::parse(&sink.url).ok()?.database)
 }
 
 impl Kind for RedisSink {

@@ -8,7 +8,7 @@ use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
 
 use super::{headers, signature};
 use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};
-use crate::sinks::kind::check_range;
+use crate::sinks::invalid::check_range;
 use crate::sinks::{Invalid, Kind, NodeSettings, Server, server_url};
 
 /// Maximum number of events per request.

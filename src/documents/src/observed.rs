@@ -1,0 +1,37 @@
+//! A version of a document as the gateway observed it, whether it is current, kept by a policy or replayed.
+
+use std::sync::Arc;
+
+use peat_gateway_mesh::value_wrapper;
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::record::PastVersion;
+
+/// What a document was at some time.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Version {
+    /// Unix time in ms at which the gateway observed it.
+    pub modified: u64,
+    /// The document sequence of the event that produced it.
+    pub document_sequence: u64,
+    /// The device that sent it.
+    pub sender: Option<PublicKey>,
+    /// Its JSON; `None` if the document didn't exist, or was deleted.
+    pub json: Option<Arc<str>>,
+}
+
+impl From<PastVersion> for Version {
+    fn from(past: PastVersion) -> Self {
+        let unwrapped = past.is_wrapped.then(|| value_wrapper::unwrap_content(&past.content));
+        let json = unwrapped.flatten().or_else(|| String::from_utf8(past.content).ok());
+        Self {
+            modified: past.from,
+            document_sequence: past.document_sequence,
+            sender: past.sender,
+            json: json.filter(|text| !text.is_empty()).map(Into::into),
+        }
+    }
+}
+
+/// When a version was superseded, as a Unix time in ms, and its document sequence.
+pub(crate) type Position = (u64, u64);
