@@ -426,7 +426,7 @@ async fn feed_reads_the_journal_only_when_its_own_organization_has_new_events() 
     tokio::spawn(crate::feed::run(Arc::clone(&journal), source, None, 0, sender));
     for round in 1..=3 {
         journal.append(&["a:1".to_owned()]);
-        assert_eq!(batches.recv().await.unwrap().0.through, round);
+        assert_eq!(batches.recv().await.unwrap().batch.through, round);
         // An append of another organization wakes the feed in the same way.
         journal.append(&[]);
         tokio::time::sleep(Duration::from_secs(10)).await;
