@@ -26,7 +26,9 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Strict<T> {
         let mut problem = None;
         // A trait object, so that all types share the code for the fields that they have in common.
         let record: &mut dyn FnMut(Path<'_>) = &mut |path| {
-            if let (None, Path::Map { key, .. }) = (&problem, &path) {
+            if problem.is_none()
+                && let Path::Map { key, .. } = &path
+            {
                 problem = Some(format!(
                     "{}: unknown field `{key}`",
                     dotted(&path).trim_start_matches('.')

@@ -68,7 +68,8 @@ pub(super) fn explain_ignored_bearer(error: Error, headers: &HeaderMap) -> Error
 }
 
 pub(super) fn applicant(
-    (org, app): (&str, &str),
+    org: &str,
+    app: &str,
     headers: &HeaderMap,
     handshake: Option<&ClientChain>,
     request: WriteRequest<EnrollRequest>,

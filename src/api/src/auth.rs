@@ -232,9 +232,10 @@ fn host<'r>(uri: &'r Uri, headers: &'r HeaderMap) -> Option<&'r str> {
         return Some(host);
     }
     let mut values = headers.get_all(header::HOST).iter();
-    let (Some(value), None) = (values.next(), values.next()) else {
+    let value = values.next()?;
+    if values.next().is_some() {
         return None;
-    };
+    }
     let value = value.to_str().ok()?;
     match value.strip_prefix('[') {
         Some(rest) => rest.split_once(']').map(|(host, _)| host),

@@ -15,9 +15,10 @@ const PROVIDER: &str = "x-peat-provider";
 /// Returns the token in the `Authorization: Bearer` header, if there is exactly one such header.
 pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
     let mut values = headers.get_all(header::AUTHORIZATION).iter();
-    let (Some(value), None) = (values.next(), values.next()) else {
+    let value = values.next()?;
+    if values.next().is_some() {
         return None;
-    };
+    }
     let (scheme, token) = value.to_str().ok()?.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }

@@ -67,7 +67,7 @@ async fn enroll(
     request: Result<WriteRequest<EnrollRequest>, Failure>,
 ) -> HandlerResult<EnrolledView> {
     let (applicant, proof) = request
-        .and_then(|request| Ok(applicant((&org, &app), &headers, handshake.as_deref(), request)?))
+        .and_then(|request| Ok(applicant(&org, &app, &headers, handshake.as_deref(), request)?))
         .inspect_err(|_| api.service.enrollment.count_rejection(&context.source, &org))?;
     let admitted = match proof {
         Some(proof) => api.service.enrollment.enroll_with_proof(applicant, &proof).await,

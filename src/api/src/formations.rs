@@ -168,10 +168,10 @@ async fn send_deletions(
 )]
 async fn suspend_formation(
     State(api): State<Api>,
-    Ids(ids): Ids<(String, String)>,
+    Ids((org, app)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<FormationResource> {
-    set_status(&api, &ids, request, FormationStatus::Suspended).await
+    set_status(&api, &org, &app, request, FormationStatus::Suspended).await
 }
 
 /// Resumes observing a formation's mesh.
@@ -183,15 +183,16 @@ async fn suspend_formation(
 )]
 async fn resume_formation(
     State(api): State<Api>,
-    Ids(ids): Ids<(String, String)>,
+    Ids((org, app)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<FormationResource> {
-    set_status(&api, &ids, request, FormationStatus::Active).await
+    set_status(&api, &org, &app, request, FormationStatus::Active).await
 }
 
 async fn set_status(
     api: &Api,
-    (org, app): &(String, String),
+    org: &str,
+    app: &str,
     request: WriteRequest<Empty>,
     status: FormationStatus,
 ) -> HandlerResult<FormationResource> {

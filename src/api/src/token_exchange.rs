@@ -107,7 +107,7 @@ async fn exchange_token(
     let is_device_grant = form.as_ref().is_ok_and(|form| form.grant_type == DEVICE_GRANT);
     let exchange = async {
         let (applicant, proof) = form
-            .and_then(|form| applicant(form, &org, &app, (&context.source, &context.request_id)))
+            .and_then(|form| applicant(form, &org, &app, &context.source, &context.request_id))
             .inspect_err(|_| api.service.enrollment.count_rejection(&context.source, &org))?;
         let Reply { value, index } =
             api.service.enrollment.enroll_with_proof(applicant, &proof).await?;

@@ -70,7 +70,8 @@ async fn watch(
         api.shutdown.run_until_cancelled(Box::pin(watcher.run(outlet))).await;
         drop(permit);
     });
-    let messages = stream::iter([first]).chain(ReceiverStream::new(news).map(message));
+    let later = ReceiverStream::new(news).map(|(index, event)| message(index, event));
+    let messages = stream::iter([first]).chain(later);
     let mut response =
         Sse::new(messages).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response();
     let headers = response.headers_mut();
@@ -103,7 +104,7 @@ async fn hello(api: &Api, index: u64) -> Result<WatchHello, Error> {
     })
 }
 
-fn message((index, news): (u64, WatchEvent)) -> Result<Event, axum::Error> {
+fn message(index: u64, news: WatchEvent) -> Result<Event, axum::Error> {
     let named = |name| Event::default().event(name).id(index.to_string());
     match news {
         WatchEvent::Changed(paths) => named("changed").json_data(paths),

@@ -137,7 +137,9 @@ impl Key {
         binding: &Binding<'_>,
     ) -> Result<(DataKey, Vec<u8>), ProviderError> {
         #[cfg(feature = "aws-kms")]
-        if let (Provider::AwsKms(key), Some(guard)) = (&self.provider, &self.guard) {
+        if let Provider::AwsKms(key) = &self.provider
+            && let Some(guard) = &self.guard
+        {
             return guard.call("generate", key.generate(binding).boxed()).await;
         }
         let mut data_key = Zeroizing::new([0; KEY_BYTES]);

@@ -106,7 +106,9 @@ fn needed(reader: &dyn Reader) -> Result<Vec<PrefetchItem>, ReadError> {
     let mut needed = Vec::new();
     for (space, key, org, record) in rows.into_iter().take(DATA_KEYS_MAX / 2) {
         let secret: Option<SealedSecret> = query::record(reader, space, &key)?;
-        if let (Some(secret), Some(kind)) = (secret, SecretKind::of(space)) {
+        if let Some(secret) = secret
+            && let Some(kind) = SecretKind::of(space)
+        {
             let version = secret.record_version;
             let envelope = secret.envelope;
             needed.push(PrefetchItem {

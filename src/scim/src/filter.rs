@@ -90,7 +90,7 @@ impl Filter {
 }
 
 fn compare(value: &Value, operator: Operator, wanted: &Value, is_exact: bool) -> bool {
-    let (Some(value), Some(wanted)) = (value.as_str(), wanted.as_str()) else {
+    let Some((value, wanted)) = value.as_str().zip(wanted.as_str()) else {
         return value == wanted;
     };
     // Only ASCII is folded, as in the indexes of the store.

@@ -98,10 +98,9 @@ fn target(resource: ResourceType, text: &str) -> Result<Option<Target>, Error> {
         }));
     };
     let Some(path) = path::resolve(resource, start.trim()) else { return Ok(None) };
-    let list = path.last().filter(|attribute| attribute.is_list);
-    let (Some(list), Some((filter, end))) = (list, rest.rsplit_once(']')) else {
-        return Err(invalid_path(text));
-    };
+    let list =
+        path.last().filter(|attribute| attribute.is_list).ok_or_else(|| invalid_path(text))?;
+    let (filter, end) = rest.rsplit_once(']').ok_or_else(|| invalid_path(text))?;
     let children = list.children();
     let filter = Filter::parse(filter, &|name| path::resolve_among(children, name))?;
     let child = match end.trim() {
@@ -199,7 +198,8 @@ fn set(
     operation: Operation,
     value: &Value,
 ) -> Result<(), Error> {
-    if let (Type::Complex(children), Value::Object(values)) = (attribute.kind, value)
+    if let Type::Complex(children) = attribute.kind
+        && let Value::Object(values) = value
         && operation != Operation::Remove
         && let Value::Object(object) = parent.entry(attribute.name).or_insert_with(|| json!({}))
     {

@@ -104,7 +104,9 @@ impl Query {
             prune(&mut resource, &included.iter().map(Vec::as_slice).collect::<Vec<_>>(), true);
         }
         prune(&mut resource, &self.excluded.iter().map(Vec::as_slice).collect::<Vec<_>>(), false);
-        if let (None, Some(schemas)) = (resource.get(ENTERPRISE), schemas.as_array_mut()) {
+        if resource.get(ENTERPRISE).is_none()
+            && let Some(schemas) = schemas.as_array_mut()
+        {
             schemas.retain(|urn| urn != ENTERPRISE);
         }
         resource["id"] = id;

@@ -128,8 +128,11 @@ pub fn is_allowed_by(resource: Resource<'_>, grant: &Grant, operation: Operation
 /// Returns an authenticated caller, without its roles in organizations that have moved to another cluster.
 pub fn named_caller(
     state: &dyn Reader,
-    (principal, signed_in, mut grants): (String, SignedIn, Vec<HeldGrant>),
-    (session, until): (Option<Session>, u64),
+    principal: String,
+    signed_in: SignedIn,
+    mut grants: Vec<HeldGrant>,
+    session: Option<Session>,
+    until: u64,
     credential: impl Any + Send + Sync,
 ) -> Result<Caller, Error> {
     let mut moved = Vec::new();

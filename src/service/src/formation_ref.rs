@@ -64,11 +64,13 @@ impl Store {
     /// Returns a page of an organization's records.
     pub async fn page_of_organization<K, T>(
         &self,
-        (call, operation): (&Call, Operation),
+        access: (&Call, Operation),
         org: &str,
-        (after, limit): (Option<K>, usize),
+        page: (Option<K>, usize),
         read: InOrganization<K, T>,
     ) -> Result<Reply<Page<T>>, Error> {
+        let (call, operation) = access;
+        let (after, limit) = page;
         authorize(&call.caller, operation, Resource::Organization(org))?;
         let org = org_id(org)?;
         let snapshot = self.read(call).await?;
@@ -80,11 +82,14 @@ impl Store {
     /// Returns a page of a formation's records.
     pub async fn page_of_formation<K, T>(
         &self,
-        (call, operation): (&Call, Operation),
-        (org, app): (&str, &str),
-        (after, limit): (Option<K>, usize),
+        access: (&Call, Operation),
+        formation: (&str, &str),
+        page: (Option<K>, usize),
         read: InFormation<K, T>,
     ) -> Result<Reply<Page<T>>, Error> {
+        let (call, operation) = access;
+        let (org, app) = formation;
+        let (after, limit) = page;
         authorize(&call.caller, operation, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.read(call).await?;

@@ -181,9 +181,8 @@ impl Verifier {
     fn fail_renamed_chains(&mut self) {
         let mut renamed = Vec::new();
         for (name, chain) in &self.chains {
-            let (number, Some(previous)) = (chain.report.first, chain.hashes.first()) else {
-                continue;
-            };
+            let number = chain.report.first;
+            let Some(previous) = chain.hashes.first() else { continue };
             let continued = self.chains.iter().find(|(_, other)| {
                 other.report.first < number && other.hash_at(number - 1) == Some(*previous)
             });

@@ -68,7 +68,8 @@ pub struct DecisionResult {
 }
 
 impl From<(OrgId, AppId, EnrollmentRequest)> for InboxEntry {
-    fn from((org, app, request): (OrgId, AppId, EnrollmentRequest)) -> Self {
+    fn from(row: (OrgId, AppId, EnrollmentRequest)) -> Self {
+        let (org, app, request) = row;
         Self { org_id: org.to_string(), app_id: app.to_string(), request: request.into() }
     }
 }

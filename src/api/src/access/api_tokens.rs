@@ -31,7 +31,8 @@ async fn with_secret(api: &Api, reply: Reply<CreatedApiToken>) -> ApiResponse<Ap
     let standings =
         api.service.api_tokens.standings(std::slice::from_ref(token), reply.index).await;
     let standings = standings.unwrap_or_default();
-    let response = ApiResponse::of(reply, |created| api_token_with_secret(created, &standings));
+    let response =
+        ApiResponse::of(reply, |(token, secret)| api_token_with_secret(token, secret, &standings));
     response.tagged(revision).secret()
 }
 

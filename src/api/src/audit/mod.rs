@@ -79,7 +79,7 @@ async fn get_audit_status(
     request: ReadRequest<()>,
 ) -> HandlerResult<ChainStatusView> {
     let reply = api.service.audit.status(&request.call, path.org_id.as_deref()).await?;
-    Ok(ApiResponse::of(reply, chain_status_view))
+    Ok(ApiResponse::of(reply, |(chain, newest)| chain_status_view(chain, newest)))
 }
 
 /// Verifies the audit chain from its first entry to its head. For a very long chain, start a job

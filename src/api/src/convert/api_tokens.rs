@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_api_types::ApiTokenView;
-use peat_gateway_control::access::TokenStanding;
-use peat_gateway_control::access::api_tokens::CreatedApiToken;
+use peat_gateway_control::access::{Secret, TokenStanding};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::ApiToken;
 
@@ -36,7 +35,8 @@ pub(crate) fn api_token_view(token: ApiToken, standings: &Standings) -> ApiToken
 
 /// Describes a token that was just created or rotated. The response to a retry has no secret.
 pub(crate) fn api_token_with_secret(
-    (token, secret): CreatedApiToken,
+    token: ApiToken,
+    secret: Option<Secret>,
     standings: &Standings,
 ) -> ApiTokenView {
     ApiTokenView {

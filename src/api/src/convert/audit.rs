@@ -17,7 +17,7 @@ pub(crate) fn audit_count_view(AuditCount { matches, before }: AuditCount) -> Au
 }
 
 /// Describes a chain with its newest checkpoint.
-pub(crate) fn chain_status_view((chain, newest): (Chain, Option<Checkpoint>)) -> ChainStatusView {
+pub(crate) fn chain_status_view(chain: Chain, newest: Option<Checkpoint>) -> ChainStatusView {
     ChainStatusView {
         chain: chain_name(chain.org.as_ref()).to_owned(),
         first: chain.first,

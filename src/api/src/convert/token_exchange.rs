@@ -54,7 +54,8 @@ pub(crate) fn applicant(
     form: ExchangeForm,
     org: &str,
     app: &str,
-    (source, request_id): (&str, &str),
+    source: &str,
+    request_id: &str,
 ) -> Result<(Applicant, Proof), Error> {
     let evidence = evidence(&form)?;
     if non_empty(&form.audience).is_some_and(|audience| audience != format!("{org}/{app}")) {

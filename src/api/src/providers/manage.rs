@@ -5,7 +5,8 @@ use peat_gateway_api_types::{ProviderBody, ProviderCheckView, ProviderView};
 use peat_gateway_control::Reply;
 use peat_gateway_control::providers::StoredProvider;
 use serde::Deserialize;
-use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
+use utoipa::openapi::Paths;
+use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::path::ProviderPath;
@@ -23,14 +24,15 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     ];
     let of_organization: Vec<_> =
         of_organization.into_iter().chain(super::crls::routes()).collect();
-    let of_platform = of_organization.clone().into_iter().map(for_platform);
+    let of_platform = of_organization
+        .clone()
+        .into_iter()
+        .map(|(schemas, documented, handlers)| (schemas, for_platform(documented), handlers));
     of_organization.into_iter().chain(of_platform).fold(OpenApiRouter::new(), OpenApiRouter::routes)
 }
 
 /// Moves routes to the platform's path. Nesting would hide the owner from the digest of an idempotent request.
-fn for_platform(
-    (schemas, mut documented, handlers): UtoipaMethodRouter<Api>,
-) -> UtoipaMethodRouter<Api> {
+fn for_platform(mut documented: Paths) -> Paths {
     for (path, mut item) in std::mem::take(&mut documented.paths) {
         let operations = [&mut item.get, &mut item.post, &mut item.patch, &mut item.delete];
         for id in operations.into_iter().flatten().filter_map(|one| one.operation_id.as_mut()) {
@@ -38,7 +40,7 @@ fn for_platform(
         }
         documented.paths.insert(path.replace("/orgs/{org_id}", "/access"), item);
     }
-    (schemas, documented, handlers)
+    documented
 }
 
 /// The owner in a path; `None` is the platform.

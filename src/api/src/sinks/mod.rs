@@ -171,10 +171,10 @@ async fn delete_sink(
 )]
 async fn pause_sink(
     State(api): State<Api>,
-    Ids(ids): Ids<(String, String)>,
+    Ids((org, sink)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<SinkResource> {
-    set_enabled(&api, &ids, request, false).await
+    set_enabled(&api, &org, &sink, request, false).await
 }
 
 /// Resumes delivery to a sink from where it stopped. If those events are no longer in the journal, the sink
@@ -187,15 +187,16 @@ async fn pause_sink(
 )]
 async fn resume_sink(
     State(api): State<Api>,
-    Ids(ids): Ids<(String, String)>,
+    Ids((org, sink)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<SinkResource> {
-    set_enabled(&api, &ids, request, true).await
+    set_enabled(&api, &org, &sink, request, true).await
 }
 
 async fn set_enabled(
     api: &Api,
-    (org, sink): &(String, String),
+    org: &str,
+    sink: &str,
     request: WriteRequest<Empty>,
     enabled: bool,
 ) -> HandlerResult<SinkResource> {

@@ -167,8 +167,9 @@ impl Approvals {
             return Err(Error::new(Kind::Forbidden, "person_needed", detail));
         }
         let mut origin = call.caller.origin();
-        if let (Some(origin), Some(SignedIn::Person(person))) =
-            (&mut origin, call.caller.named().map(|named| &named.signed_in))
+        if let Some(origin) = &mut origin
+            && let Some(named) = call.caller.named()
+            && let SignedIn::Person(person) = &named.signed_in
         {
             origin.aliases = aliases(self.store.read(call).await?.reader(), person)?;
             let resource = Resource::of(change.owner(), act.formation());

@@ -154,7 +154,7 @@ pub(super) fn resolve(
             (person.principal(), held.into_iter().map(Into::into).collect())
         }
     };
-    named_caller(state, (principal, signed_in, grants), (session, until), credential.clone())
+    named_caller(state, principal, signed_in, grants, session, until, credential.clone())
 }
 
 /// Validates a credential, except for its expiry. Returns its identity, expiry time and session.

@@ -120,7 +120,7 @@ impl Providers {
             Some(_) => None,
         };
         drop(snapshot);
-        let (Some(provider), Some(stored)) = (provider, stored) else {
+        let Some((provider, stored)) = provider.zip(stored) else {
             let why =
                 "the identity provider's settings changed, and the session can't be revalidated";
             return self.revoke(id, why, true).await;
@@ -274,7 +274,8 @@ fn schedule(state: &dyn Reader, policy: Revalidation) -> Result<Vec<Scheduled>, 
     let mut sessions = Vec::new();
     let mut keep = |_: &[u8], session: Session| {
         if now < session.idle_until()
-            && let (Holder::Person { person, .. }, Some(basis)) = (session.holder, session.basis)
+            && let Holder::Person { person, .. } = session.holder
+            && let Some(basis) = session.basis
         {
             sessions.push((session.id, person.provider, basis));
         }

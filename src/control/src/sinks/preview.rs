@@ -66,7 +66,7 @@ fn preview(
     let filter = filter.as_ref().unwrap_or(&sink.filter);
 
     let mut preview = SinkUpdatePreview::default();
-    preview.warnings = exposures((&old_fields, &before.options), (&new_fields, &after.options));
+    preview.warnings = exposures(&old_fields, &before.options, &new_fields, &after.options);
     preview.warnings.extend(earlier_deletion(&before.options, &after.options));
     let redirects = after.stored() != before.stored()
         || *filter != sink.filter

@@ -21,9 +21,8 @@ impl Settings {
     /// all tenants with the same keys, so only the tenant ID distinguishes them.
     pub fn is_entra_v1_issuer(&self, issuer: &str) -> bool {
         let Some(tenant) = self.entra_tenant() else { return false };
-        let (Ok(named), Ok(own)) = (Url::parse(issuer), Url::parse(&self.issuer_url)) else {
-            return false;
-        };
+        let Ok(named) = Url::parse(issuer) else { return false };
+        let Ok(own) = Url::parse(&self.issuer_url) else { return false };
         let is_microsoft = named.scheme() == "https"
             && named.host_str().is_some_and(|host| ENTRA_V1_HOSTS.contains(&host));
         (is_microsoft || named.origin() == own.origin())

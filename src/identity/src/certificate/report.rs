@@ -121,8 +121,11 @@ impl Sources {
         for source in self.refresh(now_ms) {
             source.wait(None, deadline).await;
         }
-        let mut findings: Vec<_> = self.statuses(now_ms).into_iter().map(|both| both.1).collect();
-        if let (Some(url), Some(authority)) = (&self.ocsp_url, self.downloader.issuers.first()) {
+        let mut findings: Vec<_> =
+            self.statuses(now_ms).into_iter().map(|(_, finding)| finding).collect();
+        if let Some(url) = &self.ocsp_url
+            && let Some(authority) = self.downloader.issuers.first()
+        {
             let fetcher = &self.downloader.fetcher;
             findings.push(match ocsp::send_request(fetcher, url, authority, authority).await {
                 Err(error) => Finding::failed(format!("failed to query {url}: {}", error.text)),

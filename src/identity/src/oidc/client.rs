@@ -147,12 +147,12 @@ impl Checker {
         // Okta requires the URL that is called. At the device endpoint, Microsoft requires that of the token
         // endpoint, and Keycloak doesn't accept the endpoint's own.
         let is_device = metadata.device_authorization_endpoint.as_deref() == Some(url);
-        let audience = match is_device && !url.ends_with("/v1/device/authorize") {
-            false => url,
-            true if metadata.is_microsoft(&self.settings) => {
-                endpoint(metadata.token_endpoint.as_deref(), "tokens")?
-            }
-            true => &metadata.issuer,
+        let audience = if !is_device || url.ends_with("/v1/device/authorize") {
+            url
+        } else if metadata.is_microsoft(&self.settings) {
+            endpoint(metadata.token_endpoint.as_deref(), "tokens")?
+        } else {
+            &metadata.issuer
         };
         let mut id = [0; 16];
         SystemRandom::new().fill(&mut id).map_err(|_| {

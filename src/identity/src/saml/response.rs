@@ -141,10 +141,12 @@ impl Checker {
         root: &Element,
         certificates: &[String],
     ) -> Result<Element, Rejection> {
-        let encrypted = match root.is(PROTOCOL, "Response") {
-            true => root.one(ASSERTION, "EncryptedAssertion")?,
-            false if root.is(ASSERTION, "EncryptedAssertion") => root,
-            false => return Err("it is not a SAML 2.0 Response or Assertion".into()),
+        let encrypted = if root.is(PROTOCOL, "Response") {
+            root.one(ASSERTION, "EncryptedAssertion")?
+        } else if root.is(ASSERTION, "EncryptedAssertion") {
+            root
+        } else {
+            return Err("it is not a SAML 2.0 Response or Assertion".into());
         };
         if root.anywhere("EncryptedAssertion").len() + root.anywhere("Assertion").len() != 1 {
             return Err("it must have exactly one Assertion".into());

@@ -53,9 +53,8 @@ async fn a_card_identifies_its_holder_and_only_its_key_proves_possession() {
 
 #[tokio::test]
 async fn chain_time_purpose_and_policy_must_all_be_valid() {
-    let (Some(authority), Some(namesake)) = (TestCa::start().await, TestCa::start().await) else {
-        return;
-    };
+    let Some(authority) = TestCa::start().await else { return };
+    let Some(namesake) = TestCa::start().await else { return };
     let settings =
         json!({"policies": [POLICY], "purposes": [SMART_CARD_LOGON], "revocation": "best_effort"});
     let strict = checker(&authority, settings).unwrap();
@@ -188,9 +187,8 @@ async fn a_source_that_the_resolver_denies_is_not_an_outage() {
 
 #[tokio::test]
 async fn crls_apply_to_their_issuer_scope_and_time_and_errors_are_reported() {
-    let (Some(authority), Some(namesake)) = (TestCa::start().await, TestCa::start().await) else {
-        return;
-    };
+    let Some(authority) = TestCa::start().await else { return };
+    let Some(namesake) = TestCa::start().await else { return };
     let without_responder = |name| {
         authority.issue(name, "root", &authority.card(name).replace("authorityInfoAccess", "#"))
     };

@@ -193,7 +193,8 @@ fn a_signed_assertion_is_rejected_unless_all_its_fields_are_valid() {
 
 #[test]
 fn only_keys_in_the_metadata_are_trusted_and_two_may_overlap() {
-    let (Some(old), Some(new)) = (SamlProvider::new(), SamlProvider::new()) else { return };
+    let Some(old) = SamlProvider::new() else { return };
+    let Some(new) = SamlProvider::new() else { return };
     let signed = new.sign(&plain());
     assert_error_contains(finish(&old, &signed), "isn't the provider's");
     assert_error_contains(

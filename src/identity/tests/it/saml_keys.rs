@@ -60,7 +60,8 @@ fn requests_are_signed_with_the_first_key_in_both_bindings() {
 
 #[test]
 fn an_encrypted_assertion_needs_a_signature_on_it_or_on_the_response() {
-    let (Some(provider), Some(other)) = (SamlProvider::new(), SamlProvider::new()) else { return };
+    let Some(provider) = SamlProvider::new() else { return };
+    let Some(other) = SamlProvider::new() else { return };
     let both = checker(&provider, AUDIENCE, &["old", "new"]);
     let [old, new] = ["old", "new"].map(|name| both.certificate_pem(Some(name)).unwrap());
     let plain = assertion("_one", ACS_URL, "_request");
@@ -121,9 +122,8 @@ fn every_corruption_of_an_unsigned_ciphertext_gets_the_same_rejection() {
 /// Okta's layout, with the OAEP parameters of XML Encryption 1.1, which xmlsec1 1.2 lacks.
 #[test]
 fn the_key_may_be_next_to_the_data_and_use_sha_256() {
-    let (Some(provider), Some(files)) = (SamlProvider::new(), WorkDir::with(&["openssl"])) else {
-        return;
-    };
+    let Some(provider) = SamlProvider::new() else { return };
+    let Some(files) = WorkDir::with(&["openssl"]) else { return };
     let checker = checker(&provider, AUDIENCE, &["new"]);
     let signed = provider.sign(&assertion("_one", ACS_URL, "_request"));
     files.write("gateway", checker.certificate_pem(None).unwrap());

@@ -46,7 +46,7 @@ pub(super) fn update(state: &dyn Reader, update: &UpdateSink) -> Result<Needs, E
     let options = options.map_err(Error::internal)?;
 
     let fields = redaction.as_ref().unwrap_or(&old_fields);
-    let mut risks = exposures((&old_fields, &old_options), (fields, &options));
+    let mut risks = exposures(&old_fields, &old_options, fields, &options);
     let mut permissions = Vec::new();
     if !risks.is_empty() {
         permissions.extend(to_weaken_redaction(&old.sink_type));
@@ -184,8 +184,10 @@ pub(super) fn shown(value: &Value) -> String {
 
 /// Describes each way in which a destination may learn more about a field than under the old settings.
 pub fn exposures(
-    (old, old_options): (&Redaction, &SinkOptions),
-    (new, new_options): (&Redaction, &SinkOptions),
+    old: &Redaction,
+    old_options: &SinkOptions,
+    new: &Redaction,
+    new_options: &SinkOptions,
 ) -> Vec<String> {
     let mut found = Vec::new();
     for field in old.drop.iter().chain(&old.hash).filter(|field| !new.drop.contains(field)) {

@@ -73,7 +73,8 @@ impl Providers {
     ) -> Vec<Finding> {
         let mut peers = self.store.named_members();
         peers.retain(|(id, _)| *id != self.store.node_id());
-        let nodes = peers.into_iter().map(|peer| self.crls_of(peer, provider.name(), index));
+        let nodes =
+            peers.into_iter().map(|(id, node)| self.crls_of(id, node, provider.name(), index));
         let mut findings = Vec::new();
         for NodeCrls { node, problem, crls } in join_all(nodes).await {
             findings.extend(problem.map(|problem| {
@@ -94,15 +95,10 @@ impl Providers {
 
     pub(super) async fn crls_of_members(&self, name: &ScopedId, min_index: u64) -> Vec<NodeCrls> {
         let members = self.store.named_members().into_iter();
-        join_all(members.map(|member| self.crls_of(member, name, min_index))).await
+        join_all(members.map(|(id, node)| self.crls_of(id, node, name, min_index))).await
     }
 
-    async fn crls_of(
-        &self,
-        (id, node): (NodeId, String),
-        name: &ScopedId,
-        min_index: u64,
-    ) -> NodeCrls {
+    async fn crls_of(&self, id: NodeId, node: String, name: &ScopedId, min_index: u64) -> NodeCrls {
         let query = Query::Status { provider: name.to_string(), min_index };
         let response = self.query(id, &query, QUERY_TIMEOUT).await;
         let node = if node.is_empty() { id.to_string() } else { node };

@@ -163,9 +163,10 @@ impl<'a> Parser<'a> {
         let signed = signed.ok_or(MALFORMED)?;
         let algorithm = self.field()?;
         let signature = self.field()?;
-        let (Some((SEQUENCE, algorithm, _)), Some((BIT_STRING, [0, signature @ ..], _))) =
-            (element(&algorithm), element(&signature))
-        else {
+        let Some((SEQUENCE, algorithm, _)) = element(&algorithm) else {
+            return Err(MALFORMED.to_owned());
+        };
+        let Some((BIT_STRING, [0, signature @ ..], _)) = element(&signature) else {
             return Err(MALFORMED.to_owned());
         };
         if algorithm != head.algorithm || self.offset != head.end {
