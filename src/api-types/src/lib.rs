@@ -10,8 +10,11 @@ pub mod exact_json;
 pub mod internal;
 pub mod invisible_chars;
 pub mod join;
+mod provider_fields;
 pub mod query;
+mod ranges;
 pub mod statements;
+mod strict;
 mod times;
 
 mod destinations;

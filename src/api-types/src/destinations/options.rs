@@ -10,7 +10,7 @@ use utoipa::openapi::schema::AnyOfBuilder;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
 
-use crate::internal::Strict;
+use crate::strict::Strict;
 
 /// Further settings of a sink. An update replaces all of them. Requires cluster version 9.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
