@@ -1,7 +1,5 @@
 //! Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 
-#[cfg(any(test, feature = "test-support"))]
-pub use peat_gateway_service::internal::MemoryLifecycle;
 pub use peat_gateway_service::internal::NeededApproval;
 
 pub use crate::audit::filter::Filter as AuditFilter;

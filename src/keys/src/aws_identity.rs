@@ -27,13 +27,6 @@ struct Cached {
     loaded_at: Option<Instant>,
 }
 
-/// Records that a server has rejected an identity's credentials, so that they are loaded again. Those from a file have
-/// no expiry, but an agent may have replaced them.
-pub async fn reject_aws_credentials(identity: &AwsIdentity) {
-    let is_due = |at: Instant| at.elapsed() >= RELOAD_INTERVAL;
-    identity.current.lock().await.take_if(|cached| cached.loaded_at.is_some_and(is_due));
-}
-
 impl AwsIdentity {
     /// Builds the identity without any request. `own` credentials without an expiry are never replaced.
     pub fn new(region: &str, own: Option<Credentials>) -> Self {
@@ -57,5 +50,15 @@ impl AwsIdentity {
         let loaded = provider.provide_credentials().await.map_err(|error| chain(&error))?;
         *current = Some(Cached { credentials: loaded.clone(), loaded_at: Some(Instant::now()) });
         Ok(loaded)
+    }
+
+    /// Records that a server has rejected this identity's credentials, so that they are loaded again. Those from a
+    /// file have no expiry, but an agent may have replaced them.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub async fn reject_credentials(&self) {
+        let is_due = |at: Instant| at.elapsed() >= RELOAD_INTERVAL;
+        self.current.lock().await.take_if(|cached| cached.loaded_at.is_some_and(is_due));
     }
 }

@@ -69,12 +69,6 @@ pub use transit::TransitKey;
 #[cfg(feature = "vault")]
 pub use vault::{GivenSecret, Login, Vault, VaultError, VaultSettings};
 
-/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
-#[cfg(feature = "aws-kms")]
-pub mod internal {
-    pub use super::aws_identity::reject_aws_credentials;
-}
-
 /// Maximum size of a secret, in bytes.
 pub const SECRET_BYTES_MAX: usize = 640 << 10;
 

@@ -7,7 +7,6 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStoreExt as _, PutPayload, RetryConfig};
 use peat_gateway_keys::AwsIdentity;
-use peat_gateway_keys::internal::reject_aws_credentials;
 
 use crate::error::{Cause, Error};
 use crate::transport::Transport;
@@ -114,7 +113,7 @@ impl Bucket {
             self.needs_checksums.store(true, Ordering::Relaxed);
         }
         if error.cause == Cause::Expired || matches!(error.status, Some(401 | 403)) {
-            reject_aws_credentials(&self.transport.identity).await;
+            self.transport.identity.reject_credentials().await;
         }
         Err(error)
     }

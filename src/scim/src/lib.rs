@@ -22,19 +22,6 @@ mod tests;
 
 use serde_json::{Value, json};
 
-/// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
-pub mod internal {
-    use crate::syntax::{Expression, parse};
-
-    /// Parses a filter that may also compare with symbols, such as `<` and `>=`.
-    ///
-    /// # Errors
-    /// What is wrong with the text.
-    pub fn parse_with_symbols(text: &str) -> Result<Expression, String> {
-        parse(text, true)
-    }
-}
-
 pub use discovery::discover;
 pub use patch::patch;
 pub use query::{Page, Query};

@@ -65,10 +65,21 @@ impl Expression {
     pub fn parse(text: &str) -> Result<Self, String> {
         parse(text, false)
     }
+
+    /// Parses a filter that may also compare with symbols, such as `<` and `>=`.
+    ///
+    /// # Errors
+    /// What is wrong with the text.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn parse_with_symbols(text: &str) -> Result<Self, String> {
+        parse(text, true)
+    }
 }
 
 /// Parses a filter. With `has_symbols`, it may also compare with `=`, `!=`, `<`, `<=`, `>` and `>=`, which SCIM lacks.
-pub(crate) fn parse(text: &str, has_symbols: bool) -> Result<Expression, String> {
+fn parse(text: &str, has_symbols: bool) -> Result<Expression, String> {
     if text.len() > FILTER_BYTES_MAX {
         return Err(format!("it is longer than {FILTER_BYTES_MAX} bytes"));
     }

@@ -50,6 +50,16 @@ pub struct Named {
     credential: Option<Box<dyn Any + Send + Sync>>,
 }
 
+impl Named {
+    /// Returns the credential that was passed to [`Caller::authenticated`].
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn credential<T: Any>(&self) -> Option<&T> {
+        self.credential.as_ref()?.downcast_ref()
+    }
+}
+
 /// How a named caller authenticated.
 #[derive(Debug)]
 pub enum SignedIn {
@@ -103,54 +113,56 @@ impl<'a> Resource<'a> {
             (None, _) => Self::Platform,
         }
     }
-}
 
-/// Whether a grant allows an operation on a resource.
-pub fn is_allowed_by(resource: Resource<'_>, grant: &Grant, operation: Operation) -> bool {
-    let covered = match (Resource::of(grant.org_id.as_ref(), grant.app_id.as_ref()), resource) {
-        (Resource::Platform, _) => true,
-        (_, Resource::Platform) => false,
-        (
-            Resource::Organization(own),
-            Resource::Organization(org) | Resource::Formation(org, _),
-        ) => own == org,
-        // A role in a formation also lets its holder see the formation's organization.
-        (Resource::Formation(own, _), Resource::Organization(org)) => {
-            own == org && operation == Operation::ReadOrganization
-        }
-        (Resource::Formation(own, own_app), Resource::Formation(org, app)) => {
-            own == org && own_app == app
-        }
-    };
-    covered && operation.roles().contains(&grant.role)
-}
-
-/// Returns an authenticated caller, without its roles in organizations that have moved to another cluster.
-pub fn named_caller(
-    state: &dyn Reader,
-    principal: String,
-    signed_in: SignedIn,
-    mut grants: Vec<HeldGrant>,
-    session: Option<Session>,
-    until: u64,
-    credential: impl Any + Send + Sync,
-) -> Result<Caller, Error> {
-    let mut moved = Vec::new();
-    for org in BTreeSet::from_iter(grants.iter().filter_map(|held| held.grant.org_id.as_ref())) {
-        moved.extend(has_moved(state, org)?.then(|| org.clone()));
+    /// Whether a grant allows an operation on this resource.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn is_allowed_by(self, grant: &Grant, operation: Operation) -> bool {
+        let covered = match (Resource::of(grant.org_id.as_ref(), grant.app_id.as_ref()), self) {
+            (Resource::Platform, _) => true,
+            (_, Resource::Platform) => false,
+            (
+                Resource::Organization(own),
+                Resource::Organization(org) | Resource::Formation(org, _),
+            ) => own == org,
+            // A role in a formation also lets its holder see the formation's organization.
+            (Resource::Formation(own, _), Resource::Organization(org)) => {
+                own == org && operation == Operation::ReadOrganization
+            }
+            (Resource::Formation(own, own_app), Resource::Formation(org, app)) => {
+                own == org && own_app == app
+            }
+        };
+        covered && operation.roles().contains(&grant.role)
     }
-    grants.retain(|held| held.grant.org_id.as_ref().is_none_or(|org| !moved.contains(org)));
-    let credential = Some(Box::new(credential) as _);
-    let named = Named { principal, signed_in, grants, session, until, moved, credential };
-    Ok(Caller::Named(Arc::new(named)))
-}
-
-/// Returns the credential that was passed to [`named_caller`].
-pub fn credential_of<T: Any>(named: &Named) -> Option<&T> {
-    named.credential.as_ref()?.downcast_ref()
 }
 
 impl Caller {
+    /// Returns an authenticated caller, without its roles in organizations that have moved to another cluster.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn authenticated(
+        state: &dyn Reader,
+        principal: String,
+        signed_in: SignedIn,
+        mut grants: Vec<HeldGrant>,
+        session: Option<Session>,
+        until: u64,
+        credential: impl Any + Send + Sync,
+    ) -> Result<Self, Error> {
+        let mut moved = Vec::new();
+        for org in BTreeSet::from_iter(grants.iter().filter_map(|held| held.grant.org_id.as_ref()))
+        {
+            moved.extend(has_moved(state, org)?.then(|| org.clone()));
+        }
+        grants.retain(|held| held.grant.org_id.as_ref().is_none_or(|org| !moved.contains(org)));
+        let credential = Some(Box::new(credential) as _);
+        let named = Named { principal, signed_in, grants, session, until, moved, credential };
+        Ok(Self::Named(Arc::new(named)))
+    }
+
     /// Returns the caller of an organization's commands over NATS. It has no rights outside that organization.
     pub fn ingress(org: &OrgId, role: Role) -> Result<Self, Error> {
         let grant = Grant { role, org_id: Some(org.clone()), app_id: None };
@@ -227,9 +239,7 @@ impl Caller {
             Caller::Anonymous => false,
             Caller::Admin | Caller::Loopback => true,
             Caller::Open => operation.is_open(),
-            Caller::Named(_) => {
-                self.grants().any(|grant| is_allowed_by(resource, grant, operation))
-            }
+            Caller::Named(_) => self.grants().any(|grant| resource.is_allowed_by(grant, operation)),
         }
     }
 

@@ -46,15 +46,13 @@ pub(crate) fn denying(error: Error, operation: Operation, resource: Resource<'_>
     Error { source: Some(Box::new(denial)), ..error }
 }
 
-/// Attributes an [`Error`] to a credential.
-pub trait PresentedBy {
+impl Error {
     /// Names the holder of a rejected credential for the audit log. Other errors are returned unchanged.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
     #[must_use]
-    fn presented_by(self, holder: &str, org: Option<&OrgId>) -> Self;
-}
-
-impl PresentedBy for Error {
-    fn presented_by(self, holder: &str, org: Option<&OrgId>) -> Self {
+    pub fn presented_by(self, holder: &str, org: Option<&OrgId>) -> Self {
         if !matches!(self.kind, Kind::Unauthenticated | Kind::Forbidden) {
             return self;
         }

@@ -112,6 +112,14 @@ impl Error {
             _ => None,
         }
     }
+
+    /// Returns the error for a provider's credential that is invalid.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn credential_rejected(why: impl Into<String>) -> Self {
+        Self::new(Kind::Unauthenticated, "proof_refused", why)
+    }
 }
 
 /// Truncates client input for use in a message.
@@ -285,7 +293,7 @@ impl From<documents::Error> for Error {
 impl From<identity::Error> for Error {
     fn from(error: identity::Error) -> Self {
         match error {
-            identity::Error::Refused(why) => credential_rejected(why),
+            identity::Error::Refused(why) => Self::credential_rejected(why),
             identity::Error::Unavailable(why) => {
                 Self::new(Kind::Unavailable, "provider_unavailable", why)
             }
@@ -294,11 +302,6 @@ impl From<identity::Error> for Error {
             }
         }
     }
-}
-
-/// Returns the error for a provider's credential that is invalid.
-pub fn credential_rejected(why: impl Into<String>) -> Error {
-    Error::new(Kind::Unauthenticated, "proof_refused", why)
 }
 
 impl From<scim::Error> for Error {

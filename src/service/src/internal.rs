@@ -2,13 +2,13 @@
 
 pub use crate::call::{Call, Page, Reply};
 pub use crate::caller::{
-    Caller, HeldGrant, Named, Resource, SignedIn, authorize, credential_of, has_moved,
-    is_allowed_by, named_caller, organization_moved, unauthenticated,
+    Caller, HeldGrant, Named, Resource, SignedIn, authorize, has_moved, organization_moved,
+    unauthenticated,
 };
 pub use crate::cluster::{PROPOSAL_TIMEOUT, READ_TIMEOUT};
-pub use crate::denial::{Denial, PresentedBy, printable};
-pub use crate::error::{Error, Kind, credential_rejected};
-pub use crate::provider::{Definition, Protocol, oidc_settings};
+pub use crate::denial::{Denial, printable};
+pub use crate::error::{Error, Kind};
+pub use crate::provider::{Definition, Protocol};
 pub use crate::review::sinks::{Added, REDIRECTS_PLAINTEXT, added, earlier_deletion, exposures};
 pub use crate::review::{NeededApproval, operation_of};
 
@@ -26,9 +26,6 @@ pub mod cpu_pool {
 pub mod formation_ref {
     pub use crate::formation_ref::*;
 }
-
-#[cfg(any(test, feature = "test-support"))]
-pub use crate::memory::backup::Lifecycle as MemoryLifecycle;
 
 /// A single node without consensus, for tests of use cases.
 #[cfg(any(test, feature = "test-support"))]

@@ -59,15 +59,18 @@ impl Protocol {
 
     /// Whether the gateway authenticates to the provider with `private_key_jwt`.
     pub fn has_client_key(&self) -> bool {
-        oidc_settings(self)
+        self.oidc_settings()
             .is_some_and(|oidc| oidc.client_auth == Some(oidc::ClientAuth::PrivateKeyJwt))
     }
-}
 
-/// Returns the settings of an OpenID Connect provider.
-pub fn oidc_settings(protocol: &Protocol) -> Option<&oidc::Settings> {
-    match protocol {
-        Protocol::Oidc(settings) => Some(settings),
-        Protocol::Saml(_) | Protocol::Certificate(_) => None,
+    /// Returns the settings of an OpenID Connect provider.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn oidc_settings(&self) -> Option<&oidc::Settings> {
+        match self {
+            Self::Oidc(settings) => Some(settings),
+            Self::Saml(_) | Self::Certificate(_) => None,
+        }
     }
 }

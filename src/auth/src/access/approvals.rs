@@ -2,7 +2,7 @@
 //! themselves.
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::internal::{is_allowed_by, operation_of};
+use peat_gateway_service::internal::operation_of;
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Approval, GuardedAction, Person, Provider};
@@ -174,7 +174,7 @@ impl Approvals {
             origin.aliases = aliases(self.store.read(call).await?.reader(), person)?;
             let resource = Resource::of(change.owner(), act.formation());
             let mut own = call.caller.grants().filter(|grant| grant.org_id.is_some());
-            if own.any(|grant| is_allowed_by(resource, grant, operation_of(act))) {
+            if own.any(|grant| resource.is_allowed_by(grant, operation_of(act))) {
                 // The organization has accepted this person, whoever granted them a platform role.
                 origin.bindings.clear();
             }

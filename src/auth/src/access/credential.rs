@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use peat_gateway_service::internal::{Named, credential_of, unauthenticated};
+use peat_gateway_service::internal::{Named, unauthenticated};
 use peat_gateway_state::record::Person;
 
 use super::{Secret, Tokens};
@@ -42,6 +42,6 @@ pub enum Credential {
 impl Credential {
     /// Returns the credential with which a caller was identified. The caller of a command over NATS has none.
     pub(super) fn of(named: &Named) -> Result<&Self, Error> {
-        credential_of(named).ok_or_else(unauthenticated)
+        named.credential().ok_or_else(unauthenticated)
     }
 }

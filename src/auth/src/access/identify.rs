@@ -5,8 +5,6 @@ use std::net::IpAddr;
 use peat_gateway_cluster::Consistency;
 use peat_gateway_config::Network;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::internal::PresentedBy as _;
-use peat_gateway_service::internal::named_caller;
 use peat_gateway_state::ids::{Hash32, ScopedId};
 use peat_gateway_state::record::{
     ApiToken, GROUPS_MAX, Grant, Holder, PERSON_NAME_BYTES_MAX, Person, Provider, Role, Session,
@@ -154,7 +152,7 @@ pub(super) fn resolve(
             (person.principal(), held.into_iter().map(Into::into).collect())
         }
     };
-    named_caller(state, principal, signed_in, grants, session, until, credential.clone())
+    Caller::authenticated(state, principal, signed_in, grants, session, until, credential.clone())
 }
 
 /// Validates a credential, except for its expiry. Returns its identity, expiry time and session.

@@ -1,7 +1,6 @@
 //! Grants roles to people and groups, and checks a person's access.
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_service::internal::is_allowed_by;
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
 use peat_gateway_state::outcome::code;
@@ -179,7 +178,7 @@ impl Roles {
         allowed_by.retain(|RoleBinding { grant, .. }| {
             is_enabled
                 && may_read(grant.org_id.as_ref())
-                && is_allowed_by(resource, grant, operation)
+                && resource.is_allowed_by(grant, operation)
         });
         let permission = operation.permission();
         let reason = match allowed_by.first() {

@@ -1,7 +1,6 @@
 //! Decides whether the basis of a person's session or API token still holds (ADR 0054). Every request evaluates
 //! this against the replicated state, so access expires even if no leader is there to revoke it.
 
-use peat_gateway_service::internal::is_allowed_by;
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{ApiToken, Identity, Person, Provider, Session, SessionBasis};
 use peat_gateway_state::{Reader, query};
@@ -127,7 +126,7 @@ impl Revalidation {
         let covers_token = |person: &Person| {
             let held = membership.bindings(state, person)?;
             let is_held =
-                |operation| held.iter().any(|one| is_allowed_by(scope, &one.grant, operation));
+                |operation| held.iter().any(|one| scope.is_allowed_by(&one.grant, operation));
             Ok::<_, Error>(Operation::of(token.grant.role).all(is_held))
         };
         // The directory keeps only its own groups up to date. Claims are as old as the last confirmation.

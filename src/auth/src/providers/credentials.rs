@@ -6,13 +6,11 @@ use peat_gateway_cluster::Consistency;
 use peat_gateway_identity::certificate::claimed_subject;
 use peat_gateway_identity::oidc::Token;
 use peat_gateway_identity::{DeviceCode, Identity, PollResult, withheld};
-use peat_gateway_service::internal::PresentedBy as _;
-use peat_gateway_service::internal::oidc_settings;
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use rustls::pki_types::CertificateDer;
 
 use super::cache::CachedProvider;
-use super::{ProviderKind, Providers, UsedFor, credential_rejected};
+use super::{ProviderKind, Providers, UsedFor};
 use crate::access::Credential;
 use crate::{Caller, Error, Kind};
 
@@ -107,7 +105,7 @@ impl Providers {
         providers: Vec<Arc<CachedProvider>>,
     ) -> Result<VerifiedIdentity, Error> {
         let provider = issuer_of(&token, providers).ok_or_else(|| {
-            credential_rejected(
+            Error::credential_rejected(
                 "the token's issuer doesn't match any of the organization's identity providers",
             )
         })?;
@@ -217,7 +215,7 @@ impl Providers {
         all.retain(|one| one.kind() == kind && idp_id.is_none_or(|id| id == one.name().id));
         if all.is_empty() {
             let which = if idp_id.is_some() { " with this idp_id" } else { "" };
-            return Err(credential_rejected(format!(
+            return Err(Error::credential_rejected(format!(
                 "the organization has no enabled {} provider for devices{which}",
                 kind.name()
             )));
@@ -230,7 +228,11 @@ impl Providers {
 /// the issuer, which produces a more specific error.
 fn issuer_of(token: &Token, providers: Vec<Arc<CachedProvider>>) -> Option<Arc<CachedProvider>> {
     let ranked = providers.into_iter().filter_map(|provider| {
-        let settings = oidc_settings(&provider.described.definition.protocol)
+        let settings = provider
+            .described
+            .definition
+            .protocol
+            .oidc_settings()
             .filter(|oidc| token.may_come_from(oidc))?;
         // AD FS may name any issuer, so it comes after a provider that recognizes the token's.
         let is_ad_fs = settings.issuer_url.trim_end_matches('/').ends_with("/adfs");

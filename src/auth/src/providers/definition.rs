@@ -6,7 +6,6 @@ use peat_gateway_api_types::invisible_chars::has_invisible;
 pub use peat_gateway_api_types::{ProviderKind, UsedFor};
 use peat_gateway_config::Secret;
 use peat_gateway_identity::oidc;
-use peat_gateway_service::internal::oidc_settings;
 pub use peat_gateway_service::internal::{Definition, Protocol};
 use peat_gateway_state::record::Provider;
 use serde::de::DeserializeOwned;
@@ -74,19 +73,19 @@ pub(super) fn changed(
         return Err(invalid("used_for", "must include people, devices or both"));
     }
     let gives_secret = changes.client_secret.is_some();
-    if gives_secret && oidc_settings(&protocol).is_none() {
+    if gives_secret && protocol.oidc_settings().is_none() {
         return Err(invalid("client_secret", "applies only to providers of kind oidc"));
     }
     // Otherwise an administrator who doesn't know the secret could have it sent to their own server.
     let [before, after] = [&old.protocol, &protocol]
-        .map(|one| oidc_settings(one).map(|oidc| (&oidc.issuer_url, &oidc.ca_pem)));
+        .map(|one| one.oidc_settings().map(|oidc| (&oidc.issuer_url, &oidc.ca_pem)));
     if old.has_secret && !gives_secret && before != after {
         return Err(invalid(
             "client_secret",
             "must be provided again when issuer_url or ca_pem changes",
         ));
     }
-    if let Some(settings) = oidc_settings(&protocol) {
+    if let Some(settings) = protocol.oidc_settings() {
         let secret = changes.client_secret.as_ref().map(Secret::expose);
         if gives_secret || !old.has_secret {
             oidc::ClientKey::of(settings, secret)

@@ -10,7 +10,7 @@ use peat_gateway_state::record::{
     GROUPS_MAX, Grantee, Person, Provider, Provisioning, is_plain_name,
 };
 
-use super::{Protocol, StoredProvider, VerifiedIdentity, credential_rejected};
+use super::{Protocol, StoredProvider, VerifiedIdentity};
 use crate::Error;
 
 /// Returns the name of the claim or attribute that lists a user's groups.
@@ -72,7 +72,7 @@ impl VerifiedIdentity {
             && !matches!(query::provisioning(state, &person)?, Provisioning::Active(_))
             && query::bindings_at(state, &person.provider)?.iter().any(|one| one.grantee.is_group)
         {
-            return Err(credential_rejected(format!(
+            return Err(Error::credential_rejected(format!(
                 "your roles can't be determined, because the identity provider withheld your groups (`{claim}`); {}, \
                  or provision groups with SCIM",
                 withheld::REMEDY

@@ -1,7 +1,6 @@
 //! Signing out of the gateway and of the identity provider (OpenID Connect RP-Initiated Logout 1.0).
 
 use peat_gateway_api_types::SignedOutView;
-use peat_gateway_service::internal::oidc_settings;
 
 use super::SignIn;
 use crate::access::SignedIn;
@@ -35,7 +34,11 @@ impl SignIn {
         let name = person.provider.to_string();
         let provider = self.providers.cache.for_people(&self.store.read_local().await?, &name)?;
         let Some(provider) = provider.filter(|provider| {
-            oidc_settings(&provider.described.definition.protocol)
+            provider
+                .described
+                .definition
+                .protocol
+                .oidc_settings()
                 .is_some_and(|oidc| oidc.provider_logout)
         }) else {
             return Ok(None);

@@ -3,7 +3,6 @@
 use peat_gateway_api_types::internal::REMOVE_CLIENT_SECRET;
 use peat_gateway_config::Secret;
 use peat_gateway_identity::Finding;
-use peat_gateway_service::internal::oidc_settings;
 use peat_gateway_state::command::{ChangeAccess, PutProvider};
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::record::SealedSecret;
@@ -249,7 +248,7 @@ impl Providers {
         }
         let has_new_terms = before.is_some_and(|before| {
             let [old, new] =
-                [&before.definition, definition].map(|one| oidc_settings(&one.protocol));
+                [&before.definition, definition].map(|one| one.protocol.oidc_settings());
             match (old, new) {
                 (Some(old), Some(new)) => !new.has_sign_in_terms_of(old),
                 _ => old.is_some() != new.is_some(),

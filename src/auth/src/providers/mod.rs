@@ -35,7 +35,6 @@ use std::sync::Arc;
 
 use peat_gateway_identity as identity;
 use peat_gateway_keys::Keyring;
-use peat_gateway_service::internal::credential_rejected;
 use peat_gateway_state::ids::ScopedId;
 
 use cache::Cache;

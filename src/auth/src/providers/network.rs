@@ -7,7 +7,6 @@ use peat_gateway_identity::Fetcher;
 use peat_gateway_identity::probe::{self, Cause, Failure};
 use peat_gateway_net as net;
 use peat_gateway_net::guard::{Fallback, Guard, ResolveError};
-use peat_gateway_service::internal::oidc_settings;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::Provider;
 use reqwest::Url;
@@ -51,7 +50,7 @@ impl Settings {
     pub(super) fn fetcher(&self, name: &ScopedId, protocol: &Protocol) -> Result<Fetcher, Error> {
         let authorities = match protocol {
             Protocol::Saml(saml) => saml.ca_pem.as_ref(),
-            _ => oidc_settings(protocol).and_then(|oidc| oidc.ca_pem.as_ref()),
+            _ => protocol.oidc_settings().and_then(|oidc| oidc.ca_pem.as_ref()),
         };
         let authorities =
             authorities.map(|text| pem::parse_certificates(text.as_bytes())).transpose();

@@ -8,7 +8,7 @@ use peat_gateway_state::record::{SESSION_LIFE_MS, SessionBasis, TimedHash};
 
 use super::cache::CachedProvider;
 use super::session_secret::SessionSecret;
-use super::{NewSession, SignIn, VerifiedIdentity, credential_rejected};
+use super::{NewSession, SignIn, VerifiedIdentity};
 use crate::access::membership::Membership;
 use crate::access::standing::trust_hash;
 use crate::{Call, Error, Kind, Reply};
@@ -76,9 +76,11 @@ impl SignIn {
             Err(error) if error.code == code::PROOF_USED => {
                 Err(Error { kind: Kind::Unauthenticated, ..error })
             }
-            Err(error) if error.kind == Kind::PreconditionFailed => Err(credential_rejected(
-                "the identity provider's settings changed during the sign-in; sign in again",
-            )),
+            Err(error) if error.kind == Kind::PreconditionFailed => {
+                Err(Error::credential_rejected(
+                    "the identity provider's settings changed during the sign-in; sign in again",
+                ))
+            }
             opened => Ok(opened?.map(|()| NewSession { secret: token, name, expires_at })),
         }
     }

@@ -17,7 +17,7 @@ use peat_gateway_state::{Command, Envelope, Reader, Space, keys, query};
 
 use super::cache::CachedProvider;
 use super::session_secret::SessionSecret;
-use super::{Proof, Providers, VerifiedIdentity, credential_rejected};
+use super::{Proof, Providers, VerifiedIdentity};
 use crate::access::membership::Membership;
 use crate::access::standing::{has_current_trust, trust_hash};
 use crate::access::{Credential, Revalidation};
@@ -167,9 +167,11 @@ impl Providers {
                 follow(successor, &mut new, policy.interval_ms)
             }
             Ok(Consulted::Provider(Some(verified))) => self.same_person(&person, *verified).await,
-            Ok(Consulted::Provider(None)) if new.trust != basis.trust => Err(credential_rejected(
-                "the provider returned no ID token to check against its new settings",
-            )),
+            Ok(Consulted::Provider(None)) if new.trust != basis.trust => {
+                Err(Error::credential_rejected(
+                    "the provider returned no ID token to check against its new settings",
+                ))
+            }
             // The account exists, but its groups are unknown.
             Ok(Consulted::Provider(None)) => {
                 let end = created_at.saturating_add(policy.session_unverified_ms);
@@ -236,7 +238,7 @@ impl Providers {
         let snapshot = self.store.read_local().await?;
         let person = now.into_person(snapshot.reader())?;
         if person.subject != before.subject {
-            return Err(credential_rejected("the provider confirmed another subject"));
+            return Err(Error::credential_rejected("the provider confirmed another subject"));
         }
         let credential = Credential::Person { person: person.clone(), until: u64::MAX };
         self.authenticator.caller(snapshot.reader(), &credential).map(|_| person)
@@ -331,7 +333,7 @@ fn follow(
 ) -> Result<Person, Error> {
     let Some(Session { holder: Holder::Person { person, .. }, basis: Some(basis), .. }) = successor
     else {
-        return Err(credential_rejected(
+        return Err(Error::credential_rejected(
             "the later session that had replaced its refresh token has ended",
         ));
     };

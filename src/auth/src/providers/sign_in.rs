@@ -20,7 +20,7 @@ use super::session_secret::SessionSecret;
 use super::ticket::Ticket;
 use super::{
     Destination, Proof, ProviderKind, Providers, StoredProvider, UsedFor, VerifiedIdentity,
-    credential_rejected, no_provider,
+    no_provider,
 };
 use crate::access::Secret;
 use crate::access::sessions::Sessions;
@@ -68,10 +68,10 @@ impl ProviderResponse {
     pub(super) fn required(&self, name: &str) -> Result<&str, Error> {
         self.get(name).ok_or_else(|| {
             match self.get("error_description").or_else(|| self.get("error")) {
-                Some(description) => credential_rejected(format!(
+                Some(description) => Error::credential_rejected(format!(
                     "the provider rejected the sign-in: {description:?}"
                 )),
-                None => credential_rejected(format!(
+                None => Error::credential_rejected(format!(
                     "the provider's response is missing the field {name}"
                 )),
             }
@@ -137,7 +137,7 @@ impl SignIn {
     ) -> Result<(Reply<NewSession>, Destination), Error> {
         let provider = self.people_provider(provider).await?;
         let foreign = || {
-            credential_rejected(
+            Error::credential_rejected(
                 "this sign-in was started in another browser, at another address, or more than ten minutes ago; sign in again",
             )
         };
@@ -165,11 +165,13 @@ impl SignIn {
     ) -> Result<Reply<NewSession>, Error> {
         let provider = self.people_provider(provider).await?;
         if chain.is_empty() {
-            return Err(credential_rejected(if self.providers.settings.client_certificates {
-                "the connection has no client certificate: insert your smart card and restart the browser"
-            } else {
-                "this node doesn't request client certificates: an administrator must set PEAT_TLS_CLIENT_CERTIFICATES, or PEAT_CLIENT_CERTIFICATE_HEADER behind a proxy"
-            }));
+            return Err(Error::credential_rejected(
+                if self.providers.settings.client_certificates {
+                    "the connection has no client certificate: insert your smart card and restart the browser"
+                } else {
+                    "this node doesn't request client certificates: an administrator must set PEAT_TLS_CLIENT_CERTIFICATES, or PEAT_CLIENT_CERTIFICATE_HEADER behind a proxy"
+                },
+            ));
         }
         let verified =
             self.providers.verify_with(&provider, &Proof::Certificate(chain.to_vec())).await?;

@@ -2,7 +2,6 @@
 //!
 //! As in SCIM, a path that passes through a list matches if any item does, and text is compared without regard to case.
 
-use peat_gateway_scim::internal::parse_with_symbols;
 use peat_gateway_scim::syntax::{Expression, Operator};
 use peat_gateway_state::ids::DocumentKey;
 use serde_json::Value;
@@ -26,8 +25,8 @@ pub(super) struct Candidate<'c> {
 }
 
 pub(super) fn parse(text: &str) -> Result<Expression, InvalidQuery> {
-    let checked =
-        parse_with_symbols(text).and_then(|mut filter| prepare(&mut filter).map(|()| filter));
+    let checked = Expression::parse_with_symbols(text)
+        .and_then(|mut filter| prepare(&mut filter).map(|()| filter));
     checked.map_err(|why| {
         invalid(
             "filter",

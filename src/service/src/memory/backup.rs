@@ -10,37 +10,30 @@ use peat_gateway_state::{Actor, Command, ReadError, Reader, Space, query};
 
 use super::{Memory, State, TERM};
 
-/// What a test of the whole lifecycle does with a [`Memory`].
-pub trait Lifecycle: Sized {
+/// What a test of the whole lifecycle does with the cluster.
+///
+/// Internal: not part of the API.
+#[doc(hidden)]
+impl Memory {
     /// Returns a view of the current state.
-    fn view(&self) -> Box<dyn Reader + Send>;
-
-    /// Returns the commands that have succeeded since the last call.
-    fn take_applied(&self) -> Vec<Command>;
-
-    /// Returns a copy that later commands don't change.
-    #[must_use]
-    fn back_up(&self) -> Self;
-
-    /// Starts the cluster `cluster_id` from this one's state. With `moved`, it gets only that organization.
-    #[must_use]
-    fn restore(&self, cluster_id: [u8; 16], backup: Backup, moved: Option<&OrgId>) -> Self;
-}
-
-impl Lifecycle for Memory {
-    fn view(&self) -> Box<dyn Reader + Send> {
+    pub fn view(&self) -> Box<dyn Reader + Send> {
         Box::new(self.state.lock().unwrap().rows.clone())
     }
 
-    fn take_applied(&self) -> Vec<Command> {
+    /// Returns the commands that have succeeded since the last call.
+    pub fn take_applied(&self) -> Vec<Command> {
         std::mem::take(&mut self.state.lock().unwrap().applied)
     }
 
-    fn back_up(&self) -> Self {
+    /// Returns a copy that later commands don't change.
+    #[must_use]
+    pub fn back_up(&self) -> Self {
         Self::with_state(State { applied: Vec::new(), ..self.state.lock().unwrap().clone() })
     }
 
-    fn restore(&self, cluster_id: [u8; 16], backup: Backup, moved: Option<&OrgId>) -> Self {
+    /// Starts the cluster `cluster_id` from this one's state. With `moved`, it gets only that organization.
+    #[must_use]
+    pub fn restore(&self, cluster_id: [u8; 16], backup: Backup, moved: Option<&OrgId>) -> Self {
         let old = self.state.lock().unwrap();
         let mut new = State::default();
         let principal = "operator".to_owned();

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "only tests use this module")]
 
-pub(crate) mod backup;
+mod backup;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -6,7 +6,6 @@ mod writing;
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_scim::{Attributes, Query, ResourceType};
-use peat_gateway_service::internal::PresentedBy as _;
 use peat_gateway_service::internal::{has_moved, organization_moved};
 use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::ids::ScopedId;

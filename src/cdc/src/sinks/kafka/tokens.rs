@@ -14,7 +14,6 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::causes::chain;
-use peat_gateway_keys::internal::reject_aws_credentials;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Url;
 use reqwest::header::CONTENT_TYPE;
@@ -101,7 +100,7 @@ impl Tokens {
         }
         let is_rejected = self.slot().as_ref().is_some_and(|token| token.is_rejected);
         if is_rejected && let Issuer::Msk { identity, .. } = &self.issuer {
-            reject_aws_credentials(&identity.0).await;
+            identity.0.reject_credentials().await;
         }
         let issued = match &self.issuer {
             Issuer::OAuth { client, form, credentials } => {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use peat_gateway_api_types::ConfirmationBody;
-use peat_gateway_control::internal::MemoryLifecycle as _;
 use peat_gateway_control::memory::Memory;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::restore::Backup;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::{Consistency, ProposeError};
-use peat_gateway_control::internal::{MemoryLifecycle as _, RecoveryLog};
+use peat_gateway_control::internal::RecoveryLog;
 use peat_gateway_control::memory::Memory;
 use peat_gateway_control::{Call, Caller, Service, Settings};
 use peat_gateway_host::clock::unix_ms;
