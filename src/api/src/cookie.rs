@@ -11,21 +11,27 @@ use super::origin::Origin;
 /// is not enabled.
 const UI: &str = "x-peat-ui";
 
-/// Returns the cookie's name and its last attribute. Browsers don't store `Secure` cookies that a remote host
-/// sets over plain HTTP.
-pub(super) fn form(origin: &Origin) -> (&'static str, &'static str) {
-    if origin.private { ("__Host-peat", "; Secure") } else { ("peat", "") }
+/// Returns the session cookie's name. The `__Host-` prefix requires the `Secure` attribute.
+pub(super) fn name(origin: &Origin) -> &'static str {
+    if origin.private { "__Host-peat" } else { "peat" }
+}
+
+/// Returns a cookie's last attribute. Browsers don't store `Secure` cookies that a remote host sets over plain HTTP.
+pub(super) fn secure_attribute(origin: &Origin) -> &'static str {
+    if origin.private { "; Secure" } else { "" }
 }
 
 /// Returns the `Set-Cookie` value that signs a browser in.
 pub(super) fn set(secret: &Secret, origin: &Origin) -> String {
-    let (name, secure) = form(origin);
+    let name = name(origin);
+    let secure = secure_attribute(origin);
     format!("{name}={}; Path=/; HttpOnly; SameSite=Strict{secure}", *secret.text())
 }
 
 /// Returns the `Set-Cookie` value that signs a browser out.
 pub(super) fn clear(origin: &Origin) -> String {
-    let (name, secure) = form(origin);
+    let name = name(origin);
+    let secure = secure_attribute(origin);
     format!("{name}=; Max-Age=0; Path=/; HttpOnly; SameSite=Strict{secure}")
 }
 
@@ -47,7 +53,7 @@ pub(super) fn value<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
 /// `cross_site_request` if another page made the request, or if a write lacks the headers that the gateway's
 /// own page sends.
 pub(super) fn session(request: &Parts, origin: &Origin) -> Result<Option<Secret>, Error> {
-    let Some(secret) = value(&request.headers, form(origin).0).and_then(Secret::parse) else {
+    let Some(secret) = value(&request.headers, name(origin)).and_then(Secret::parse) else {
         return Ok(None);
     };
     let is_trusted = match is_from_own_page(request) {

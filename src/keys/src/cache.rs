@@ -32,8 +32,13 @@ pub(super) type DataKey = Zeroizing<[u8; KEY_BYTES]>;
 
 /// The cache of unwrapped data keys.
 pub(super) struct DataKeys {
-    entries: Mutex<HashMap<Id, (DataKey, Instant)>>,
+    entries: Mutex<HashMap<Id, Entry>>,
     count: IntGauge,
+}
+
+struct Entry {
+    data_key: DataKey,
+    cached_at: Instant,
 }
 
 impl DataKeys {
@@ -45,18 +50,18 @@ impl DataKeys {
     /// Returns a data key that is no older than `age_max`.
     pub(super) fn get(&self, id: &Id, age_max: Duration) -> Option<DataKey> {
         let entries = self.lock();
-        let (data_key, since) = entries.get(id)?;
-        (since.elapsed() <= age_max).then(|| data_key.clone())
+        let entry = entries.get(id)?;
+        (entry.cached_at.elapsed() <= age_max).then(|| entry.data_key.clone())
     }
 
     /// Caches a data key that the provider has just unwrapped.
     pub(super) fn keep(&self, id: Id, data_key: DataKey) {
         let mut entries = self.lock();
         if entries.len() >= DATA_KEYS_MAX && !entries.contains_key(&id) {
-            let oldest = entries.iter().min_by_key(|(_, (_, since))| *since).map(|(id, _)| *id);
+            let oldest = entries.iter().min_by_key(|(_, entry)| entry.cached_at).map(|(id, _)| *id);
             oldest.and_then(|oldest| entries.remove(&oldest));
         }
-        entries.insert(id, (data_key, Instant::now()));
+        entries.insert(id, Entry { data_key, cached_at: Instant::now() });
         self.update_gauge(&entries);
     }
 
@@ -83,15 +88,15 @@ impl DataKeys {
     /// Evicts the data keys that are too old to use even during an outage.
     pub(super) fn forget_old(&self) {
         let mut entries = self.lock();
-        entries.retain(|_, (_, since)| since.elapsed() <= DATA_KEY_OUTAGE_AGE_MAX);
+        entries.retain(|_, entry| entry.cached_at.elapsed() <= DATA_KEY_OUTAGE_AGE_MAX);
         self.update_gauge(&entries);
     }
 
-    fn update_gauge(&self, entries: &HashMap<Id, (DataKey, Instant)>) {
+    fn update_gauge(&self, entries: &HashMap<Id, Entry>) {
         self.count.set(i64::try_from(entries.len()).unwrap_or(i64::MAX));
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<Id, (DataKey, Instant)>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Id, Entry>> {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

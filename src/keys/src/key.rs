@@ -68,16 +68,23 @@ fn multi_region_id(name: &str) -> Option<[&str; 3]> {
     }
 }
 
+/// How messages and envelopes identify a key's provider.
+pub(super) struct ProviderLabel {
+    pub(super) name: &'static str,
+    pub(super) envelope_byte: u8,
+}
+
 impl Key {
-    /// Returns the provider's name and the byte that identifies it in envelopes.
-    pub(super) fn provider(&self) -> (&'static str, u8) {
+    pub(super) fn provider(&self) -> ProviderLabel {
         match &self.provider {
-            Provider::Plaintext => (PLAINTEXT, 0),
-            Provider::Local(_) => ("local", PROVIDER_LOCAL),
+            Provider::Plaintext => ProviderLabel { name: PLAINTEXT, envelope_byte: 0 },
+            Provider::Local(_) => ProviderLabel { name: "local", envelope_byte: PROVIDER_LOCAL },
             #[cfg(feature = "vault")]
-            Provider::Vault(_) => ("vault", PROVIDER_VAULT),
+            Provider::Vault(_) => ProviderLabel { name: "vault", envelope_byte: PROVIDER_VAULT },
             #[cfg(feature = "aws-kms")]
-            Provider::AwsKms(_) => ("aws-kms", PROVIDER_AWS_KMS),
+            Provider::AwsKms(_) => {
+                ProviderLabel { name: "aws-kms", envelope_byte: PROVIDER_AWS_KMS }
+            }
         }
     }
 
@@ -95,7 +102,8 @@ impl Key {
 
     /// Whether the envelope's header identifies this key as the one that wrapped its data key.
     pub(super) fn has_sealed(&self, envelope: &Envelope<'_>) -> bool {
-        self.provider().1 == envelope.provider && self.id().as_bytes() == envelope.key_id
+        self.provider().envelope_byte == envelope.provider
+            && self.id().as_bytes() == envelope.key_id
     }
 
     /// Whether this key can unwrap what the named key has wrapped: it is that key, or its replica in another region.

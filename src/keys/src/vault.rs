@@ -129,9 +129,15 @@ pub struct Vault {
 /// A Vault token with its lease.
 struct Session {
     token: ZeroizedString,
-    /// The token's renewal time and expiration time; `None` if it doesn't expire.
-    lease: Option<(Instant, Instant)>,
+    /// `None` if the token doesn't expire.
+    lease: Option<Lease>,
     renewable: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Lease {
+    renew_at: Instant,
+    expires_at: Instant,
 }
 
 /// A string in a request or response that is zeroized on drop.
@@ -191,7 +197,7 @@ impl Session {
         let lease = (lease_seconds > 0).then(|| {
             let now = Instant::now();
             let lease = Duration::from_secs(lease_seconds);
-            (now + lease * 2 / 3, now + lease)
+            Lease { renew_at: now + lease * 2 / 3, expires_at: now + lease }
         });
         Self { token, lease, renewable }
     }
@@ -290,9 +296,9 @@ impl Vault {
         let mut session = self.session.lock().await;
         if let Some(known) = session.as_ref() {
             match known.lease {
-                Some((renew_at, ends_at)) if Instant::now() >= renew_at => {
+                Some(Lease { renew_at, expires_at }) if Instant::now() >= renew_at => {
                     let token = known.token.clone();
-                    if known.renewable && Instant::now() < ends_at {
+                    if known.renewable && Instant::now() < expires_at {
                         *session = self.renewed(&token).await?;
                     } else {
                         *session = None;

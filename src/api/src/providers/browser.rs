@@ -160,12 +160,12 @@ async fn finish(
 
 /// Each sign-in has its own cookie, so that sign-ins can be in progress in several tabs.
 fn ticket_name(origin: &Origin, state: &str) -> String {
-    format!("{}-login-{state}", cookie::form(origin).0)
+    format!("{}-login-{state}", cookie::name(origin))
 }
 
 fn ticket_cookie(origin: &Origin, state: &str, ticket: &str, life_s: u64) -> String {
     let name = ticket_name(origin, state);
-    let secure = cookie::form(origin).1;
+    let secure = cookie::secure_attribute(origin);
     format!("{name}={ticket}; Max-Age={life_s}; Path=/; HttpOnly{secure}")
 }
 

@@ -35,8 +35,23 @@ pub(super) trait Row: Send + Sized + 'static {
     fn texts(&self) -> Vec<&str>;
 }
 
-/// A field's name, the values that `filter` accepts for it (if any), and the function that reads it.
-pub(super) struct Field<R>(&'static str, &'static [&'static str], fn(&R) -> Key);
+/// A field that a listing can be sorted or filtered by.
+pub(super) struct Field<R> {
+    name: &'static str,
+    /// The values that `filter` accepts. Empty if the field can only be sorted by.
+    filter_values: &'static [&'static str],
+    read: fn(&R) -> Key,
+}
+
+impl<R> Field<R> {
+    const fn new(
+        name: &'static str,
+        filter_values: &'static [&'static str],
+        read: fn(&R) -> Key,
+    ) -> Self {
+        Self { name, filter_values, read }
+    }
+}
 
 /// A field's value, as it is compared.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -60,6 +75,14 @@ pub(super) struct Selection<R: Row> {
     limit: usize,
 }
 
+/// One page of the rows that match a [`Selection`].
+struct SelectedPage<R> {
+    rows: Vec<R>,
+    /// The number of matches on all pages.
+    total: usize,
+    next_cursor: Option<String>,
+}
+
 impl<R: Row> Selection<R> {
     /// Validates the parameters. Returns `None` if the request has none of them.
     pub(super) fn parse(
@@ -76,9 +99,9 @@ impl<R: Row> Selection<R> {
             [query.q, query.filter, query.sort].map(|text| text.unwrap_or_default().to_lowercase());
         let is_descending = sort.trim().starts_with('-');
         let name = sort.trim().trim_start_matches('-');
-        let sort = R::FIELDS.iter().find(|field| name.is_empty() || field.0 == name);
+        let sort = R::FIELDS.iter().find(|field| name.is_empty() || field.name == name);
         let sort = sort.ok_or_else(|| {
-            let names: Vec<_> = R::FIELDS.iter().map(|field| field.0).collect();
+            let names: Vec<_> = R::FIELDS.iter().map(|field| field.name).collect();
             let problem = format!("must be one of {}, with an optional '-'", names.join(", "));
             invalid_parameter("sort", &problem)
         })?;
@@ -86,7 +109,7 @@ impl<R: Row> Selection<R> {
         let after = cursor.map(|cursor| {
             let parsed = serde_json::from_str::<(String, bool, Position)>(cursor).ok();
             parsed
-                .filter(|(name, descending, _)| name == sort.0 && *descending == is_descending)
+                .filter(|(name, descending, _)| name == sort.name && *descending == is_descending)
                 .map(|(_, _, position)| position)
                 .ok_or_else(|| invalid_parameter("cursor", "belongs to a different sort order"))
         });
@@ -116,20 +139,21 @@ impl<R: Row> Selection<R> {
             return Err(Error::new(Kind::Invalid, "invalid_query", detail).into());
         }
         let select = move || self.select(items.into_iter().map(to_view));
-        let (value, total, cursor) = spawn_blocking(select).await.map_err(Error::internal)?;
-        let next = cursor.map(|cursor| next_page_url(uri, "cursor", cursor_after(&cursor)));
-        let response = ApiResponse::of(Reply { value, index }, |rows| rows);
+        let SelectedPage { rows, total, next_cursor } =
+            spawn_blocking(select).await.map_err(Error::internal)?;
+        let next = next_cursor.map(|cursor| next_page_url(uri, "cursor", cursor_after(&cursor)));
+        let response = ApiResponse::of(Reply { value: rows, index }, |rows| rows);
         Ok(response.with_next_page(next).with_total(total))
     }
 
-    /// Returns the page, the number of matches on all pages, and the cursor of the next page.
-    fn select(&self, rows: impl Iterator<Item = R>) -> (Vec<R>, usize, Option<String>) {
+    /// Filters and sorts the rows, and returns the requested page.
+    fn select(&self, rows: impl Iterator<Item = R>) -> SelectedPage<R> {
         let mut page = BTreeMap::new();
         let mut total = 0;
         let mut has_more = false;
         for row in rows.filter(|row| self.matches(row)) {
             total += 1;
-            let position = ((self.sort.2)(&row), row.id());
+            let position = ((self.sort.read)(&row), row.id());
             let follows = |after: &Position| {
                 if self.is_descending { position < *after } else { position > *after }
             };
@@ -145,10 +169,11 @@ impl<R: Row> Selection<R> {
         if self.is_descending {
             page.reverse();
         }
-        let cursor = page.last().filter(|_| has_more).map(|(position, _)| {
-            serde_json::json!([self.sort.0, self.is_descending, position]).to_string()
+        let next_cursor = page.last().filter(|_| has_more).map(|(position, _)| {
+            serde_json::json!([self.sort.name, self.is_descending, position]).to_string()
         });
-        (page.into_iter().map(|(_, row)| row).collect(), total, cursor)
+        let rows = page.into_iter().map(|(_, row)| row).collect();
+        SelectedPage { rows, total, next_cursor }
     }
 
     fn matches(&self, row: &R) -> bool {
@@ -156,7 +181,7 @@ impl<R: Row> Selection<R> {
             let text = row.texts().join("\n").to_lowercase();
             self.words.iter().all(|word| text.contains(word.as_str()))
         };
-        self.filters.iter().all(|(field, wanted)| (field.2)(row) == *wanted)
+        self.filters.iter().all(|(field, wanted)| (field.read)(row) == *wanted)
             && (self.words.is_empty() || has_words())
     }
 }
@@ -166,11 +191,13 @@ fn condition<R: Row>(text: &str) -> Result<(&'static Field<R>, Key), Error> {
     let (name, value) = text.split_once(':').unwrap_or((text, ""));
     let name = name.trim();
     let value = value.trim();
-    let field = R::FIELDS.iter().find(|field| field.0 == name && field.1.contains(&value));
+    let field =
+        R::FIELDS.iter().find(|field| field.name == name && field.filter_values.contains(&value));
     field.map(|field| (field, Key::Text(value.to_owned()))).ok_or_else(|| {
-        let fields = R::FIELDS.iter().filter(|field| !field.1.is_empty());
-        let known: Vec<_> =
-            fields.map(|field| format!("{}:{}", field.0, field.1.join("|"))).collect();
+        let fields = R::FIELDS.iter().filter(|field| !field.filter_values.is_empty());
+        let known: Vec<_> = fields
+            .map(|field| format!("{}:{}", field.name, field.filter_values.join("|")))
+            .collect();
         if known.is_empty() {
             invalid_parameter("filter", "has no fields in this listing; search with 'q'")
         } else {

@@ -39,9 +39,9 @@ fn has_passed(at: Option<u64>) -> bool {
 
 impl Row for OrganizationView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("org_id", &[], |row| text(&row.org_id)),
-        Field("display_name", &[], |row| text(&row.display_name)),
-        Field("created_at", &[], |row| Number(row.created_at)),
+        Field::new("org_id", &[], |row| text(&row.org_id)),
+        Field::new("display_name", &[], |row| text(&row.display_name)),
+        Field::new("created_at", &[], |row| Number(row.created_at)),
     ];
 
     fn id(&self) -> String {
@@ -55,13 +55,13 @@ impl Row for OrganizationView {
 
 impl Row for FormationResource {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("app_id", &[], |row| text(row.app_id())),
-        Field("status", STATUSES, |row| word(row.spec.status)),
-        Field("enrollment_policy", &["open", "controlled", "strict"], |row| {
+        Field::new("app_id", &[], |row| text(row.app_id())),
+        Field::new("status", STATUSES, |row| word(row.spec.status)),
+        Field::new("enrollment_policy", &["open", "controlled", "strict"], |row| {
             word(row.spec.enrollment_policy)
         }),
-        Field("documents", &[], |row| Number(row.documents.into())),
-        Field("created_at", &[], |row| Number(row.created_at)),
+        Field::new("documents", &[], |row| Number(row.documents.into())),
+        Field::new("created_at", &[], |row| Number(row.created_at)),
     ];
 
     fn id(&self) -> String {
@@ -75,11 +75,11 @@ impl Row for FormationResource {
 
 impl Row for FormationSummary {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("org_id", &[], |row| text(&row.org_id)),
-        Field("app_id", &[], |row| text(&row.app_id)),
-        Field("status", STATUSES, |row| word(row.status)),
-        Field("connected", &[], |row| Number(row.connected)),
-        Field("documents", &[], |row| Number(row.documents)),
+        Field::new("org_id", &[], |row| text(&row.org_id)),
+        Field::new("app_id", &[], |row| text(&row.app_id)),
+        Field::new("status", STATUSES, |row| word(row.status)),
+        Field::new("connected", &[], |row| Number(row.connected)),
+        Field::new("documents", &[], |row| Number(row.documents)),
     ];
 
     fn id(&self) -> String {
@@ -102,12 +102,12 @@ pub(crate) struct SinkRow {
 
 impl Row for SinkRow {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("sink_id", &[], |row| text(&row.sink.sink_id)),
-        Field("name", &[], |row| text(row.sink.spec.name.as_deref().unwrap_or_default())),
-        Field("enabled", BOOLEANS, |row| word(row.sink.spec.enabled)),
-        Field("created_at", &[], |row| Number(row.sink.created_at)),
-        Field("lag", &[], |row| Number(row.lag)),
-        Field("dead_letters", &[], |row| Number(row.dead_letters)),
+        Field::new("sink_id", &[], |row| text(&row.sink.sink_id)),
+        Field::new("name", &[], |row| text(row.sink.spec.name.as_deref().unwrap_or_default())),
+        Field::new("enabled", BOOLEANS, |row| word(row.sink.spec.enabled)),
+        Field::new("created_at", &[], |row| Number(row.sink.created_at)),
+        Field::new("lag", &[], |row| Number(row.lag)),
+        Field::new("dead_letters", &[], |row| Number(row.dead_letters)),
     ];
 
     fn id(&self) -> String {
@@ -123,19 +123,19 @@ impl Row for SinkRow {
 
 impl Row for DeviceView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("node_id", &[], |row| text(&row.certificate.node_id)),
-        Field("state", &["valid", "expired", "revoked"], |row| match &row.certificate {
+        Field::new("node_id", &[], |row| text(&row.certificate.node_id)),
+        Field::new("state", &["valid", "expired", "revoked"], |row| match &row.certificate {
             certificate if certificate.revoked => text("revoked"),
             certificate if has_passed(certificate.valid_until) => text("expired"),
             _ => text("valid"),
         }),
-        Field("connected", BOOLEANS, |row| word(row.connected)),
-        Field("tier", TIERS, |row| word(row.certificate.rights.tier)),
-        Field("last_seen", &[], |row| {
+        Field::new("connected", BOOLEANS, |row| word(row.connected)),
+        Field::new("tier", TIERS, |row| word(row.certificate.rights.tier)),
+        Field::new("last_seen", &[], |row| {
             if row.connected { Number(u64::MAX) } else { Number(row.last_seen.unwrap_or(0)) }
         }),
-        Field("issued_by", &[], |row| text(&row.certificate.issued_by)),
-        Field("valid_until", &[], |row| expiry(row.certificate.valid_until)),
+        Field::new("issued_by", &[], |row| text(&row.certificate.issued_by)),
+        Field::new("valid_until", &[], |row| expiry(row.certificate.valid_until)),
     ];
 
     fn id(&self) -> String {
@@ -149,10 +149,10 @@ impl Row for DeviceView {
 
 impl Row for PeerView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("node_id", &[], |row| text(row.node_id.as_deref().unwrap_or(&row.endpoint_id))),
-        Field("connected", BOOLEANS, |row| word(row.connected)),
-        Field("last_seen", &[], |row| Number(row.last_seen)),
-        Field("documents_behind", &[], |row| Number(row.documents_behind.unwrap_or(0))),
+        Field::new("node_id", &[], |row| text(row.node_id.as_deref().unwrap_or(&row.endpoint_id))),
+        Field::new("connected", BOOLEANS, |row| word(row.connected)),
+        Field::new("last_seen", &[], |row| Number(row.last_seen)),
+        Field::new("documents_behind", &[], |row| Number(row.documents_behind.unwrap_or(0))),
     ];
 
     fn id(&self) -> String {
@@ -167,16 +167,16 @@ impl Row for PeerView {
 
 impl Row for LinkView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("node_id", &[], |row| text(row.node_id.as_deref().unwrap_or(&row.endpoint_id))),
-        Field("connected", BOOLEANS, |row| word(row.connected)),
-        Field("complete", BOOLEANS, |row| word(row.outstanding == 0 && !row.checking)),
-        Field("last_seen", &[], |row| Number(row.last_seen)),
-        Field("outstanding", &[], |row| Number(row.outstanding)),
-        Field("checked_at", &[], |row| Number(row.checked_at.unwrap_or(0))),
-        Field("bytes", &[], |row| Number(row.received_bytes.saturating_add(row.sent_bytes))),
-        Field("round_trip_ms", &[], |row| Number(row.round_trip_ms.unwrap_or(0))),
-        Field("loss", &[], |row| Number((row.loss.unwrap_or(0.0) * 1e6) as u64)),
-        Field("reconnects", &[], |row| Number(row.reconnects)),
+        Field::new("node_id", &[], |row| text(row.node_id.as_deref().unwrap_or(&row.endpoint_id))),
+        Field::new("connected", BOOLEANS, |row| word(row.connected)),
+        Field::new("complete", BOOLEANS, |row| word(row.outstanding == 0 && !row.checking)),
+        Field::new("last_seen", &[], |row| Number(row.last_seen)),
+        Field::new("outstanding", &[], |row| Number(row.outstanding)),
+        Field::new("checked_at", &[], |row| Number(row.checked_at.unwrap_or(0))),
+        Field::new("bytes", &[], |row| Number(row.received_bytes.saturating_add(row.sent_bytes))),
+        Field::new("round_trip_ms", &[], |row| Number(row.round_trip_ms.unwrap_or(0))),
+        Field::new("loss", &[], |row| Number((row.loss.unwrap_or(0.0) * 1e6) as u64)),
+        Field::new("reconnects", &[], |row| Number(row.reconnects)),
     ];
 
     fn id(&self) -> String {
@@ -191,13 +191,15 @@ impl Row for LinkView {
 
 impl Row for DevicePresenceView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("node_id", &[], |row| text(row.node_id.as_deref().unwrap_or(&row.endpoint_id))),
-        Field("state", &["connected", "disconnected", "silent", "retired", "never_seen"], |row| {
-            text(&row.state)
-        }),
-        Field("muted", BOOLEANS, |row| word(row.muted_until.is_some())),
-        Field("last_contact", &[], |row| Number(row.last_contact.unwrap_or(0))),
-        Field("outstanding", &[], |row| Number(row.outstanding)),
+        Field::new("node_id", &[], |row| text(row.node_id.as_deref().unwrap_or(&row.endpoint_id))),
+        Field::new(
+            "state",
+            &["connected", "disconnected", "silent", "retired", "never_seen"],
+            |row| text(&row.state),
+        ),
+        Field::new("muted", BOOLEANS, |row| word(row.muted_until.is_some())),
+        Field::new("last_contact", &[], |row| Number(row.last_contact.unwrap_or(0))),
+        Field::new("outstanding", &[], |row| Number(row.outstanding)),
     ];
 
     fn id(&self) -> String {
@@ -211,9 +213,9 @@ impl Row for DevicePresenceView {
 
 impl Row for RevocationView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("node_id", &[], |row| text(&row.node_id)),
-        Field("revoked_at", &[], |row| Number(row.revoked_at)),
-        Field("revoked_by", &[], |row| text(&row.revoked_by)),
+        Field::new("node_id", &[], |row| text(&row.node_id)),
+        Field::new("revoked_at", &[], |row| Number(row.revoked_at)),
+        Field::new("revoked_by", &[], |row| text(&row.revoked_by)),
     ];
 
     fn id(&self) -> String {
@@ -227,17 +229,17 @@ impl Row for RevocationView {
 
 impl Row for TokenView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("token_id", &[], |row| text(&row.token_id)),
-        Field("label", &[], |row| text(&row.label)),
-        Field("state", &["valid", "used_up", "expired", "revoked"], |row| match row {
+        Field::new("token_id", &[], |row| text(&row.token_id)),
+        Field::new("label", &[], |row| text(&row.label)),
+        Field::new("state", &["valid", "used_up", "expired", "revoked"], |row| match row {
             token if token.revoked => text("revoked"),
             token if has_passed(token.expires_at) => text("expired"),
             token if token.max_uses.is_some_and(|max| token.uses >= max) => text("used_up"),
             _ => text("valid"),
         }),
-        Field("created_by", &[], |row| text(&row.created_by)),
-        Field("created_at", &[], |row| Number(row.created_at)),
-        Field("expires_at", &[], |row| expiry(row.expires_at)),
+        Field::new("created_by", &[], |row| text(&row.created_by)),
+        Field::new("created_at", &[], |row| Number(row.created_at)),
+        Field::new("expires_at", &[], |row| expiry(row.expires_at)),
     ];
 
     fn id(&self) -> String {
@@ -251,10 +253,10 @@ impl Row for TokenView {
 
 impl Row for InboxEntry {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("requested_at", &[], |row| Number(row.request.requested_at)),
-        Field("node_id", &[], |row| text(&row.request.node_id)),
-        Field("source", &[], |row| text(&row.request.source)),
-        Field("tier", TIERS, |row| word(row.request.tier)),
+        Field::new("requested_at", &[], |row| Number(row.request.requested_at)),
+        Field::new("node_id", &[], |row| text(&row.request.node_id)),
+        Field::new("source", &[], |row| text(&row.request.source)),
+        Field::new("tier", TIERS, |row| word(row.request.tier)),
     ];
 
     fn id(&self) -> String {
@@ -268,10 +270,10 @@ impl Row for InboxEntry {
 
 impl Row for SummaryView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("doc_id", &[], |row| text(&row.doc_id)),
-        Field("last_modified", &[], |row| Number(row.last_modified)),
-        Field("bytes", &[], |row| Number(row.bytes)),
-        Field("deleted", BOOLEANS, |row| word(row.deleted)),
+        Field::new("doc_id", &[], |row| text(&row.doc_id)),
+        Field::new("last_modified", &[], |row| Number(row.last_modified)),
+        Field::new("bytes", &[], |row| Number(row.bytes)),
+        Field::new("deleted", BOOLEANS, |row| word(row.deleted)),
     ];
 
     fn id(&self) -> String {
@@ -285,10 +287,10 @@ impl Row for SummaryView {
 
 impl Row for ApiTokenView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("name", &[], |row| text(&row.name)),
-        Field("role", &[], |row| text(&row.grant.role)),
-        Field("last_used_at", &[], |row| Number(row.last_used_at.unwrap_or(0))),
-        Field("expires_at", &[], |row| Number(row.expires_at)),
+        Field::new("name", &[], |row| text(&row.name)),
+        Field::new("role", &[], |row| text(&row.grant.role)),
+        Field::new("last_used_at", &[], |row| Number(row.last_used_at.unwrap_or(0))),
+        Field::new("expires_at", &[], |row| Number(row.expires_at)),
     ];
 
     fn id(&self) -> String {
@@ -302,8 +304,8 @@ impl Row for ApiTokenView {
 
 impl Row for BindingView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("name", &[], |row| text(&row.subject.name)),
-        Field("role", &[], |row| text(&row.grant.role)),
+        Field::new("name", &[], |row| text(&row.subject.name)),
+        Field::new("role", &[], |row| text(&row.grant.role)),
     ];
 
     fn id(&self) -> String {
@@ -317,10 +319,10 @@ impl Row for BindingView {
 
 impl Row for OpenSessionView {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("created_at", &[], |row| Number(row.created_at)),
-        Field("name", &[], |row| text(&row.holder.name)),
-        Field("last_used_at", &[], |row| Number(row.last_used_at)),
-        Field("expires_at", &[], |row| Number(row.expires_at)),
+        Field::new("created_at", &[], |row| Number(row.created_at)),
+        Field::new("name", &[], |row| text(&row.holder.name)),
+        Field::new("last_used_at", &[], |row| Number(row.last_used_at)),
+        Field::new("expires_at", &[], |row| Number(row.expires_at)),
     ];
 
     fn id(&self) -> String {

@@ -120,7 +120,7 @@ pub(super) fn resolve(
     policy: &Revalidation,
     now: u64,
 ) -> Result<Caller, Error> {
-    let (signed_in, until, session) = check(state, credential, now)?;
+    let Validated { signed_in, until, session } = check(state, credential, now)?;
     if until <= now || session.as_ref().is_some_and(|session| session.idle_until() <= now) {
         return Err(expired_or_revoked());
     }
@@ -155,15 +155,20 @@ pub(super) fn resolve(
     Caller::authenticated(state, principal, signed_in, grants, session, until, credential.clone())
 }
 
-/// Validates a credential, except for its expiry. Returns its identity, expiry time and session.
-fn check(
-    state: &dyn Reader,
-    credential: &Credential,
-    now: u64,
-) -> Result<(SignedIn, u64, Option<Session>), Error> {
+/// A credential that is valid unless it has expired.
+struct Validated {
+    signed_in: SignedIn,
+    /// Unix time in ms at which the credential expires.
+    until: u64,
+    session: Option<Session>,
+}
+
+/// Validates a credential, except for its expiry.
+fn check(state: &dyn Reader, credential: &Credential, now: u64) -> Result<Validated, Error> {
     let (secret, address, admin_tokens) = match credential {
         Credential::Person { person, until } => {
-            return Ok((SignedIn::Person(person.clone()), *until, None));
+            let signed_in = SignedIn::Person(person.clone());
+            return Ok(Validated { signed_in, until: *until, session: None });
         }
         Credential::AccessToken { person, until, issued_at } => {
             // A token without an issue time is accepted again once the person has signed in.
@@ -183,7 +188,8 @@ fn check(
                     "this access token was issued before SCIM was disabled; get a new one",
                 ));
             }
-            return Ok((SignedIn::Person(person.clone()), *until, None));
+            let signed_in = SignedIn::Person(person.clone());
+            return Ok(Validated { signed_in, until: *until, session: None });
         }
         Credential::Secret { secret, address, admin_tokens } => {
             (secret, *address, admin_tokens.as_ref())
@@ -191,13 +197,14 @@ fn check(
     };
     match secret.purpose {
         Purpose::ApiToken => {
-            let (token, until) = api_token(state, &secret.id, secret.hash(), address)?;
-            Ok((token, until, None))
+            let (signed_in, until) = api_token(state, &secret.id, secret.hash(), address)?;
+            Ok(Validated { signed_in, until, session: None })
         }
         Purpose::Scim => Err(auth_error("a SCIM token is valid only at its SCIM endpoint")),
         Purpose::Interim => {
             let admin = admin(admin_tokens, &secret.id.to_string(), secret.bits.as_slice())?;
-            Ok((admin, secret.id.id.parse().map_err(|_| expired_or_revoked())?, None))
+            let until = secret.id.id.parse().map_err(|_| expired_or_revoked())?;
+            Ok(Validated { signed_in: admin, until, session: None })
         }
         Purpose::Session => {
             let session = query::scoped::<Session>(state, &secret.id)?;
@@ -213,7 +220,8 @@ fn check(
                 }
                 Holder::Person { person, .. } => (SignedIn::Person(person.clone()), u64::MAX),
             };
-            Ok((signed_in, until.min(session.expires_at()), Some(session)))
+            let until = until.min(session.expires_at());
+            Ok(Validated { signed_in, until, session: Some(session) })
         }
     }
 }

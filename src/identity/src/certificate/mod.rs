@@ -118,7 +118,8 @@ impl Checker {
             .map_err(rejected)?;
         let holder = &path[0];
         let claims = names::claims(holder);
-        let (subject, name) = names::holder_name(&claims, &self.settings).map_err(rejected)?;
+        let names::HolderName { subject, name } =
+            names::holder_name(&claims, &self.settings).map_err(rejected)?;
         self.sources.check_path(&path, now_ms).await?;
         // ECDSA signatures are malleable, so the signature is excluded from the hash.
         let signed = x509::Signed::parse(&holder.der).map_err(rejected)?;

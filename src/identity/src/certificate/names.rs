@@ -65,11 +65,16 @@ pub(super) fn units(holder: &ParsedCertificate) -> Vec<String> {
     subject_values(holder, OU)
 }
 
-/// Returns the value of the field that identifies the holder, and the name that the settings map it to.
-pub(super) fn holder_name(
-    claims: &Claims,
-    settings: &Settings,
-) -> Result<(String, String), String> {
+/// Who holds a certificate.
+pub(super) struct HolderName {
+    /// The value of the field that identifies the holder.
+    pub(super) subject: String,
+    /// The name that the settings map the subject to.
+    pub(super) name: String,
+}
+
+/// Identifies the holder by the field that `name_from` selects.
+pub(super) fn holder_name(claims: &Claims, settings: &Settings) -> Result<HolderName, String> {
     let field = match settings.name_from {
         NameFrom::Email => "email",
         NameFrom::Upn => "upn",
@@ -89,7 +94,8 @@ pub(super) fn holder_name(
             )
         })?;
     let mapped = settings.names.iter().find(|(from, _)| from.trim().eq_ignore_ascii_case(value));
-    Ok((value.to_owned(), mapped.map_or(value, |(_, name)| name.trim()).to_owned()))
+    let name = mapped.map_or(value, |(_, name)| name.trim());
+    Ok(HolderName { subject: value.to_owned(), name: name.to_owned() })
 }
 
 fn edipi(common_name: &str) -> Option<&str> {

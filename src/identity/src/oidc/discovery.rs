@@ -78,8 +78,7 @@ pub(super) struct DiscoveryData {
 pub(super) struct Discovery {
     settings: Settings,
     fetcher: Fetcher,
-    /// The last good copy, and when to refresh it.
-    good: Mutex<Option<(Arc<DiscoveryData>, Instant)>>,
+    good: Mutex<Option<GoodCopy>>,
     /// Locked for the duration of a fetch, so that all waiting requests share that fetch.
     last: Arc<tokio::sync::Mutex<Option<Fetch>>>,
 }
@@ -88,6 +87,13 @@ struct Fetch {
     began: Instant,
     ended: Instant,
     result: Result<Arc<DiscoveryData>, Error>,
+}
+
+/// The result of the last fetch that succeeded.
+#[derive(Clone)]
+struct GoodCopy {
+    data: Arc<DiscoveryData>,
+    refresh_at: Instant,
 }
 
 impl Discovery {
@@ -101,8 +107,8 @@ impl Discovery {
         let good = self.good().clone();
         match good {
             None => self.fetched_since(now, None).await,
-            Some((copy, due)) if now < due => Ok(copy),
-            Some((old, _)) => {
+            Some(GoodCopy { data, refresh_at }) if now < refresh_at => Ok(data),
+            Some(GoodCopy { data: old, .. }) => {
                 let new =
                     tokio::time::timeout(REFRESH_WAIT, self.fetched_since(now, Some(&old))).await;
                 Ok(new.ok().and_then(Result::ok).unwrap_or(old))
@@ -140,8 +146,8 @@ impl Discovery {
             }
             let ended = Instant::now();
             let mut good = this.good();
-            let copy = result.clone().ok().or_else(|| good.take().map(|(old, _)| old));
-            *good = copy.map(|copy| (copy, ended + REFRESH_AGE));
+            let copy = result.clone().ok().or_else(|| good.take().map(|old| old.data));
+            *good = copy.map(|data| GoodCopy { data, refresh_at: ended + REFRESH_AGE });
             *last = Some(Fetch { began, ended, result: result.clone() });
             result
         });
@@ -180,7 +186,7 @@ impl Discovery {
         })?)
     }
 
-    fn good(&self) -> MutexGuard<'_, Option<(Arc<DiscoveryData>, Instant)>> {
+    fn good(&self) -> MutexGuard<'_, Option<GoodCopy>> {
         self.good.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

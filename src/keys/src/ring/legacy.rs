@@ -33,7 +33,7 @@ impl Keyring {
             "this node has no key for the provider that encrypted it: {}",
             provider_name(provider)
         ));
-        for key in self.0.keys.iter().filter(|key| key.provider().1 == provider) {
+        for key in self.0.keys.iter().filter(|key| key.provider().envelope_byte == provider) {
             // A version 1 envelope doesn't identify its key, so try them all.
             match key.unwrap_v1(parsed.wrapped_key).await {
                 Ok(data_key) => {

@@ -96,7 +96,7 @@ impl Keyring {
             let mut key = Key { provider, name: String::new(), guard: None };
             key.name = match key.id() {
                 "" => PLAINTEXT.to_owned(),
-                id => format!("{}:{id}", key.provider().0),
+                id => format!("{}:{id}", key.provider().name),
             };
             // A key can be configured twice, for example if an old setting was left next to its replacement.
             if keys.iter().any(|known| known.name == key.name) {
@@ -255,7 +255,7 @@ impl Keyring {
         let mut nonce = [0; NONCE_BYTES];
         getrandom::fill(&mut nonce).map_err(|error| KeyError::Unavailable(error.to_string()))?;
         let wrapped = Wrapped {
-            provider: key.provider().1,
+            provider: key.provider().envelope_byte,
             key_id: key.id().as_bytes(),
             wrapped_key: &wrapped_key,
         };

@@ -54,7 +54,7 @@ impl Keyring {
         let error = |error| self.key_error(binding, error);
         let wrapped_key = to.wrap(binding, &data_key).await.map_err(error)?;
         let rewrapped = Envelope {
-            provider: to.provider().1,
+            provider: to.provider().envelope_byte,
             key_id: to.id().as_bytes(),
             wrapped_key: &wrapped_key,
             ..parsed

@@ -94,7 +94,9 @@ impl<'a> Parser<'a> {
         let start = self.offset;
         let prefix = self.peek(PREFIX_BYTES)?;
         let sequence = |bytes| match tag_and_length(bytes) {
-            Some((SEQUENCE, header, length)) => Ok((header, (header + length) as u64)),
+            Some(TagAndLength { tag: SEQUENCE, header_bytes, content_bytes }) => {
+                Ok((header_bytes, (header_bytes + content_bytes) as u64))
+            }
             _ => Err(MALFORMED),
         };
         let (outer, bytes) = sequence(prefix)?;
@@ -108,8 +110,10 @@ impl<'a> Parser<'a> {
             fields = rest;
         }
         let (algorithm, rest) = match element(fields) {
-            Some((SEQUENCE, algorithm, rest)) => (algorithm.to_vec(), rest),
-            Some((EXTENSIONS, ..)) => return Err("it is a certificate, not a CRL".to_owned()),
+            Some(Element { tag: SEQUENCE, content, rest }) => (content.to_vec(), rest),
+            Some(Element { tag: EXTENSIONS, .. }) => {
+                return Err("it is a certificate, not a CRL".to_owned());
+            }
             _ => return Err(MALFORMED.to_owned()),
         };
         let signed_prefix = prefix.len() - rest.len() - outer;
@@ -163,10 +167,12 @@ impl<'a> Parser<'a> {
         let signed = signed.ok_or(MALFORMED)?;
         let algorithm = self.field()?;
         let signature = self.field()?;
-        let Some((SEQUENCE, algorithm, _)) = element(&algorithm) else {
+        let Some(Element { tag: SEQUENCE, content: algorithm, .. }) = element(&algorithm) else {
             return Err(MALFORMED.to_owned());
         };
-        let Some((BIT_STRING, [0, signature @ ..], _)) = element(&signature) else {
+        let Some(Element { tag: BIT_STRING, content: [0, signature @ ..], .. }) =
+            element(&signature)
+        else {
             return Err(MALFORMED.to_owned());
         };
         if algorithm != head.algorithm || self.offset != head.end {
@@ -187,16 +193,17 @@ impl<'a> Parser<'a> {
     }
 
     fn entries(&mut self, signed_end: u64, index: &mut index::Writer) -> Result<(), String> {
-        let (_, header, length) = tag_and_length(self.peek(TAG_BYTES_MAX)?).ok_or(MALFORMED)?;
-        self.consume(header);
-        let end = self.offset + length as u64;
+        let start = tag_and_length(self.peek(TAG_BYTES_MAX)?).ok_or(MALFORMED)?;
+        self.consume(start.header_bytes);
+        let end = self.offset + start.content_bytes as u64;
         if end > signed_end {
             return Err(MALFORMED.to_owned());
         }
         while self.offset < end {
             let wanted = (end - self.offset).min(FIELD_BYTES_MAX as u64) as usize;
             let mut rest = self.peek(wanted)?.get(..wanted).ok_or(TRUNCATED)?;
-            while let Some((SEQUENCE, fields, after)) = element(rest) {
+            while let Some(Element { tag: SEQUENCE, content: fields, rest: after }) = element(rest)
+            {
                 let (serial, extensions) = entry(fields).ok_or(MALFORMED)?;
                 index.add(serial, is_on_hold(extensions)?).map_err(not_stored)?;
                 rest = after;
@@ -219,7 +226,7 @@ impl<'a> Parser<'a> {
     fn field(&mut self) -> Result<Vec<u8>, String> {
         let start = self.peek(TAG_BYTES_MAX)?;
         let why = if start.len() < TAG_BYTES_MAX { TRUNCATED } else { MALFORMED };
-        let length = tag_and_length(start).map(|(_, header, length)| header + length);
+        let length = tag_and_length(start).map(|start| start.header_bytes + start.content_bytes);
         let length = length.filter(|length| *length <= FIELD_BYTES_MAX).ok_or(why)?;
         let field = self.peek(length)?.get(..length).ok_or(TRUNCATED)?.to_vec();
         self.consume(length);
@@ -256,31 +263,51 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Returns the tag of the first element, the size of its tag and length, and the size of its content.
-fn tag_and_length(bytes: &[u8]) -> Option<(u8, usize, usize)> {
-    let (tag, header, length) = match *bytes {
-        [tag, length @ 0..=0x7f, ..] => return Some((tag, 2, length as usize)),
+/// The start of a DER element.
+struct TagAndLength {
+    tag: u8,
+    /// The size of the encoded tag and length.
+    header_bytes: usize,
+    content_bytes: usize,
+}
+
+/// A DER element at the start of some bytes.
+struct Element<'b> {
+    tag: u8,
+    content: &'b [u8],
+    /// The bytes after the element.
+    rest: &'b [u8],
+}
+
+/// Parses the tag and length of the first element.
+fn tag_and_length(bytes: &[u8]) -> Option<TagAndLength> {
+    let (tag, header_bytes, length) = match *bytes {
+        [tag, length @ 0..=0x7f, ..] => (tag, 2, [0, 0, 0, length]),
         [tag, 0x81, a, ..] => (tag, 3, [0, 0, 0, a]),
         [tag, 0x82, a, b, ..] => (tag, 4, [0, 0, a, b]),
         [tag, 0x83, a, b, c, ..] => (tag, 5, [0, a, b, c]),
         [tag, 0x84, a, b, c, d, ..] => (tag, 6, [a, b, c, d]),
         _ => return None,
     };
-    Some((tag, header, u32::from_be_bytes(length) as usize))
+    Some(TagAndLength { tag, header_bytes, content_bytes: u32::from_be_bytes(length) as usize })
 }
 
-/// Returns the tag and the content of the first element, and the bytes after it.
-fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (tag, header, length) = tag_and_length(bytes)?;
-    let (whole, rest) = bytes.split_at_checked(header + length)?;
-    Some((tag, &whole[header..], rest))
+/// Parses the first element.
+fn element(bytes: &[u8]) -> Option<Element<'_>> {
+    let TagAndLength { tag, header_bytes, content_bytes } = tag_and_length(bytes)?;
+    let (whole, rest) = bytes.split_at_checked(header_bytes + content_bytes)?;
+    Some(Element { tag, content: &whole[header_bytes..], rest })
 }
 
 /// Returns an entry's serial number and its extensions.
 fn entry(fields: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (INTEGER, serial, rest) = element(fields)? else { return None };
-    let (UTC_TIME | GENERALIZED_TIME, _, rest) = element(rest)? else { return None };
-    let Some((SEQUENCE, extensions, _)) = element(rest) else { return Some((serial, &[])) };
+    let Element { tag: INTEGER, content: serial, rest } = element(fields)? else { return None };
+    let Element { tag: UTC_TIME | GENERALIZED_TIME, rest, .. } = element(rest)? else {
+        return None;
+    };
+    let Some(Element { tag: SEQUENCE, content: extensions, .. }) = element(rest) else {
+        return Some((serial, &[]));
+    };
     Some((serial, extensions))
 }
 
@@ -288,12 +315,14 @@ fn entry(fields: &[u8]) -> Option<(&[u8], &[u8])> {
 /// may affect other certificates too, so it makes the whole CRL unusable (RFC 5280 §5.3).
 fn is_on_hold(mut extensions: &[u8]) -> Result<bool, &'static str> {
     let mut is_on_hold = None;
-    while let Some((_, extension, rest)) = element(extensions) {
+    while let Some(Element { content: extension, rest, .. }) = element(extensions) {
         match element(extension) {
-            Some((_, REASON_CODE, value)) => {
+            Some(Element { content: REASON_CODE, rest: value, .. }) => {
                 is_on_hold.get_or_insert_with(|| value.ends_with(ON_HOLD));
             }
-            Some((_, id, [BOOLEAN, 1, 1..=0xff, ..])) if !KNOWN_ENTRY_EXTENSIONS.contains(&id) => {
+            Some(Element { content: id, rest: [BOOLEAN, 1, 1..=0xff, ..], .. })
+                if !KNOWN_ENTRY_EXTENSIONS.contains(&id) =>
+            {
                 return Err(
                     "an entry of the CRL has an unsupported critical extension: use OCSP, or a CRL without it",
                 );
@@ -307,7 +336,7 @@ fn is_on_hold(mut extensions: &[u8]) -> Result<bool, &'static str> {
 
 /// Checks a CRL's extensions, and returns its issuing distribution point in hex.
 fn scope(field: &[u8]) -> Result<Option<String>, String> {
-    let extensions = element(field).and_then(|(_, content, _)| Extensions::from_der(content).ok());
+    let extensions = element(field).and_then(|list| Extensions::from_der(list.content).ok());
     let mut scope = None;
     for Extension { extn_id, critical, extn_value } in extensions.ok_or(MALFORMED)? {
         if extn_id == ID_CE_ISSUING_DISTRIBUTION_POINT {

@@ -2,13 +2,13 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-use super::{ChunkReader, CrlStore};
+use super::{ChunkReader, CrlStore, Import};
 use crate::Error;
 use crate::certificate::cache::FUTURE_DATED;
 use crate::certificate::crl::{Crl, Parser};
@@ -96,13 +96,13 @@ impl CrlStore {
         {
             let mut state = self.state();
             list.blob.keep_as(&file_name(&list.id))?;
-            state.imported.insert(list.id.clone(), (Arc::new(list), Instant::now()));
+            state.imported.insert(list.id.clone(), Import::new(Arc::new(list)));
         }
         self.sync_directory().map(|()| reference)
     }
 
     pub(in crate::certificate) fn imported(&self, id: &str) -> Option<Arc<Crl>> {
-        self.state().imported.get(id).map(|(list, _)| list.clone())
+        self.state().imported.get(id).map(|import| import.list.clone())
     }
 
     /// Whether this node has the index of an imported CRL.
@@ -113,7 +113,10 @@ impl CrlStore {
     /// Returns the IDs of the indexes that aren't among `wanted`, except for those of imports in progress.
     pub fn unreferenced(&self, wanted: &[ImportedCrl]) -> Vec<String> {
         let state = self.state();
-        let old = state.imported.iter().filter(|(_, (_, at))| at.elapsed() > UNREFERENCED_LIFE);
+        let old = state
+            .imported
+            .iter()
+            .filter(|(_, import)| import.added_at.elapsed() > UNREFERENCED_LIFE);
         old.map(|(id, _)| id.clone()).filter(|id| wanted.iter().all(|one| one.id != *id)).collect()
     }
 
@@ -122,7 +125,11 @@ impl CrlStore {
         for id in self.unreferenced(wanted) {
             let mut state = self.state();
             // The same CRL may have just been imported again.
-            if state.imported.get(&id).is_some_and(|(_, at)| at.elapsed() > UNREFERENCED_LIFE) {
+            if state
+                .imported
+                .get(&id)
+                .is_some_and(|import| import.added_at.elapsed() > UNREFERENCED_LIFE)
+            {
                 state.imported.remove(&id);
                 self.delete_file(&file_name(&id));
             }

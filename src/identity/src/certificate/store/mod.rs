@@ -45,11 +45,23 @@ pub struct CrlStore {
 #[derive(Default)]
 struct State {
     sources: HashMap<String, Source>,
-    /// Imported CRLs by ID, and when each was added.
-    imported: HashMap<String, (Arc<Crl>, Instant)>,
+    /// Imported CRLs by ID.
+    imported: HashMap<String, Import>,
     ledger: Ledger,
     ledger_hash: Option<String>,
     is_ledger_unsaved: bool,
+}
+
+/// An imported CRL whose index this node has.
+struct Import {
+    list: Arc<Crl>,
+    added_at: Instant,
+}
+
+impl Import {
+    fn new(list: Arc<Crl>) -> Self {
+        Self { list, added_at: Instant::now() }
+    }
 }
 
 impl CrlStore {
@@ -92,7 +104,7 @@ impl CrlStore {
         match Crl::open(Blob::open(path, self.budget.clone())?).map(Arc::new) {
             Ok(list) => match list.header.url.clone() {
                 Some(url) => drop(self.state().sources.insert(url, Source::holding(list))),
-                None => drop(self.state().imported.insert(list.id.clone(), (list, Instant::now()))),
+                None => drop(self.state().imported.insert(list.id.clone(), Import::new(list))),
             },
             Err(error) => {
                 tracing::warn!(path = %path.display(), error, "deleting an unreadable CRL index");
