@@ -81,8 +81,7 @@ impl<'a> Visit<'a> for Checker {
 
     fn visit_fn_arg(&mut self, parameter: &'a FnArg) {
         if let FnArg::Typed(typed) = parameter
-            && let Pat::Tuple(tuple) = &*typed.pat
-            && !tuple.elems.is_empty()
+            && unpacks_tuple(&typed.pat)
         {
             self.report(Violation::PackedParameters, parameter);
         }
@@ -105,6 +104,14 @@ impl<'a> Visit<'a> for Checker {
             self.report(Violation::MixedOperators, operation);
         }
         visit::visit_expr_binary(self, operation);
+    }
+}
+
+fn unpacks_tuple(pattern: &Pat) -> bool {
+    match pattern {
+        Pat::Tuple(tuple) => !tuple.elems.is_empty(),
+        Pat::Ident(name) => name.subpat.as_ref().is_some_and(|(_, inner)| unpacks_tuple(inner)),
+        _ => false,
     }
 }
 
@@ -140,6 +147,7 @@ fn the_check_tells_dense_statements_from_plain_ones() {
         ("(self.a, b) = (x, y);", Some(Violation::PairedAssignment)),
         ("select! { _ = tick() => { (a, b) = (x, y); } }", Some(Violation::PairedAssignment)),
         ("fn g((a, b): (u8, u8)) {}", Some(Violation::PackedParameters)),
+        ("fn g(pair @ (a, b): (u8, u8)) {}", Some(Violation::PackedParameters)),
         ("match a { true if b => 1, _ => 2 };", Some(Violation::MatchOnBool)),
         ("assert!(a || b && c);", Some(Violation::MixedOperators)),
         ("let (a, b) = pair();", None),

@@ -7,14 +7,14 @@ use axum::extract::MatchedPath;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri, header};
 use peat_gateway_cluster::Consistency;
-use peat_gateway_control::access::{Credential, Secret, Tokens, unauthenticated};
+use peat_gateway_control::access::{Credential, Secret, unauthenticated};
 use peat_gateway_control::{Caller, Error, Kind};
 use reqwest::Url;
 
 use super::bearer::{access_token, bearer, bearer_of};
 use super::origin::Origin;
 use super::request::requested_consistency;
-use super::{Api, cookie};
+use super::{Access, Api, cookie};
 
 /// Routes that are read without a quorum even if the request does not specify a stale read.
 const LOCAL: &[&str] = &[
@@ -62,18 +62,6 @@ pub(super) const DEVICES: &[&str] = &[
     "/orgs/{org_id}/formations/{app_id}/token",
     "/orgs/{org_id}/formations/{app_id}/device-code",
 ];
-
-/// The callers that are allowed in addition to users and API tokens that have roles.
-#[derive(Clone, Debug)]
-pub enum Access {
-    /// Holders of one of these tokens.
-    Tokens(Tokens),
-    /// Processes on this machine. Requires a loopback address, a loopback `Host` (so that a web page can't
-    /// gain access through a name that resolves to loopback), no foreign `Origin`, and no proxy.
-    Loopback,
-    /// Everyone. For isolated test networks only.
-    Open,
-}
 
 /// Authenticates the caller. An unknown path returns 404 without authentication.
 ///

@@ -17,6 +17,7 @@
 //! * [`convert`]: conversions between those types and the server's own.
 
 mod access;
+mod admin_access;
 mod applicant;
 mod audit;
 mod auth;
@@ -101,7 +102,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use utoipa_axum::router::OpenApiRouter;
 
-pub use auth::Access;
+pub use admin_access::Access;
 pub use page::Ui;
 use peat_gateway_control::Service;
 pub use peat_gateway_control::access::Tokens;

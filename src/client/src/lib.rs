@@ -18,7 +18,6 @@
 //! [`requests`] has a function for each operation of the OpenAPI document. [`Client::send`] describes when a request
 //! is retried.
 
-mod builder;
 mod client;
 mod error;
 mod request;
@@ -27,8 +26,7 @@ mod response;
 #[cfg(test)]
 mod tests;
 
-pub use builder::Builder;
-pub use client::Client;
+pub use client::{Builder, Client};
 pub use error::Error;
 pub use peat_gateway_api_types as types;
 pub use request::Request;

@@ -5,16 +5,16 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use bytes::Bytes;
-use peat_gateway_api_types::RequiredApproval;
+
 use peat_gateway_api_types::exact_json::ExactJson;
 use reqwest::Url;
-use serde::Deserialize as _;
+
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::Error;
 use crate::error::root_cause;
-use crate::{Client, Error};
 
 /// Idle timeout for a streamed response. It is long because the node counts rows before it starts sending.
 pub const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(300);
@@ -185,30 +185,6 @@ pub(crate) async fn read(base: &Url, mut response: reqwest::Response) -> Result<
             .map_err(|error| unexpected(base, format!("status {status}, {error}")))?
     };
     Ok(Content { url: base.clone(), json, bytes, next })
-}
-
-/// Reads the problem document of a failed request.
-pub(crate) async fn read_error(client: &Client, base: &Url, response: reqwest::Response) -> Error {
-    let status = response.status();
-    let json = match read(base, response).await {
-        Ok(content) => content.json,
-        // A proxy's error page isn't JSON, but its status still shows whether a write may have been applied.
-        Err(_) if matches!(status.as_u16(), 500 | 502 | 504) => Value::Null,
-        Err(error) => return error,
-    };
-    if let Some(handler) = &client.on_required_approval
-        && let Ok(approval) = RequiredApproval::deserialize(&json[RequiredApproval::FIELD])
-    {
-        handler(approval);
-    }
-    let text = |field: &str| json.get(field).and_then(Value::as_str).map(str::to_owned);
-    Error::Problem {
-        status: status.as_u16(),
-        code: text("code").unwrap_or_else(|| status.as_str().to_owned()),
-        detail: text("detail")
-            .or_else(|| text("title"))
-            .unwrap_or_else(|| format!("the gateway returned {status}")),
-    }
 }
 
 /// Returns the target of `rel="next"` in a `Link` header.

@@ -9,7 +9,7 @@ use reqwest::header::USER_AGENT;
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 
 use crate::Error;
-use crate::probe::{Cause, Failure};
+use crate::failure::{Cause, Failure};
 
 /// Timeout for a complete response, after which the server is treated as unavailable.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -7,6 +7,7 @@
 pub mod certificate;
 mod compat;
 mod error;
+mod failure;
 mod fetch;
 pub mod oidc;
 pub mod probe;

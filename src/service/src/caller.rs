@@ -13,7 +13,7 @@ use peat_gateway_state::record::{
 use peat_gateway_state::rejection::{Message, StoredRejection};
 use peat_gateway_state::{Reader, query};
 
-use crate::denial::denying;
+use crate::denial::Denial;
 use crate::{Error, Kind, Operation};
 
 /// The sender of a request. Cheap to clone.
@@ -318,4 +318,20 @@ pub fn unauthenticated() -> Error {
     let detail =
         "a valid token or session is required: send `Authorization: Bearer <token>`, or sign in";
     Error::new(Kind::Unauthenticated, "unauthenticated", detail)
+}
+
+/// Marks an error as the denial of an operation, so that it is audited even if it is reported as `not_found`.
+fn denying(error: Error, operation: Operation, resource: Resource<'_>) -> Error {
+    let (org, app) = match resource {
+        Resource::Platform => (None, None),
+        Resource::Organization(org) => (Some(org), None),
+        Resource::Formation(org, app) => (Some(org), Some(app)),
+    };
+    let denial = Denial {
+        org: org.map(str::to_owned),
+        app: app.map(str::to_owned),
+        permission: Some(operation.permission()),
+        ..Denial::default()
+    };
+    Error { source: Some(Box::new(denial)), ..error }
 }

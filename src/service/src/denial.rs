@@ -2,7 +2,7 @@
 
 use peat_gateway_state::ids::OrgId;
 
-use crate::{Error, Kind, Operation, Resource};
+use crate::{Error, Kind};
 
 /// Maximum size in bytes of a name or reason in a denial's audit entry.
 const TEXT_BYTES_MAX: usize = 256;
@@ -28,22 +28,6 @@ impl Denial {
     pub fn of(error: &Error) -> Option<&Self> {
         error.source.as_ref()?.downcast_ref()
     }
-}
-
-/// Marks an error as the denial of an operation, so that it is audited even if it is reported as `not_found`.
-pub(crate) fn denying(error: Error, operation: Operation, resource: Resource<'_>) -> Error {
-    let (org, app) = match resource {
-        Resource::Platform => (None, None),
-        Resource::Organization(org) => (Some(org), None),
-        Resource::Formation(org, app) => (Some(org), Some(app)),
-    };
-    let denial = Denial {
-        org: org.map(str::to_owned),
-        app: app.map(str::to_owned),
-        permission: Some(operation.permission()),
-        ..Denial::default()
-    };
-    Error { source: Some(Box::new(denial)), ..error }
 }
 
 impl Error {

@@ -7,23 +7,12 @@ use peat_gateway_identity::certificate::claimed_subject;
 use peat_gateway_identity::oidc::Token;
 use peat_gateway_identity::{DeviceCode, Identity, PollResult, withheld};
 use peat_gateway_state::ids::{OrgId, ScopedId};
-use rustls::pki_types::CertificateDer;
 
 use super::cache::CachedProvider;
-use super::{ProviderKind, Providers, UsedFor};
+use super::definition::groups_claim;
+use super::{Proof, ProviderKind, Providers, UsedFor};
 use crate::access::Credential;
 use crate::{Caller, Error, Kind};
-
-/// A credential issued by an identity provider.
-#[derive(Clone)]
-pub enum Proof {
-    /// A signed or opaque token from an OpenID provider.
-    Token(String),
-    /// A SAML response or assertion, in base64.
-    Assertion(String),
-    /// A certificate chain, leaf first. The caller must verify that the sender holds the private key.
-    Certificate(Vec<CertificateDer<'static>>),
-}
 
 /// The providers that may authenticate a device.
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +39,7 @@ pub struct VerifiedIdentity {
 
 impl VerifiedIdentity {
     pub(super) fn by(provider: &CachedProvider, mut identity: Identity) -> Self {
-        if let Some(claim) = super::groups::groups_claim(&provider.described.definition.protocol) {
+        if let Some(claim) = groups_claim(&provider.described.definition.protocol) {
             withheld::extend_to(&mut identity.claims, claim);
         }
         Self { provider: provider.name().clone(), method: provider.kind().name(), identity }

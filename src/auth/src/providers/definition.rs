@@ -136,3 +136,12 @@ fn typed<T: DeserializeOwned>(settings: Value) -> Result<T, Error> {
 pub(super) fn invalid(field: &str, why: &str) -> Error {
     Error::field("invalid_provider", &format!("/{field}"), format!("{field} {why}"))
 }
+
+/// Returns the name of the claim or attribute that lists a user's groups.
+pub(super) fn groups_claim(protocol: &Protocol) -> Option<&str> {
+    match protocol {
+        Protocol::Oidc(settings) => Some(settings.groups_claim()),
+        Protocol::Saml(settings) => Some(&settings.groups_attribute),
+        Protocol::Certificate(_) => None,
+    }
+}

@@ -10,17 +10,9 @@ use peat_gateway_state::record::{
     GROUPS_MAX, Grantee, Person, Provider, Provisioning, is_plain_name,
 };
 
-use super::{Protocol, StoredProvider, VerifiedIdentity};
+use super::definition::groups_claim;
+use super::{StoredProvider, VerifiedIdentity};
 use crate::Error;
-
-/// Returns the name of the claim or attribute that lists a user's groups.
-pub(super) fn groups_claim(protocol: &Protocol) -> Option<&str> {
-    match protocol {
-        Protocol::Oidc(settings) => Some(settings.groups_claim()),
-        Protocol::Saml(settings) => Some(&settings.groups_attribute),
-        Protocol::Certificate(_) => None,
-    }
-}
 
 /// Warns about each group that has a role but arrives as a path, which is Keycloak's default.
 pub(super) fn check_paths(state: &dyn Reader, provider: &ScopedId) -> Result<Vec<Finding>, Error> {

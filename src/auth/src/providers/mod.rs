@@ -22,6 +22,8 @@ mod manage;
 mod metadata_refresh;
 mod network;
 mod new_session;
+mod proof;
+mod response;
 mod revalidation;
 #[cfg(feature = "saml")]
 mod saml;
@@ -39,11 +41,13 @@ use peat_gateway_state::ids::ScopedId;
 
 use cache::Cache;
 pub use configured::Configured;
-pub use credentials::{DeviceProviders, Proof, VerifiedIdentity};
+pub use credentials::{DeviceProviders, VerifiedIdentity};
 pub use crls::ProviderCrls;
 pub use definition::{Changes, Definition, Protocol, ProviderKind, StoredProvider, UsedFor};
 pub use identity::probe::{Cause, Failure};
-pub use sign_in::{NewSession, PendingSignIn, ProviderResponse, SignIn};
+pub use proof::Proof;
+pub use response::ProviderResponse;
+pub use sign_in::{NewSession, PendingSignIn, SignIn};
 pub use ticket::{Destination, TICKET_LIFE_S};
 
 use super::Error;

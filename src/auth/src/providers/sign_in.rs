@@ -4,7 +4,6 @@
 //! step fails with `not_found` if no such provider is enabled for people. Other failures are `proof_refused`,
 //! `provider_unavailable` and `provider_misconfigured`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use peat_gateway_host::clock::unix_ms;
@@ -19,8 +18,8 @@ use super::cache::CachedProvider;
 use super::session_secret::SessionSecret;
 use super::ticket::Ticket;
 use super::{
-    Destination, Proof, ProviderKind, Providers, StoredProvider, UsedFor, VerifiedIdentity,
-    no_provider,
+    Destination, Proof, ProviderKind, ProviderResponse, Providers, StoredProvider, UsedFor,
+    VerifiedIdentity, no_provider,
 };
 use crate::access::Secret;
 use crate::access::sessions::Sessions;
@@ -45,38 +44,6 @@ pub struct NewSession {
     pub name: String,
     /// Unix time in ms at which the session expires, regardless of activity.
     pub expires_at: u64,
-}
-
-/// The fields of a provider's response, from a query string or form.
-pub struct ProviderResponse(BTreeMap<String, String>);
-
-impl ProviderResponse {
-    /// Parses URL-encoded fields.
-    pub fn read(encoded: &[u8]) -> Self {
-        Self(form_urlencoded::parse(encoded).into_owned().collect())
-    }
-
-    /// Returns the state value of the sign-in that this response belongs to. Empty if there is none.
-    pub fn state(&self) -> &str {
-        self.get("state").or_else(|| self.get("RelayState")).unwrap_or_default()
-    }
-
-    pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
-    }
-
-    pub(super) fn required(&self, name: &str) -> Result<&str, Error> {
-        self.get(name).ok_or_else(|| {
-            match self.get("error_description").or_else(|| self.get("error")) {
-                Some(description) => Error::credential_rejected(format!(
-                    "the provider rejected the sign-in: {description:?}"
-                )),
-                None => Error::credential_rejected(format!(
-                    "the provider's response is missing the field {name}"
-                )),
-            }
-        })
-    }
 }
 
 /// Signs people in through identity providers.

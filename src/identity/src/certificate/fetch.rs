@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::Fetcher;
-use crate::probe::{Cause, Failure};
+use crate::failure::{Cause, Failure};
 
 /// A responder that exceeds this timeout is treated as unreachable.
 const OCSP_TIMEOUT: Duration = Duration::from_secs(3);

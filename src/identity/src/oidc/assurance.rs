@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 
 use super::Settings;
-use super::claims::quoted;
+use super::quote::quoted;
 use super::token::texts;
 use crate::{Claims, Error};
 

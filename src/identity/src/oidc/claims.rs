@@ -4,11 +4,10 @@ use serde_json::Value;
 
 use super::Settings;
 use super::discovery::Metadata;
+use super::quote::quoted;
 use super::token::{text, texts};
 use crate::{Claims, Error, Identity, withheld};
 
-/// Maximum number of characters of a provider's text that a message quotes.
-const QUOTED_CHARACTERS_MAX: usize = 200;
 /// The prefix for the name of a user known only by subject, so that a subject can't be mistaken for an
 /// email address.
 const SUBJECT_PREFIX: &str = "sub:";
@@ -226,9 +225,4 @@ fn nested<'c>(claims: &'c Claims, path: &str) -> Option<&'c Value> {
             nested(value.as_object()?, path.strip_prefix(name.as_str())?.strip_prefix('.')?)
         })
     })
-}
-
-/// Formats a provider's text for a message: truncated, quoted, and with control characters escaped.
-pub(super) fn quoted(text: &str) -> String {
-    format!("{:?}", text.chars().take(QUOTED_CHARACTERS_MAX).collect::<String>())
 }

@@ -7,11 +7,11 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use super::claims::quoted;
 use super::keys::Key;
+use super::quote::quoted;
 use super::token::text;
 use super::{Settings, parse_secure_url};
-use crate::probe::Failure;
+use crate::failure::Failure;
 use crate::{Claims, Error, Fetcher};
 
 /// Maximum size of a provider's response in bytes. A larger response is rejected.

@@ -9,9 +9,10 @@ use openidconnect::{
 use reqwest::Url;
 use reqwest::header::HeaderValue;
 
-use super::claims::{VerifiedClaims, quoted};
+use super::claims::VerifiedClaims;
 use super::client::{bare_client, typed_url};
 use super::discovery::{Metadata, endpoint};
+use super::quote::quoted;
 use super::responses::{Expected, Extension, TokenResponse};
 use super::token::text;
 use super::transport::{RequestError, Transport};

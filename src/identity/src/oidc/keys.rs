@@ -14,7 +14,7 @@ use serde_json::Value;
 use x509_cert::Certificate;
 use x509_cert::der::Decode;
 
-use super::claims::quoted;
+use super::quote::quoted;
 use super::token::{Token, text};
 use crate::Error;
 

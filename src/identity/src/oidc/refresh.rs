@@ -47,7 +47,7 @@ impl Checker {
                 RequestError::Rejected { code, .. } => code,
                 RequestError::Failed(error) => return error,
             };
-            let shown = super::claims::quoted(&code.replace(refresh_token, "…"));
+            let shown = super::quote::quoted(&code.replace(refresh_token, "…"));
             let why = format!("the provider rejected the session's refresh token with {shown}");
             match code.as_str() {
                 // Dex reports a revoked token as `invalid_request`, and Ory as `token_inactive`.

@@ -7,8 +7,8 @@ use openidconnect::{AsyncHttpClient, HttpRequest, HttpResponse, RequestTokenErro
 use reqwest::header::AUTHORIZATION;
 use reqwest::{Method, StatusCode};
 
-use super::claims::quoted;
 use super::discovery::RESPONSE_BYTES_MAX;
+use super::quote::quoted;
 use super::responses::Expected;
 use super::token::text;
 use crate::{Claims, Error, Fetcher};

@@ -23,6 +23,8 @@ mod keys;
 #[cfg(feature = "saml")]
 mod metadata;
 #[cfg(feature = "saml")]
+mod rejection;
+#[cfg(feature = "saml")]
 mod request;
 #[cfg(feature = "saml")]
 mod response;
@@ -39,7 +41,7 @@ pub use keys::update_keys;
 pub use metadata::Metadata;
 pub use peat_gateway_identity_types::saml::{Binding, Encryption, Settings};
 #[cfg(feature = "saml")]
-pub use response::Rejection;
+pub use rejection::Rejection;
 
 /// A request for the HTTP-POST binding, which the browser submits as a form.
 #[derive(Clone, Debug)]

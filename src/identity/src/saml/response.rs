@@ -9,7 +9,7 @@ use saml_rs::binding::xml_escape;
 use super::assertion::{self, Expected};
 use super::encryption::Ciphertext;
 use super::xml::{ASSERTION, Element, PROTOCOL, SIGNATURE};
-use super::{Checker, Encryption, signature};
+use super::{Checker, Encryption, Rejection, signature};
 use crate::{Error, Identity};
 
 const STATUS: &str = "urn:oasis:names:tc:SAML:2.0:status:";
@@ -17,45 +17,6 @@ const STATUS: &str = "urn:oasis:names:tc:SAML:2.0:status:";
 const STATUS_CHARACTERS_MAX: usize = 40;
 /// The namespace prefix of the element that encloses a decrypted assertion.
 const WRAPPER_PREFIX: &str = "decrypted";
-
-/// Why a response was not accepted.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Rejection {
-    /// No key in the metadata made the signature. Newer metadata may have the key.
-    #[error(
-        "the signature isn't the provider's, or the XML was modified after signing; if the provider has a new \
-         key, store its new metadata or set metadata_url"
-    )]
-    UnknownKey,
-    /// A ciphertext that no signature covers didn't yield a signed assertion. Newer metadata may have the key.
-    /// Neither the message nor the time of the response may reveal which step failed.
-    #[error(
-        "its encrypted assertion can't be decrypted, or isn't signed by the provider: check that the provider \
-         encrypts for the gateway's current certificate, and signs with SHA-256 and a key in its metadata"
-    )]
-    Undecryptable,
-    /// Any other reason.
-    #[error("{0}")]
-    Invalid(String),
-}
-
-impl From<String> for Rejection {
-    fn from(why: String) -> Self {
-        Self::Invalid(why)
-    }
-}
-
-impl From<&str> for Rejection {
-    fn from(why: &str) -> Self {
-        Self::Invalid(why.to_owned())
-    }
-}
-
-impl From<Rejection> for Error {
-    fn from(why: Rejection) -> Self {
-        Self::Refused(format!("the SAML response was rejected: {why}"))
-    }
-}
 
 impl Checker {
     /// Verifies the `SAMLResponse` form field as the response to the given request. CPU-bound.

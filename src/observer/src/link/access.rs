@@ -60,8 +60,7 @@ impl Access {
         let expiry = Arc::new(move |key| expiry(&*reading.view(), &of_org, &of_app, key));
         let reading = journal.clone();
         let (of_org, of_app) = formation_id.clone();
-        let is_expected =
-            Arc::new(move |key| is_expected(&*reading.view(), (&of_org, &of_app), key));
+        let is_expected = Arc::new(move |key| is_expected(&*reading.view(), &of_org, &of_app, key));
         let check = Arc::new(move |key, is_connected| {
             journal.admission_status(&org, &app, &own, &key, is_connected)
         });
@@ -310,12 +309,13 @@ fn expiry(
 /// Whether a device may be found with this key: it isn't retired or replaced, and hasn't moved on to a later key.
 fn is_expected(
     reader: &dyn Reader,
-    formation @ (org, app): (&OrgId, &AppId),
+    org: &OrgId,
+    app: &AppId,
     key: PublicKey,
 ) -> Result<bool, ReadError> {
     let current = current_key(reader, org, app, &key)?;
     let is_superseded = current != key
         && (!former_keys(reader, org, app, &current)?.has_kept_documents(key)
             || query::peer(reader, org, app, &current.to_string())?.is_some());
-    Ok(!is_superseded && !query::device_presence(reader, formation, &current)?.is_retired)
+    Ok(!is_superseded && !query::device_presence(reader, (org, app), &current)?.is_retired)
 }

@@ -61,6 +61,7 @@ pub(super) struct Plan<'s> {
 }
 
 /// A secret in the files that can't be compared with the stored one.
+#[derive(Debug)]
 pub(super) struct Uncompared<'s> {
     pub(super) resource: &'s Resource,
     pub(super) field: String,

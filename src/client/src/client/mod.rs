@@ -1,5 +1,7 @@
 //! Sends requests: failover between nodes, retries and pagination.
 
+mod builder;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,14 +11,16 @@ use peat_gateway_api_types::RequiredApproval;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{CONTENT_TYPE, IF_MATCH, RETRY_AFTER};
 use reqwest::{StatusCode, Url};
+use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
+pub use self::builder::Builder;
 use crate::error::root_cause;
 use crate::request::Parts;
-use crate::response::{Content, read, read_error, unexpected};
-use crate::{Builder, Error, Request, Response, Stream};
+use crate::response::{Content, read, unexpected};
+use crate::{Error, Request, Response, Stream};
 
 /// Timeout for one attempt. The server's own timeouts are shorter.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -139,7 +143,7 @@ impl Client {
                 Ok(Ok(response)) if response.status().is_success() => {
                     return Ok(Stream { response, url: base.clone() });
                 }
-                Ok(Ok(response)) => return Err(read_error(self, base, response).await),
+                Ok(Ok(response)) => return Err(self.read_error(base, response).await),
                 Ok(Err(error)) => reason = Some(root_cause(&error)),
                 Err(_) => reason = Some("the request timed out".to_owned()),
             }
@@ -195,7 +199,7 @@ impl Client {
                 }
                 Ok(response) => {
                     let retry_after = retry_after(&response);
-                    let error = read_error(self, base, response).await;
+                    let error = self.read_error(base, response).await;
                     if parts.is_write() && error.is_outcome_unknown() {
                         *unknown = Some(error.clone());
                     }
@@ -253,6 +257,30 @@ impl Client {
         Error::Unreachable {
             urls: self.urls.iter().map(Url::as_str).collect::<Vec<_>>().join(", "),
             reason: reason.unwrap_or_else(|| "no URL was given".to_owned()),
+        }
+    }
+
+    /// Reads the problem document of a failed request.
+    async fn read_error(&self, base: &Url, response: reqwest::Response) -> Error {
+        let status = response.status();
+        let json = match read(base, response).await {
+            Ok(content) => content.json,
+            // A proxy's error page isn't JSON, but its status still shows whether a write may have been applied.
+            Err(_) if matches!(status.as_u16(), 500 | 502 | 504) => Value::Null,
+            Err(error) => return error,
+        };
+        if let Some(handler) = &self.on_required_approval
+            && let Ok(approval) = RequiredApproval::deserialize(&json[RequiredApproval::FIELD])
+        {
+            handler(approval);
+        }
+        let text = |field: &str| json.get(field).and_then(Value::as_str).map(str::to_owned);
+        Error::Problem {
+            status: status.as_u16(),
+            code: text("code").unwrap_or_else(|| status.as_str().to_owned()),
+            detail: text("detail")
+                .or_else(|| text("title"))
+                .unwrap_or_else(|| format!("the gateway returned {status}")),
         }
     }
 }
