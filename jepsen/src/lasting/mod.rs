@@ -16,7 +16,6 @@ use anyhow::{Context, Result};
 use clap::ValueEnum;
 
 use crate::check::Verdict;
-
 use crate::history::{self, Extension, Payload};
 use crate::modes::{attempt, destinations, settings};
 use crate::nemesis::PlannedFault;

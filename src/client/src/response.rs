@@ -5,10 +5,8 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use bytes::Bytes;
-
 use peat_gateway_api_types::exact_json::ExactJson;
 use reqwest::Url;
-
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::value::RawValue;

@@ -2,7 +2,6 @@
 //! themselves.
 
 use peat_gateway_host::clock::unix_ms;
-
 use peat_gateway_service::internal::{Definition, Protocol, operation_of};
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::ScopedId;
@@ -10,7 +9,6 @@ use peat_gateway_state::record::{Approval, GuardedAction, Person, Provider};
 use peat_gateway_state::{Outcome, Reader, query};
 
 use super::{Caller, Operation, Resource, SignedIn, authorize};
-
 use crate::retention::check_retention;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Reply, Snapshot, existing_organization, org_id, unexpected};

@@ -13,11 +13,9 @@ use zeroize::Zeroizing;
 
 use super::redaction::FieldLists;
 use super::settings::SinkSettings;
-
 use crate::Failure;
 use crate::credential_files::unusable;
 use crate::fields::field;
-
 use crate::input::{from_json, from_secret_json, json_problem, one_of, stored_setting, trimmed};
 
 /// The first line of a NATS .creds file.

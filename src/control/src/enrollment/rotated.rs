@@ -45,7 +45,6 @@ impl Enrollment {
     /// have been revoked after the backup from which the cluster was restored.
     pub(super) async fn withhold_secret(&self, enrolled: &mut Enrolled) -> Result<(), Error> {
         let certificate = &enrolled.certificate;
-        let formation = (&certificate.org_id, &certificate.app_id);
         if awaits_confirmation(
             self.store.read_local().await?.reader(),
             &certificate.org_id,
