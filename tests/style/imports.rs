@@ -8,7 +8,7 @@ use petgraph::graphmap::DiGraphMap;
 use syn::Item;
 use syn::spanned::Spanned;
 
-use crate::module_graph::crates;
+use crate::module_graph::{Crate, crates};
 use crate::sources::{self, Source};
 
 /// The name of the modules through which crates share what isn't part of the API.
@@ -17,9 +17,9 @@ const INTERNAL: &str = "internal";
 /// Describes each group of files that import from each other, with the names that tie it together.
 fn cycles(sources: &[Source]) -> Vec<String> {
     let mut cycles = Vec::new();
-    for library in crates(sources) {
+    for one in crates(sources) {
         let mut edges: BTreeMap<(&Path, &Path), Vec<String>> = BTreeMap::new();
-        for import in library.imports() {
+        for import in one.imports() {
             edges.entry((import.from, import.to)).or_default().push(import.name);
         }
         let graph = DiGraphMap::<_, ()>::from_edges(edges.keys().copied());
@@ -64,7 +64,7 @@ fn misuses_of_internal(sources: &[Source]) -> Vec<String> {
             ));
         }
     }
-    for import in crates(sources).iter().flat_map(|library| library.imports()) {
+    for import in crates(sources).iter().flat_map(Crate::imports) {
         if is_internal(import.to) {
             let file = import.from.display();
             misuses.push(format!("{file}: import `{}` from where it is defined", import.name));
@@ -109,6 +109,12 @@ fn cycles_are_found_through_paths_aliases_and_reexports() {
         ]);
         assert_eq!(cycles(&sources).len(), count, "{b}");
     }
+}
+
+#[test]
+fn cycles_are_found_in_a_program_without_a_library() {
+    let sources = example(&[("main", ""), ("a", "use crate::b::B;"), ("b", "use crate::a::A;")]);
+    assert_eq!(cycles(&sources).len(), 1);
 }
 
 #[test]

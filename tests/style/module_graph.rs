@@ -36,21 +36,31 @@ pub(crate) struct Crate<'a> {
     modules: BTreeMap<Segments, Module<'a>>,
 }
 
-/// Returns the workspace's library crates.
+/// Returns the workspace's crates, except those of integration tests.
 pub(crate) fn crates(sources: &[Source]) -> Vec<Crate<'_>> {
-    let roots = sources.iter().filter(|source| source.path.ends_with("lib.rs"));
-    let folders = roots.filter_map(|root| root.path.parent());
-    folders.map(|folder| Crate::in_folder(folder, sources)).collect()
+    let has_library_beside =
+        |path: &Path| sources.iter().any(|source| source.path == path.with_file_name("lib.rs"));
+    let is_root = |path: &&Path| {
+        path.ends_with("lib.rs") || (path.ends_with("main.rs") && !has_library_beside(path))
+    };
+    let is_test = |path: &Path| path.iter().any(|name| name == "tests");
+    let roots = sources.iter().map(|source| source.path.as_path()).filter(is_root);
+    roots.filter(|root| !is_test(root)).map(|root| Crate::with_root(root, sources)).collect()
 }
 
 impl<'a> Crate<'a> {
-    fn in_folder(folder: &Path, sources: &'a [Source]) -> Self {
+    fn with_root(root: &Path, sources: &'a [Source]) -> Self {
+        let folder = root.parent().expect("a file is in a folder");
         let mut this = Self { modules: BTreeMap::new() };
         for source in sources {
             let Ok(relative) = source.path.strip_prefix(folder) else { continue };
             let stem = relative.with_extension("");
             let names = stem.iter().map(|name| name.to_string_lossy().into_owned());
-            let path = names.filter(|name| name != "lib" && name != "mod").collect();
+            let path = if source.path == root {
+                Vec::new()
+            } else {
+                names.filter(|name| name != "mod").collect()
+            };
             this.add(path, &source.path, &source.syntax.items);
         }
         this

@@ -25,6 +25,7 @@ mod secrets;
 mod setup;
 mod sink_tail;
 mod status;
+mod step;
 
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
 //! Sets up the demo: starts the nodes, creates an organization, formation and sink, and starts the fleet.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use peat_gateway_client::types::{
     Access, EnrollmentBody, FileSink, FormationBody, FormationPatch, NewOrganization, Policy,
@@ -12,12 +12,8 @@ use serde::de::DeserializeOwned;
 use super::demo::Demo;
 use super::names::{FORMATION, MESH_NODE, ORG, SERVER_SINK_NAME, SINK};
 use super::status::{LEGEND, ServerSink};
+use super::step::{POLL_INTERVAL, STEP_TIMEOUT, step};
 use super::{DevError, fleet};
-
-/// Timeout for one step, long enough for a slow machine.
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
-/// Interval between polls.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts everything and returns when documents can flow.
 ///
@@ -70,35 +66,6 @@ async fn ready(demo: &mut Demo, node: usize) -> Result<(), DevError> {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
-}
-
-/// Runs a step, retrying while the cluster isn't ready.
-pub(super) async fn step<T: DeserializeOwned>(
-    demo: &mut Demo,
-    name: &'static str,
-    request: Request<T>,
-) -> Result<T, DevError> {
-    let begin = Instant::now();
-    loop {
-        match demo.client.call(request.clone()).await {
-            Ok(response) => return Ok(response),
-            Err(error) if is_retryable(&error) && begin.elapsed() < STEP_TIMEOUT => {
-                demo.check_processes()?;
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-            Err(source) => return Err(DevError::Step { step: name, source }),
-        }
-    }
-}
-
-/// Whether an error is retryable. Nodes report that they aren't ready until the first leader is active. Every
-/// step is safe to repeat.
-fn is_retryable(error: &Error) -> bool {
-    match error {
-        Error::Problem { status, .. } => matches!(status, 429 | 503 | 504),
-        Error::Unreachable { .. } | Error::Lost { .. } => true,
-        Error::Usage(_) | Error::Unexpected { .. } => false,
-    }
 }
 
 /// Returns a resource that an earlier run created, or creates it.

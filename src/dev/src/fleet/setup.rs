@@ -17,7 +17,7 @@ use super::{Fleet, unix_time_s};
 use crate::DevError;
 use crate::demo::Demo;
 use crate::names::{COLLECTION, FORMATION, MESH_NODE, ORG};
-use crate::setup::{POLL_INTERVAL, step};
+use crate::step::{POLL_INTERVAL, step};
 
 /// How long the gateway keeps superseded versions, for trails and reads as of a time.
 const KEEP_VERSIONS_MS: u64 = 3_600_000;
