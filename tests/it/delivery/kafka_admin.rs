@@ -21,7 +21,7 @@ const ONE: [u8; 4] = 1_i32.to_be_bytes();
 const NONE: [u8; 4] = 0_i32.to_be_bytes();
 
 /// A request type of the wire protocol.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 struct Api {
     key: i16,
     version: i16,
@@ -135,7 +135,7 @@ async fn request_until(kafka: &Server, api: Api, body: &[u8], error_at: usize, e
             code => Err(std::io::Error::other(format!("Kafka's error code {code}"))),
         }
     };
-    wait_for(&format!("Kafka request {api}"), TIMEOUT, || std::future::ready(send())).await;
+    wait_for(&format!("Kafka request {api:?}"), TIMEOUT, || std::future::ready(send())).await;
 }
 
 fn string(text: &str) -> Vec<u8> {
