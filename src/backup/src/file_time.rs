@@ -2,15 +2,6 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// A file in a listing of a directory or a bucket.
-#[derive(Clone, Debug)]
-pub struct ListedFile {
-    /// Its name, without the folder.
-    pub name: String,
-    /// The Unix time in ms of its last write.
-    pub modified_at: u64,
-}
-
 /// Converts a time to Unix seconds.
 pub(super) fn unix_seconds(time: SystemTime) -> i64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -55,7 +55,6 @@ pub use status::BackupControl;
 
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 pub mod internal {
-    pub use super::file_time::ListedFile;
     pub use super::side_files::SideFiles;
 }
 

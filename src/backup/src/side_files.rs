@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use peat_gateway_config::BucketUrl;
 
 use super::bucket::files as bucket_files;
-use super::file_time::{ListedFile, unix_seconds};
+use super::file_time::unix_seconds;
 use super::{create, publish};
 
 /// A folder at the destination of backups. Every method blocks, and must be called within a Tokio runtime.
@@ -34,11 +34,11 @@ impl SideFiles {
         Self::Bucket(url)
     }
 
-    /// Lists the files. A folder that doesn't exist has none.
+    /// Lists each file's name, and the Unix time in ms of its last write. A folder that doesn't exist has none.
     ///
     /// # Errors
     /// The destination can't be read.
-    pub fn list(&self) -> io::Result<Vec<ListedFile>> {
+    pub fn list(&self) -> io::Result<Vec<(String, u64)>> {
         let entries = match self {
             Self::Bucket(url) => return bucket_files::list(url),
             Self::Directory(folder) => match fs::read_dir(folder) {
@@ -51,10 +51,8 @@ impl SideFiles {
             let entry = entry?;
             // Another node may just have renamed its unfinished file.
             if let Ok(modified) = entry.metadata().and_then(|metadata| metadata.modified()) {
-                files.push(ListedFile {
-                    name: entry.file_name().to_string_lossy().into_owned(),
-                    modified_at: unix_seconds(modified).unsigned_abs() * 1000,
-                });
+                let name = entry.file_name().to_string_lossy().into_owned();
+                files.push((name, unix_seconds(modified).unsigned_abs() * 1000));
             }
         }
         Ok(files)

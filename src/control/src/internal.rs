@@ -2,7 +2,7 @@
 
 pub use peat_gateway_service::internal::NeededApproval;
 
-pub use crate::audit::filter::Filter as AuditFilter;
+pub use crate::audit::filter::{Filter as AuditFilter, Searches as AuditSearches};
 pub use crate::backups::recovery_log::RecoveryLog;
 pub use crate::documents::version_fields::{Content, DELETED};
 pub use crate::monitoring::problems::{

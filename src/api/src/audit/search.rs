@@ -12,7 +12,7 @@ use peat_gateway_api_types::audit::entry::{AuditEntryView, action_name, actions}
 use peat_gateway_api_types::audit::export::ExportFormat;
 use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
 use peat_gateway_control::audit::search::{AuditPage, COUNTED_ENTRIES_MAX, Search};
-use peat_gateway_control::internal::AuditFilter;
+use peat_gateway_control::internal::{AuditFilter, AuditSearches};
 use peat_gateway_control::{Error, Reply};
 use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::audit::CLUSTER_CHAIN;
@@ -112,9 +112,8 @@ async fn get_audit(
     let limit = page_limit(limit)?;
     Ok(respond(
         &uri,
-        api.service
-            .audit
-            .search_filtered(&request.call, path.org_id.as_deref(), search, limit)
+        AuditSearches(&api.service.audit)
+            .search(&request.call, path.org_id.as_deref(), search, limit)
             .await?,
     ))
 }
@@ -137,8 +136,9 @@ async fn count_audit(
 ) -> HandlerResult<AuditCountView> {
     let org = path.org_id.as_deref();
     let search = parse_search(request.parameters)?;
-    let reply =
-        api.service.audit.count_filtered(&request.call, org, search, COUNTED_ENTRIES_MAX).await?;
+    let reply = AuditSearches(&api.service.audit)
+        .count(&request.call, org, search, COUNTED_ENTRIES_MAX)
+        .await?;
     Ok(ApiResponse::of(reply, audit_count_view))
 }
 
@@ -189,7 +189,7 @@ async fn export_audit(
     let format = format.unwrap_or(ExportFormat::Jsonl);
     let permit = api.service.capacity.streams.take()?;
     let Reply { value: export, index } =
-        api.service.audit.export_filtered(&request.call, org, search).await?;
+        AuditSearches(&api.service.audit).export(&request.call, org, search).await?;
     let parts = stream::try_unfold((export, permit), move |(mut export, permit)| async move {
         let page = export.next().await.map_err(io::Error::other)?;
         page.map(|page| format.lines(views(page)).map(|lines| (lines, (export, permit))))

@@ -7,14 +7,11 @@ use peat_gateway_config::BucketUrl;
 use tokio_util::sync::CancellationToken;
 
 use super::client::Client;
-use crate::file_time::ListedFile;
 
-pub(crate) fn list(url: &BucketUrl) -> io::Result<Vec<ListedFile>> {
+pub(crate) fn list(url: &BucketUrl) -> io::Result<Vec<(String, u64)>> {
     let describe = |object: ObjectMeta| {
-        Some(ListedFile {
-            name: object.location.filename()?.to_owned(),
-            modified_at: object.last_modified.timestamp_millis().unsigned_abs(),
-        })
+        let name = object.location.filename()?.to_owned();
+        Some((name, object.last_modified.timestamp_millis().unsigned_abs()))
     };
     Ok(Client::new(url, CancellationToken::new())?
         .list()?

@@ -5,9 +5,8 @@ use std::io;
 use peat_gateway_config::BucketUrl;
 
 use super::unsupported;
-use crate::file_time::ListedFile;
 
-pub(crate) fn list(_: &BucketUrl) -> io::Result<Vec<ListedFile>> {
+pub(crate) fn list(_: &BucketUrl) -> io::Result<Vec<(String, u64)>> {
     Err(unsupported())
 }
 

@@ -4,6 +4,8 @@ use peat_gateway_state::internal::{AuditName, RESOURCE_NAME_DETAIL, resource_nam
 use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{ReadError, Reader};
 
+use super::Audit;
+
 /// The details that hold a name of an entry's target.
 const NAMING_DETAILS: [&str; 3] = [RESOURCE_NAME_DETAIL, "name", "label"];
 
@@ -42,6 +44,10 @@ pub struct Filter {
     /// Further alternatives to [`Search::actions`].
     pub names: Vec<AuditName>,
 }
+
+/// The searches of an [`Audit`], with a [`Filter`].
+#[derive(Clone, Copy)]
+pub struct Searches<'a>(pub &'a Audit);
 
 impl From<Search> for Filter {
     fn from(search: Search) -> Self {

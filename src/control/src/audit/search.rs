@@ -7,8 +7,8 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{AuditAction, AuditEntry};
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::filter::Filter;
 pub use super::filter::Search;
+use super::filter::{Filter, Searches};
 use super::{Audit, Chain, authorize_reading, readable_chain};
 use crate::access::{Authenticator, Caller, Operation, Resource};
 use crate::store::Store;
@@ -50,7 +50,7 @@ impl Audit {
         search: Search,
         scanned_max: u64,
     ) -> Result<Reply<AuditCount>, Error> {
-        self.count_filtered(call, org, search.into(), scanned_max).await
+        Searches(self).count(call, org, search.into(), scanned_max).await
     }
 
     /// Returns a chain's matching entries, newest first.
@@ -61,7 +61,7 @@ impl Audit {
         search: Search,
         limit: usize,
     ) -> Result<Reply<AuditPage>, Error> {
-        self.search_filtered(call, org, search.into(), limit).await
+        Searches(self).search(call, org, search.into(), limit).await
     }
 
     /// Starts an export of the matching entries that are currently in a chain, oldest first.
@@ -71,7 +71,7 @@ impl Audit {
         org: Option<&str>,
         search: Search,
     ) -> Result<Reply<Export>, Error> {
-        self.export_filtered(call, org, search.into()).await
+        Searches(self).export(call, org, search.into()).await
     }
 
     /// Returns the rejected device requests for an organization, newest first. They are read from the cluster's
@@ -111,20 +111,19 @@ impl Audit {
         };
         snapshot.read_long(find).await
     }
+}
 
-    /// Like [`Self::count`], but can also select entries by their true names.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
-    pub async fn count_filtered(
-        &self,
+impl Searches<'_> {
+    /// Counts the matching entries of a chain, reading only the newest `scanned_max` in the search's range.
+    pub async fn count(
+        self,
         call: &Call,
         org: Option<&str>,
         filter: Filter,
         scanned_max: u64,
     ) -> Result<Reply<AuditCount>, Error> {
         let (snapshot, chain) =
-            readable_chain(&self.store, call, org, filter.search.app.as_deref()).await?;
+            readable_chain(&self.0.store, call, org, filter.search.app.as_deref()).await?;
         let count = move |reader: &dyn Reader| {
             let AuditPage { chain, left, .. } = AuditPage::begin(reader, chain, &filter.search)?;
             let has_times = filter.search.from.or(filter.search.until).is_some();
@@ -147,19 +146,16 @@ impl Audit {
         snapshot.read_long(count).await
     }
 
-    /// Like [`Self::search`], but can also select entries by their true names.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
-    pub async fn search_filtered(
-        &self,
+    /// Returns a chain's matching entries, newest first.
+    pub async fn search(
+        self,
         call: &Call,
         org: Option<&str>,
         filter: Filter,
         limit: usize,
     ) -> Result<Reply<AuditPage>, Error> {
         let (snapshot, chain) =
-            readable_chain(&self.store, call, org, filter.search.app.as_deref()).await?;
+            readable_chain(&self.0.store, call, org, filter.search.app.as_deref()).await?;
         let find = move |reader: &dyn Reader| {
             AuditPage::begin(reader, chain, &filter.search)?
                 .fill(reader, true, limit, |entry| filter.matches(reader, entry))
@@ -167,22 +163,19 @@ impl Audit {
         snapshot.read_long(find).await
     }
 
-    /// Like [`Self::export`], but can also select entries by their true names.
-    ///
-    /// Internal: not part of the API.
-    #[doc(hidden)]
-    pub async fn export_filtered(
-        &self,
+    /// Starts an export of the matching entries that are currently in a chain, oldest first.
+    pub async fn export(
+        self,
         call: &Call,
         org: Option<&str>,
         filter: Filter,
     ) -> Result<Reply<Export>, Error> {
         let (snapshot, chain) =
-            readable_chain(&self.store, call, org, filter.search.app.as_deref()).await?;
+            readable_chain(&self.0.store, call, org, filter.search.app.as_deref()).await?;
         let AuditPage { chain, left, .. } =
             AuditPage::begin(snapshot.reader(), chain, &filter.search)?;
         let owner = chain.as_ref();
-        self.access_log.record(
+        self.0.access_log.record(
             call,
             snapshot.reader(),
             owner,
@@ -190,8 +183,8 @@ impl Audit {
             chain_target(owner),
         )?;
         let value = Export {
-            store: self.store.clone(),
-            authenticator: self.authenticator.clone(),
+            store: self.0.store.clone(),
+            authenticator: self.0.authenticator.clone(),
             caller: call.caller.clone(),
             filter,
             chain,

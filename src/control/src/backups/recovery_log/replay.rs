@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use peat_gateway_backup::internal::ListedFile;
 use peat_gateway_state::internal::{
     ChangeRecovery, RecoveryFact, RecoveryLog as Content, lacks_record, recovery_destinations,
 };
@@ -107,8 +106,8 @@ impl RecoveryLog {
                 "it has no log of the backup's cluster".to_owned()
             });
             found.destinations.push(format!("{}: {cause}", destination.display()));
-            for ListedFile { name, modified_at } in
-                listed.into_iter().flatten().filter(|file| file.name.starts_with(prefix))
+            for (name, modified_at) in
+                listed.into_iter().flatten().filter(|(name, _)| name.starts_with(prefix))
             {
                 let wanted = name.clone();
                 let content =

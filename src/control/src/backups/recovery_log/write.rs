@@ -94,7 +94,7 @@ impl RecoveryLog {
             files
                 .list()?
                 .iter()
-                .any(|listed| listed.name == name)
+                .any(|(listed, _)| *listed == name)
                 .then(|| files.read(&name))
                 .transpose()
         });
