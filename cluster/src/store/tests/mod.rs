@@ -18,7 +18,7 @@ mod steps;
 mod suite;
 mod traced;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -129,11 +129,37 @@ async fn last_index(log: &mut LogStore) -> Option<u64> {
 /// Copies a data directory as a crash at this moment would leave it.
 pub(crate) fn copy(from: &Path, to: &Path) {
     assert!(from.is_dir(), "{} is not a directory", from.display());
-    while let Err(error) = try_copy(from, to) {
-        // RocksDB deletes files in the background, so a copy that misses a file is inconsistent.
-        assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{error}");
-        fs::remove_dir_all(to).unwrap();
+    loop {
+        match copy_if_unchanged(from, to) {
+            Ok(true) => return,
+            Ok(false) => {}
+            Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{error}"),
+        }
+        if to.exists() {
+            fs::remove_dir_all(to).unwrap();
+        }
     }
+}
+
+/// Returns `false` if a file was added, extended or removed meanwhile. RocksDB flushes and compacts in the background,
+/// so such a copy may have a MANIFEST that names an SST file that it lacks.
+fn copy_if_unchanged(from: &Path, to: &Path) -> std::io::Result<bool> {
+    let before = file_sizes(from)?;
+    try_copy(from, to)?;
+    Ok(file_sizes(from)? == before)
+}
+
+fn file_sizes(directory: &Path) -> std::io::Result<BTreeMap<PathBuf, u64>> {
+    let mut sizes = BTreeMap::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            sizes.extend(file_sizes(&entry.path())?);
+        } else {
+            sizes.insert(entry.path(), entry.metadata()?.len());
+        }
+    }
+    Ok(sizes)
 }
 
 fn try_copy(from: &Path, to: &Path) -> std::io::Result<()> {
