@@ -47,11 +47,14 @@ impl Held {
         if let Some(KeysOnly::Changed(digest)) = check.keys_only {
             self.digest = digest;
         }
-        (self.checked_at, self.is_due) = (unix_ms(), false);
+        self.checked_at = unix_ms();
+        self.is_due = false;
     }
 
     pub(super) fn set(&mut self, positions: Option<HashSet<u64>>) {
         self.charge.set(positions.as_ref().map_or(0, HashSet::len) * POSITION_BYTES);
-        (self.positions, self.digest, self.has_news) = (positions, None, true);
+        self.positions = positions;
+        self.digest = None;
+        self.has_news = true;
     }
 }
