@@ -1,35 +1,32 @@
 //! `formation`: manages formations, each of which is one mesh.
 
 use std::io::IsTerminal as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use clap::builder::{ArgPredicate, TypedValueParser};
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::{AffectedDevicesQuery, ScopeQuery};
 use peat_gateway_api_types::{
-    Access, CredentialsView, EnrollmentBody, FormationSpec, FormationView, PeerView, PoliciesBody,
-    Policy, SecretText,
+    Access, EnrollmentBody, FormationSpec, FormationView, PeerView, PoliciesBody, Policy,
+    SecretText,
 };
+use peat_gateway_client::requests;
 use peat_gateway_client::requests::specs;
-use peat_gateway_client::{Error, requests};
 use peat_gateway_config::{Process, path_argument};
-use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
-use peat_gateway_host::saved_text::decode;
-use serde_json::{Value, json};
-use zeroize::Zeroizing;
+use serde_json::Value;
 
 use super::confirm::Confirm;
 use super::declarative::show;
 use super::fields::{columns, field};
+use super::formation_credentials::{credentials, gateway_id};
+use super::genesis_file::read_genesis;
 use super::input::one_of;
 use super::names::FormationArgument;
-use super::output::{Column, Format};
+use super::output::Column;
 use super::overview::DryRun;
 use super::{
-    Connection, Context, Exit, Failure, completeness, decoding, durations, links, output,
-    peat_node, policy, rotation,
+    Connection, Context, Failure, completeness, decoding, durations, links, output, peat_node,
+    policy, rotation,
 };
 
 /// Arguments of `formation`.
@@ -322,7 +319,6 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Delete { target, dry_run, confirm, send_deletions } => {
             let app = target.app.id();
-
             return crate::formation_deletion::run(
                 &context,
                 org,
@@ -416,76 +412,11 @@ fn print(context: &Context, formation: &Value) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Prints the gateway's endpoint ID.
-async fn gateway_id(context: &Context, org: &str, app: &str) -> Result<(), Failure> {
-    let id = match context.client.call(requests::get_gateway_identity(org, app)).await {
-        // Earlier releases return the ID only with the credentials.
-        Err(Error::Problem { status: 404, .. }) => {
-            context.check_formation(org, app).await?;
-            context.client.call(requests::get_mesh_credentials(org, app)).await?.gateway_id
-        }
-        identity => identity?.gateway_id,
-    };
-    let text = match context.format {
-        Format::Table => format!("{id}\n"),
-        Format::Json => output::json(&json!({"gateway_id": id})),
-    };
-    Ok(output::write(&text)?)
-}
-
-async fn credentials(
-    context: &Context,
-    org: &str,
-    app: &str,
-    settings: &peat_node::Settings,
-) -> Result<(), Failure> {
-    let body = context.client.send(requests::get_mesh_credentials(org, app)).await?.into_json();
-    if let Some(format) = settings.peat_node {
-        return Ok(output::write(&settings.render(format, &body)?)?);
-    }
-    let text = match (context.format, field!(CredentialsView: credentials).decode(&body)) {
-        (Format::Table, Some(credentials)) => format!("{credentials}\n"),
-        _ => output::json(&body),
-    };
-    Ok(output::write(&text)?)
-}
-
-/// Reads a genesis file and encodes it for the API.
-fn read_genesis(path: &Path) -> Result<String, Failure> {
-    let bytes =
-        limited_read::file(path, SETTINGS_BYTES_MAX).map(Zeroizing::new).map_err(|error| {
-            Failure::new(Exit::Usage, format!("could not read {}: {error}", path.display()))
-        })?;
-    Ok(encode_genesis(&bytes))
-}
-
-/// Encodes a genesis for the API. The file may contain raw bytes, or base64 wrapped at any line length.
-fn encode_genesis(file: &[u8]) -> String {
-    let text = decode(file).unwrap_or_default();
-    let encoded: String = text.split_ascii_whitespace().collect();
-    if !encoded.is_empty() && STANDARD.decode(&encoded).is_ok() {
-        encoded
-    } else {
-        STANDARD.encode(file)
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use serde_json::json;
 
-    #[test]
-    fn genesis_is_read_from_raw_bytes_and_from_wrapped_base64() {
-        let genesis = [b"PENV\x01".as_slice(), &[7; 90]].concat();
-        let encoded = STANDARD.encode(&genesis);
-        let (first, rest) = encoded.split_at(76);
-        // As `psql` and `base64` write it.
-        let in_lines = format!("{first}\n{rest}\n");
-        let marked = format!("\u{feff}{first}\r\n{rest}\r\n");
-        for file in [&*genesis, encoded.as_bytes(), in_lines.as_bytes(), marked.as_bytes()] {
-            assert_eq!(encode_genesis(file), encoded);
-        }
-    }
+    use super::*;
 
     #[test]
     fn only_specified_settings_are_sent() {
