@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, OnceLock};
 
-use crate::store::Store;
+use crate::store::{Store, StoreError};
 
 /// This node's ID, and the cluster ID once the node belongs to a cluster.
 pub(crate) struct Identity {
@@ -35,12 +35,16 @@ impl Identity {
     ///
     /// # Errors
     /// The write to the store failed.
-    pub(crate) fn adopt(&self, store: &Store, cluster_id: [u8; 16]) -> Result<[u8; 16], String> {
+    pub(crate) fn adopt(
+        &self,
+        store: &Store,
+        cluster_id: [u8; 16],
+    ) -> Result<[u8; 16], StoreError> {
         let guard = self.adopting.lock();
         let bound_to = match self.cluster_id.get() {
             Some(known) => *known,
             None => {
-                store.adopt(cluster_id).map_err(|error| error.to_string())?;
+                store.adopt(cluster_id)?;
                 *self.cluster_id.get_or_init(|| cluster_id)
             }
         };

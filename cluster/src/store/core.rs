@@ -7,13 +7,12 @@ use tokio::sync::watch;
 use super::changes::Changes;
 use super::checkpoints::Checkpoints;
 use super::directory::Directory;
-use super::error::StoreError;
+use super::error::{StoreError, describe_failure};
 use super::flusher::{Counters, Failure, Flusher};
 use super::identity::NodeIdentity;
 use super::layout::{ColumnOptions, Database};
 use super::log_state::Log;
 use super::view::{Position, View};
-use crate::causes::chain;
 use crate::raft::LogId;
 use crate::repair::{Copies, Recovery, advice};
 
@@ -48,7 +47,7 @@ impl Core {
     /// process exit.
     pub(super) fn check<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(error) = &result {
-            let mut reason = chain(error);
+            let mut reason = describe_failure(error);
             if error.is_corruption() {
                 self.handle_corruption(&reason);
                 reason = self.with_repair_advice(&reason);

@@ -25,7 +25,7 @@ use peat_gateway_state::VERSION;
 use peat_gateway_state::command::FIRST_VERSION;
 use rustix::fs::FlockOperation;
 
-use super::error::{FREE_SPACE_ADVICE, OpenError, is_full, is_restriction};
+use super::error::{OpenError, StoreError, describe_failure, is_full, is_restriction};
 use super::steps::step;
 use super::synced::SyncedFile;
 use crate::error::StartError;
@@ -351,27 +351,22 @@ impl Directory {
     }
 
     /// Adds the directory's path and the attempted action to an error.
-    pub(super) fn check<T, E: std::fmt::Display>(
+    pub(super) fn check<T, E: std::error::Error + 'static>(
         &self,
         result: Result<T, E>,
         doing: &str,
     ) -> Result<T, StartError> {
-        result.map_err(|error| {
-            let reason = format!("could not {doing}: {error}");
-            self.error(if is_full(&reason) {
-                format!("{reason}; {FREE_SPACE_ADVICE}")
-            } else {
-                reason
-            })
-        })
+        result
+            .map_err(|error| self.error(format!("could not {doing}: {}", describe_failure(&error))))
     }
 
     /// Classifies a failure to read or rewrite the node's data.
-    pub(super) fn unreadable(&self, reason: String) -> OpenError {
-        if is_full(&reason) {
-            return self.error(format!("{reason}; {FREE_SPACE_ADVICE}")).into();
+    pub(super) fn unreadable(&self, error: StoreError) -> OpenError {
+        let reason = describe_failure(&error);
+        if is_full(&error) {
+            return self.error(reason).into();
         }
-        if is_restriction(&reason) {
+        if is_restriction(&error) {
             let advice = "correct the process's permissions or limits, and restart the node";
             return self.error(format!("{reason}; {advice}")).into();
         }

@@ -1,13 +1,17 @@
 //! Storage errors.
 
+use std::error::Error;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use peat_gateway_state::ReadError;
 use peat_gateway_state::apply::ApplyError;
 use thiserror::Error;
 
+use crate::causes::chain;
 use crate::error::StartError;
+use crate::wire::entry::InvalidEntry;
 
 /// Why a data directory can't be opened.
 #[derive(Debug, Error)]
@@ -46,10 +50,22 @@ pub(crate) enum StoreError {
         #[source]
         source: io::Error,
     },
-    /// Stored bytes are not in the format that this build writes.
+    /// An operation on the data directory failed.
+    #[error("could not {doing}")]
+    Io {
+        /// The operation that failed and its object, worded to fit into the error's message.
+        doing: &'static str,
+        /// The operating system's error.
+        #[source]
+        source: io::Error,
+    },
+    /// A record of the log is not a valid entry.
+    #[error("could not decode the stored log entry")]
+    InvalidEntry(#[source] InvalidEntry),
+    /// Other stored bytes are not in the format that this build writes.
     #[error("could not decode the stored {what}: {reason}")]
     Decode {
-        /// What the bytes should have been, such as `log entry`.
+        /// What the bytes should have been, such as `vote`.
         what: &'static str,
         /// Why the bytes could not be decoded.
         reason: String,
@@ -76,8 +92,8 @@ pub(crate) enum StoreError {
     },
     /// A write could not be made durable. A failed sync is never retried, because the kernel may
     /// have discarded any dirty page.
-    #[error("could not make a write durable: {0}")]
-    Flush(String),
+    #[error("could not make a write durable")]
+    Flush(#[source] FlushError),
     /// A snapshot is corrupt, or from another cluster, program or version. The state is unchanged.
     #[error("could not use the snapshot: {0}")]
     Snapshot(String),
@@ -106,6 +122,23 @@ pub(crate) enum StoreError {
     Panicked(&'static str),
 }
 
+/// Why writes didn't become durable. Cheap to clone, because all later writes fail with the same error.
+#[derive(Clone, Debug, Error)]
+pub(crate) enum FlushError {
+    #[error("could not write the log in {}", folder.display())]
+    WriteLog { folder: PathBuf, source: Arc<io::Error> },
+    #[error("could not sync the log in {}", folder.display())]
+    SyncLog { folder: PathBuf, source: Arc<io::Error> },
+    #[error("could not sync the WAL")]
+    SyncWal(#[source] rocksdb::Error),
+    #[error("could not write the synced mark")]
+    WriteMark(#[source] Arc<io::Error>),
+    #[error("could not sync the synced mark")]
+    SyncMark(#[source] Arc<io::Error>),
+    #[error("the flusher has stopped")]
+    Stopped,
+}
+
 impl StoreError {
     /// Returns whether the error indicates corrupt data, as opposed to a failed operation. A row that can't
     /// be decoded doesn't count, because a newer version may have written it.
@@ -113,8 +146,7 @@ impl StoreError {
         let corrupt = |error: &rocksdb::Error| error.kind() == rocksdb::ErrorKind::Corruption;
         match self {
             StoreError::Database { source, .. } => corrupt(source),
-            StoreError::Decode { what, .. } => *what == "log entry",
-            StoreError::MissingEntry { .. } => true,
+            StoreError::InvalidEntry(_) | StoreError::MissingEntry { .. } => true,
             StoreError::Apply {
                 source: ApplyError::Read(ReadError::Store { source, .. }), ..
             } => source.downcast_ref::<rocksdb::Error>().is_some_and(corrupt),
@@ -135,6 +167,11 @@ impl StoreError {
         move |source| StoreError::File { doing, path: path.into(), source }
     }
 
+    /// For `map_err` on calls whose object `doing` already names.
+    pub(super) fn io(doing: &'static str) -> impl FnOnce(io::Error) -> StoreError {
+        move |source| StoreError::Io { doing, source }
+    }
+
     /// For `map_err` on decoders.
     pub(crate) fn decode<E: ToString>(what: &'static str) -> impl FnOnce(E) -> StoreError {
         move |error| StoreError::Decode { what, reason: error.to_string() }
@@ -147,13 +184,19 @@ impl From<StoreError> for io::Error {
     }
 }
 
-/// Returns whether an error message reports a full disk. RocksDB has no error kind for this case.
-pub(super) fn is_full(failure: &str) -> bool {
-    failure.contains("No space left on device") || failure.contains("Disk quota exceeded")
+/// Renders an error with its causes, and with advice if the disk is full.
+pub(super) fn describe_failure(error: &(dyn Error + 'static)) -> String {
+    let reason = chain(error);
+    if is_full(error) { format!("{reason}; {FREE_SPACE_ADVICE}") } else { reason }
 }
 
-/// Returns whether an error message reports a restriction of the process, which says nothing about the data.
-pub(super) fn is_restriction(failure: &str) -> bool {
+/// Returns whether the cause of an error is a full disk.
+pub(super) fn is_full(error: &(dyn Error + 'static)) -> bool {
+    system_reports(error, &["No space left on device", "Disk quota exceeded"])
+}
+
+/// Returns whether the cause of an error is a restriction of the process, which says nothing about the data.
+pub(super) fn is_restriction(error: &(dyn Error + 'static)) -> bool {
     let restrictions = [
         "Permission denied",
         "Operation not permitted",
@@ -161,9 +204,47 @@ pub(super) fn is_restriction(failure: &str) -> bool {
         "Too many open files",
         "Cannot allocate memory",
     ];
-    restrictions.iter().any(|restriction| failure.contains(restriction))
+    system_reports(error, &restrictions)
+}
+
+/// Returns whether a cause from the operating system or RocksDB contains one of the operating system's
+/// messages. RocksDB passes those on only as text.
+fn system_reports(error: &(dyn Error + 'static), messages: &[&str]) -> bool {
+    std::iter::successors(Some(error), |&error| error.source())
+        .filter(|cause| {
+            cause.is::<io::Error>() || cause.is::<Arc<io::Error>>() || cause.is::<rocksdb::Error>()
+        })
+        .map(ToString::to_string)
+        .any(|text| messages.iter().any(|message| text.contains(message)))
 }
 
 /// Operator advice for a full disk.
-pub(super) const FREE_SPACE_ADVICE: &str = "the disk is full: free some space and restart the node; no \
-                                    acknowledged writes are lost";
+const FREE_SPACE_ADVICE: &str =
+    "the disk is full: free some space and restart the node; no acknowledged writes are lost";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_flush_on_a_full_disk_has_its_cause_and_the_advice_once() {
+        let source = Arc::new(io::Error::from_raw_os_error(libc::ENOSPC));
+        let error = StoreError::Flush(FlushError::WriteLog { folder: "log".into(), source });
+        assert_eq!(
+            describe_failure(&error),
+            format!(
+                "could not make a write durable: could not write the log in log: No space left on \
+                 device (os error 28); {FREE_SPACE_ADVICE}"
+            )
+        );
+    }
+
+    #[test]
+    fn only_the_cause_classifies_an_error() {
+        let failed =
+            |path, code| StoreError::file("read", path)(io::Error::from_raw_os_error(code));
+        assert!(is_restriction(&failed("log", libc::EACCES)));
+        assert!(!is_restriction(&failed("Permission denied/log", libc::EIO)));
+        assert!(!is_full(&failed("No space left on device/log", libc::EIO)));
+    }
+}

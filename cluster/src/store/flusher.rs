@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 
-use super::error::{FREE_SPACE_ADVICE, StoreError, is_full};
+use super::error::{FlushError, StoreError, describe_failure};
 use super::stall::SyncWatch;
 use super::steps::{fault, step};
 use super::synced::SyncedFile;
@@ -50,7 +50,7 @@ impl MarkChange {
 }
 
 /// Called once a job's writes are durable or have permanently failed.
-pub(super) type Done = Box<dyn FnOnce(Result<(), &str>) + Send>;
+pub(super) type Done = Box<dyn FnOnce(Result<(), FlushError>) + Send>;
 
 struct Job {
     change: MarkChange,
@@ -72,13 +72,8 @@ impl Failure {
             if current.is_some() {
                 return false;
             }
-            let reason = if is_full(reason) {
-                format!("{reason}; {}", FREE_SPACE_ADVICE)
-            } else {
-                reason.to_owned()
-            };
             tracing::error!(reason, "the store failed");
-            *current = Some(reason);
+            *current = Some(reason.to_owned());
             true
         });
     }
@@ -149,7 +144,7 @@ impl Flusher {
         synced: SyncedFile,
         failure: Failure,
         counters: Arc<Counters>,
-        sync: impl FnMut() -> Result<(), String> + Send + 'static,
+        sync: impl FnMut() -> Result<(), FlushError> + Send + 'static,
     ) -> std::io::Result<Self> {
         let (queue, jobs) = sync_channel(QUEUED_JOBS_MAX);
         let waiting = Arc::<AtomicUsize>::default();
@@ -189,7 +184,7 @@ impl Flusher {
             None => Some(Job { change, done }),
         };
         if let Some(job) = rejected {
-            (job.done)(Err("the flusher has stopped"));
+            (job.done)(Err(FlushError::Stopped));
             self.waiting.fetch_sub(1, Ordering::Release);
         }
         #[cfg(test)]
@@ -210,7 +205,7 @@ impl Flusher {
             change,
             Box::new(move |result| {
                 // The caller may have stopped waiting, but the write is durable regardless.
-                drop(sender.send(result.map_err(str::to_owned)));
+                drop(sender.send(result));
             }),
         );
         receiver.await.map_err(|_| StoreError::Panicked("the flusher"))?.map_err(StoreError::Flush)
@@ -222,7 +217,7 @@ impl Flusher {
         self.submit(
             MarkChange::None,
             Box::new(move |result| {
-                drop(sender.send(result.map_err(str::to_owned)));
+                drop(sender.send(result));
             }),
         );
         #[cfg(test)]
@@ -250,11 +245,11 @@ struct Worker<S> {
     failure: Failure,
     counters: Arc<Counters>,
     sync: S,
-    failed: Option<String>,
+    failed: Option<FlushError>,
     waiting: Arc<AtomicUsize>,
 }
 
-impl<S: FnMut() -> Result<(), String>> Worker<S> {
+impl<S: FnMut() -> Result<(), FlushError>> Worker<S> {
     fn run(mut self, jobs: &Receiver<Job>) {
         let mut batch = Vec::new();
         loop {
@@ -309,12 +304,10 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
         }
         if self.failed.is_none() {
             let result = self.change_mark(batch);
-            self.record(
-                result.map_err(|error| format!("could not write the synced mark: {error}")),
-            );
+            self.record(result.map_err(|error| FlushError::WriteMark(error.into())));
         }
         for job in batch.drain(..) {
-            (job.done)(self.failed.as_deref().map_or(Ok(()), Err));
+            (job.done)(self.failed.clone().map_or(Ok(()), Err));
             self.waiting.fetch_sub(1, Ordering::Release);
             step!(JobDone);
         }
@@ -357,14 +350,14 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
             let counters = self.counters.clone();
             let _working = counters.syncs.enter();
             let result = self.synced.sync();
-            self.record(result.map_err(|error| format!("could not sync the synced mark: {error}")));
+            self.record(result.map_err(|error| FlushError::SyncMark(error.into())));
         }
     }
 
-    fn record(&mut self, result: Result<(), String>) {
-        if let Err(reason) = result {
-            self.failure.set(&reason);
-            self.failed = Some(reason);
+    fn record(&mut self, result: Result<(), FlushError>) {
+        if let Err(error) = result {
+            self.failure.set(&describe_failure(&error));
+            self.failed = Some(error);
         }
     }
 }

@@ -20,6 +20,7 @@ use super::reader::LogReader;
 use super::steps::step;
 #[cfg(any(test, feature = "mutants"))]
 use crate::bugs::{Bug, is_injected};
+use crate::causes::chain;
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
 use crate::wire::entry::encoded_bytes;
 
@@ -204,7 +205,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.core.flusher.submit(
             MarkChange::LogEnd(end),
             Box::new(move |result| {
-                callback.io_completed(result.map_err(|reason| io::Error::other(reason.to_owned())));
+                callback.io_completed(result.map_err(|error| io::Error::other(chain(&error))));
             }),
         );
         Ok(())

@@ -13,7 +13,7 @@ use peat_gateway_state::Family;
 use prost::Message;
 use rocksdb::{FlushOptions, ReadOptions, ReadTier, WriteBatch, WriteOptions};
 
-use super::error::StoreError;
+use super::error::{FlushError, StoreError};
 use super::layout::{Database, META, key, state_column};
 use super::log_metadata::{LogBounds, LogMetadata};
 use super::segments::SegmentRows;
@@ -102,10 +102,9 @@ impl Database {
     ///
     /// # Errors
     /// The disk failed, and the durability of recent writes is unknown.
-    pub(super) fn sync(&self) -> Result<(), String> {
+    pub(super) fn sync(&self) -> Result<(), FlushError> {
         if self.wal_written.swap(false, Ordering::AcqRel) {
-            let synced = self.db.flush_wal(true);
-            synced.map_err(|error| format!("could not sync the WAL: {error}"))?;
+            self.db.flush_wal(true).map_err(FlushError::SyncWal)?;
             step!(WalSynced);
         }
         self.log.sync()

@@ -29,7 +29,6 @@ use super::snapshot_work::remove_unfinished;
 use super::steps::step;
 use super::synced::SyncedFile;
 use super::view::{Position, View, cluster_version};
-use crate::causes::chain;
 use crate::error::StartError;
 use crate::wire::stored::{log_id_from_stored, stored_membership_from_stored};
 
@@ -54,7 +53,7 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), OpenError> {
     let (database, names) = open_database(&directory, &columns, lock)?;
     let database = Arc::new(database);
     step!(DatabaseOpened);
-    let corrupt = |error: StoreError| directory.unreadable(chain(&error));
+    let corrupt = |error: StoreError| directory.unreadable(error);
     let (identity, mut synced, was_new) = identify(&directory, &database)?;
     let position = recover_position(&database, &columns, &names).map_err(corrupt)?;
     let log = Log::load(&database, &synced.mark()).map_err(corrupt)?;
@@ -134,7 +133,7 @@ fn check_nothing_synced(directory: &Directory) -> Result<(), OpenError> {
         {
             Ok(())
         }
-        Err(error) => Err(directory.unreadable(format!("could not read synced: {error}"))),
+        Err(error) => Err(directory.unreadable(StoreError::io("read synced")(error))),
     }
 }
 
@@ -152,7 +151,7 @@ pub(super) fn list_columns(directory: &Directory, path: &Path) -> Result<Vec<Str
     directory.check(reading, "start the thread that reads its column families")?;
     match listed.recv_timeout(LIST_COLUMNS_LIMIT) {
         Ok(names) => names.map_err(|error| {
-            directory.unreadable(format!("could not read its column families: {error}"))
+            directory.unreadable(StoreError::database("read its column families")(error))
         }),
         Err(_) => Err(OpenError::Unresponsive(format!(
             "could not read its column families within {} s: its MANIFEST is corrupt, or the disk \
@@ -173,7 +172,7 @@ pub(super) fn open_database(
     let mut names = match path.join("CURRENT").try_exists() {
         Ok(true) => {
             let corruption = manifest::corruption(&path).map_err(|error| {
-                directory.unreadable(format!("could not read its MANIFEST: {error}"))
+                directory.unreadable(StoreError::io("read its MANIFEST")(error))
             })?;
             if let Some(corruption) = corruption {
                 return Err(OpenError::Corrupt(corruption));
@@ -181,7 +180,7 @@ pub(super) fn open_database(
             list_columns(directory, &path)?
         }
         Ok(false) => Vec::new(),
-        Err(error) => return Err(directory.unreadable(format!("could not access it: {error}"))),
+        Err(error) => return Err(directory.unreadable(StoreError::io("access it")(error))),
     };
     for name in [DEFAULT, META] {
         if !names.iter().any(|other| other == name) {
@@ -190,9 +189,8 @@ pub(super) fn open_database(
     }
     let descriptors = names.iter().map(|name| ColumnFamilyDescriptor::new(name, columns.of(name)));
     let db = Db::open_cf_descriptors(&options, &path, descriptors)
-        .map_err(|error| directory.unreadable(format!("could not open its database: {error}")))?;
-    let log =
-        Segments::open(&directory.log()).map_err(|error| directory.unreadable(chain(&error)))?;
+        .map_err(|error| directory.unreadable(StoreError::database("open its database")(error)))?;
+    let log = Segments::open(&directory.log()).map_err(|error| directory.unreadable(error))?;
     Ok((Database::new(db, log, lock), names))
 }
 
@@ -201,14 +199,13 @@ fn identify(
     directory: &Directory,
     database: &Database,
 ) -> Result<(NodeIdentity, SyncedFile, bool), OpenError> {
-    let unreadable = |error: StoreError| directory.unreadable(chain(&error));
+    let unreadable = |error: StoreError| directory.unreadable(error);
     let path = directory.synced();
     if let Some(bytes) = database.meta(key::IDENTITY).map_err(unreadable)? {
         let identity = NodeIdentity::from_stored(&bytes).map_err(unreadable)?;
         let synced = SyncedFile::open(&path).map_err(|error| {
-            directory.unreadable(format!(
-                "could not read its `synced` file, without which this node must not vote: {error}"
-            ))
+            let doing = "read its `synced` file, without which this node must not vote";
+            unreadable(StoreError::io(doing)(error))
         })?;
         return Ok((identity, synced, false));
     }
@@ -320,7 +317,7 @@ fn check_synced(
         .into());
     }
     // The mark is a lower bound. Entries after it may belong to a torn tail, but must have no gaps.
-    check_gapless(database, log, mark.log_end).map_err(|error| directory.unreadable(chain(&error)))
+    check_gapless(database, log, mark.log_end).map_err(|error| directory.unreadable(error))
 }
 
 fn check_gapless(database: &Database, log: &Log, from: u64) -> Result<(), StoreError> {

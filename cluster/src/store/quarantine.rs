@@ -9,7 +9,7 @@ use std::{fs, io};
 use tokio::sync::watch;
 
 use super::directory::Directory;
-use super::error::OpenError;
+use super::error::{OpenError, StoreError};
 
 /// Holds the first corruption that any reader of the store detects.
 #[derive(Clone)]
@@ -52,7 +52,7 @@ impl Directory {
                 Err(OpenError::Corrupt(format!("it was taken out of service: {reason}")))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(self.unreadable(format!("could not read OUT-OF-SERVICE: {error}"))),
+            Err(error) => Err(self.unreadable(StoreError::io("read OUT-OF-SERVICE")(error))),
         }
     }
 

@@ -20,6 +20,7 @@ use futures_util::future::join_all;
 use openraft::errors::{InitializeError, RaftError};
 
 use crate::blocking::blocking;
+use crate::causes::chain;
 use crate::error::StartError;
 use crate::membership::{InitialMembers, MembershipConfig};
 use crate::node::core::Core;
@@ -409,7 +410,7 @@ pub(super) async fn adopt_locally(
     let store = core.store.clone();
     let adopted = blocking(move || identity.adopt(&store, cluster_id)).await;
     match adopted {
-        Ok(bound_to) => bound_to.map_err(StartError::Bootstrap),
+        Ok(bound_to) => bound_to.map_err(|error| StartError::Bootstrap(chain(&error))),
         Err(error) => Err(StartError::Bootstrap(error.to_string())),
     }
 }

@@ -9,6 +9,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::proposals::{self, ProposalResponses};
 use super::read_index::{self, ResponseStream};
 use crate::blocking::blocking;
+use crate::causes::chain;
 use crate::node::membership::message;
 use crate::node::monitor::consistency;
 use crate::node::parts::Parts;
@@ -76,7 +77,7 @@ impl Cluster for ClusterService {
         let bound_to = blocking(move || identity.adopt(&store, cluster_id))
             .await
             .map_err(|error| Status::internal(error.to_string()))?
-            .map_err(Status::internal)?;
+            .map_err(|error| Status::internal(chain(&error)))?;
         Ok(Response::new(proto::AdoptResponse {
             adopted: bound_to == cluster_id,
             cluster_id: bound_to.to_vec().into(),

@@ -78,7 +78,7 @@ impl Survivor {
             OpenError::Other(error) => error,
         }
         };
-        let unreadable = |error: StoreError| explain(directory.unreadable(chain(&error)));
+        let unreadable = |error: StoreError| explain(directory.unreadable(error));
         let columns = ColumnOptions::new();
         let path = directory.database();
         let mut options = database_options();

@@ -36,7 +36,7 @@ pub(super) use self::rows::{ExpectedSegment, SegmentRows};
 use self::segment::Segment;
 use self::spare::Spares;
 use super::directory::sync_directory;
-use super::error::StoreError;
+use super::error::{FlushError, StoreError};
 use super::log_metadata::{LogBounds, LogMetadata, LogWrite};
 use super::steps::step;
 use crate::raft::LogId;
@@ -58,7 +58,7 @@ struct Written {
     /// Segments whose files are free once these writes are synced.
     obsolete: Vec<Segment>,
     /// Why a write failed. The write's records are lost, so no later sync may report success.
-    failed: Option<String>,
+    failed: Option<FlushError>,
 }
 
 impl Segments {
@@ -174,10 +174,10 @@ impl Segments {
         self.write_queued().map(drop).map_err(StoreError::Flush)
     }
 
-    fn write_queued(&self) -> Result<MutexGuard<'_, Written>, String> {
+    fn write_queued(&self) -> Result<MutexGuard<'_, Written>, FlushError> {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(reason) = &written.failed {
-            return Err(reason.clone());
+        if let Some(error) = &written.failed {
+            return Err(error.clone());
         }
         let mut queue = {
             let mut files = self.files();
@@ -187,10 +187,10 @@ impl Segments {
         };
         for write in &queue {
             if let Err(error) = write.file.write_all_at(&write.bytes, write.at) {
-                let reason =
-                    format!("could not write the log in {}: {error}", self.folder.display());
-                written.failed = Some(reason.clone());
-                return Err(reason);
+                let error =
+                    FlushError::WriteLog { folder: self.folder.clone(), source: error.into() };
+                written.failed = Some(error.clone());
+                return Err(error);
             }
             if !written.files.iter().any(|file| Arc::ptr_eq(file, &write.file)) {
                 written.files.push(write.file.clone());
@@ -204,7 +204,7 @@ impl Segments {
     ///
     /// # Errors
     /// The disk failed. No later write will become durable.
-    pub(super) fn sync(&self) -> Result<(), String> {
+    pub(super) fn sync(&self) -> Result<(), FlushError> {
         let Written { files, created, obsolete, .. } = std::mem::take(&mut *self.write_queued()?);
         step!(SegmentsWritten);
         let synced = files.iter().try_for_each(|file| sync_file(file)).and_then(|()| {
@@ -212,10 +212,10 @@ impl Segments {
             if created { sync_directory(&self.folder) } else { Ok(()) }
         });
         if let Err(error) = synced {
-            let reason = format!("could not sync the log in {}: {error}", self.folder.display());
+            let error = FlushError::SyncLog { folder: self.folder.clone(), source: error.into() };
             let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
-            written.failed = Some(reason.clone());
-            return Err(reason);
+            written.failed = Some(error.clone());
+            return Err(error);
         }
         step!(SegmentsSynced);
         // The purge or truncation that freed these segments is durable now.

@@ -62,7 +62,7 @@ impl SegmentRows {
                 let record =
                     self.bytes.slice((start - self.begin) as usize..(end - self.begin) as usize);
                 let bytes = entry_of(&record).unwrap_or_default();
-                let entry = decode(&bytes).map_err(StoreError::decode("log entry"))?;
+                let entry = decode(&bytes).map_err(StoreError::InvalidEntry)?;
                 self.next += 1;
                 return Ok(Some((entry, bytes.len())));
             }

@@ -9,6 +9,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::raft::{Entry, LogCommand};
+use crate::store::error::FlushError;
 use crate::store::tests::copy;
 use crate::wire::stored::log_id;
 
@@ -422,6 +423,6 @@ fn failed_write_makes_everything_after_it_fail() {
     let read_only = Arc::new(File::open(path).unwrap());
     segments.files().live.back_mut().unwrap().file.file = read_only;
     append(&segments, &[entry(1, 2)]);
-    assert!(segments.sync().unwrap_err().contains("could not write the log"));
+    assert!(matches!(segments.sync(), Err(FlushError::WriteLog { .. })));
     assert!(segments.sync().is_err() && segments.write_buffered().is_err());
 }

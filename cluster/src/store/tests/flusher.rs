@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use crate::causes::chain;
+use crate::store::error::FlushError;
 use crate::store::flusher::{Counters, Failure, Flusher, MarkChange};
 use crate::store::synced::SyncedFile;
 
@@ -14,7 +16,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 ///
 /// Fields drop in order: dropping `results` lets the flusher's final sync succeed.
 struct Held {
-    results: Sender<Result<(), String>>,
+    results: Sender<Result<(), FlushError>>,
     flusher: Flusher,
     failure: Failure,
     began: Receiver<()>,
@@ -27,7 +29,7 @@ fn held() -> Held {
     let synced = SyncedFile::create(&directory.path().join("synced")).unwrap();
     let failure = Failure::new();
     let (begin, began) = channel();
-    let (results, result) = channel::<Result<(), String>>();
+    let (results, result) = channel::<Result<(), FlushError>>();
     let syncs = Arc::new(AtomicU64::new(0));
     let count = syncs.clone();
     let counters = Arc::new(Counters::default());
@@ -52,7 +54,7 @@ impl Held {
         self.flusher.submit(
             change,
             Box::new(move |result| {
-                completions.send((name, result.map_err(str::to_owned))).unwrap()
+                completions.send((name, result.map_err(|error| chain(&error)))).unwrap()
             }),
         );
     }
@@ -102,12 +104,14 @@ fn a_failed_sync_fails_all_later_jobs_and_is_never_retried() {
     let (sender, completions) = channel();
     held.submit(MarkChange::LogEnd(3), 1, &sender);
     held.began.recv_timeout(WAIT_TIMEOUT).unwrap();
-    held.results.send(Err("the disk is gone".to_owned())).unwrap();
-    let failed = Err("the disk is gone".to_owned());
+    let source = Arc::new(std::io::Error::other("the disk is gone"));
+    held.results.send(Err(FlushError::SyncLog { folder: "log".into(), source })).unwrap();
+    let reason = "could not sync the log in log: the disk is gone";
+    let failed = Err(reason.to_owned());
     assert_eq!(completions.recv_timeout(WAIT_TIMEOUT).unwrap(), (1, failed.clone()));
     held.submit(MarkChange::LogEnd(4), 2, &sender);
     assert_eq!(completions.recv_timeout(WAIT_TIMEOUT).unwrap(), (2, failed));
-    assert_eq!(held.failure.watch().borrow().as_deref(), Some("the disk is gone"));
+    assert_eq!(held.failure.watch().borrow().as_deref(), Some(reason));
     assert_eq!(held.mark_on_disk(), 0);
     let syncs = held.syncs.clone();
     drop(held);
