@@ -1,16 +1,18 @@
 //! The peer handshake: identifies the node at an address, and verifies that both sides know the cluster
 //! token.
 
+use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_proto::cluster as proto;
+use thiserror::Error;
 use tonic::{Code, Status};
 
 use crate::raft::Member;
 use crate::status::NodeVersions;
-use crate::transport::peers::Peers;
+use crate::transport::peers::{InvalidAddress, Peers};
 use crate::transport::token::{TokenKey, proves};
 use crate::wire::versions::versions_from_wire;
 
@@ -42,21 +44,69 @@ pub(crate) struct IdentifiedNode {
     pub(crate) members: Vec<(u64, Member)>,
 }
 
+/// Why the node at an address could not be identified.
+#[derive(Debug, Error)]
+pub(crate) enum IdentifyError {
+    #[error(transparent)]
+    Challenge(getrandom::Error),
+    #[error(transparent)]
+    Address(#[from] InvalidAddress),
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error("{address}: it doesn't know the cluster token")]
+    WrongToken { address: String },
+    #[error("{address}: its response is incomplete")]
+    Incomplete { address: String },
+}
+
+/// A failed request to the node at an address.
+#[derive(Debug)]
+pub(crate) struct CallError {
+    address: String,
+    status: Status,
+}
+
+impl CallError {
+    pub(crate) fn new(address: &str, status: Status) -> Self {
+        Self { address: address.to_owned(), status }
+    }
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A status sent by the remote node has no local source error.
+        let is_local = std::error::Error::source(self).is_some();
+        let reason = match self.status.code() {
+            Code::DeadlineExceeded => "it can't be reached in time",
+            _ if is_local => "it can't be reached",
+            _ => self.status.message(),
+        };
+        write!(formatter, "{}: {reason}", self.address)
+    }
+}
+
+impl std::error::Error for CallError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        self.status.source()
+    }
+}
+
 impl HandshakeClient {
-    /// Queries a node for its identity. The error describes what is missing.
-    pub(crate) async fn identify(&self, address: &str) -> Result<IdentifiedNode, String> {
+    /// Queries a node for its identity.
+    pub(crate) async fn identify(&self, address: &str) -> Result<IdentifiedNode, IdentifyError> {
         let mut challenge = [0; 32];
-        getrandom::fill(&mut challenge).map_err(|error| error.to_string())?;
+        getrandom::fill(&mut challenge).map_err(IdentifyError::Challenge)?;
         let mut client = self.peers.unidentified_client(address)?;
         let call = client.identify(proto::IdentifyRequest {
             token_proof: self.token.identify(&challenge).as_bytes().to_vec().into(),
             challenge: challenge.to_vec().into(),
         });
-        let response = with_timeout(call).await.map_err(|status| describe(address, &status))?;
+        let response =
+            with_timeout(call).await.map_err(|status| CallError::new(address, status))?;
         if !proves(&self.token.identified(&challenge, response.node_id), &response.token_proof) {
-            return Err(format!("{address}: it doesn't know the cluster token"));
+            return Err(IdentifyError::WrongToken { address: address.to_owned() });
         }
-        let incomplete = || format!("{address}: its response is incomplete");
+        let incomplete = || IdentifyError::Incomplete { address: address.to_owned() };
         let member = response.member.ok_or_else(incomplete)?;
         let versions = response.versions.map(versions_from_wire).ok_or_else(incomplete)?;
         let members = response.members.into_iter().map(|member| (member.node_id, member.into()));
@@ -78,7 +128,7 @@ impl HandshakeClient {
         node_id: u64,
         cluster_id: [u8; 16],
     ) -> Result<[u8; 16], Status> {
-        let mut client = self.peers.unidentified_client(address).map_err(Status::internal)?;
+        let mut client = self.peers.unidentified_client(address)?;
         let call = client.adopt(proto::AdoptRequest {
             token_proof: self.token.adopt(&cluster_id, node_id).as_bytes().to_vec().into(),
             cluster_id: cluster_id.to_vec().into(),
@@ -97,7 +147,7 @@ impl HandshakeClient {
         member: peat_gateway_proto::stored::Member,
         boot_id: u64,
     ) -> Result<proto::MembershipResponse, Status> {
-        let mut client = self.peers.unidentified_client(address).map_err(Status::internal)?;
+        let mut client = self.peers.unidentified_client(address)?;
         let proof = self.token.join(&cluster_id, member.node_id, &member.peer_address);
         let call = client.join(proto::JoinRequest {
             token_proof: proof.as_bytes().to_vec().into(),
@@ -121,18 +171,17 @@ async fn with_timeout<T>(
     }
 }
 
-/// Describes a failed request to the node at an address.
-pub(crate) fn describe(address: &str, status: &Status) -> String {
-    // A status sent by the remote node has no local source error.
-    let mut cause = std::error::Error::source(status);
-    let mut why = match status.code() {
-        Code::DeadlineExceeded => "it can't be reached in time".to_owned(),
-        _ if cause.is_some() => "it can't be reached".to_owned(),
-        _ => status.message().to_owned(),
-    };
-    while let Some(error) = cause {
-        why = format!("{why}: {error}");
-        cause = error.source();
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::causes::chain;
+
+    #[test]
+    fn failed_call_is_rendered_with_its_address_and_each_cause_once() {
+        let render = |status| chain(&IdentifyError::from(CallError::new("a:1", status)));
+        assert_eq!(render(Status::permission_denied("wrong token")), "a:1: wrong token");
+        assert_eq!(render(Status::deadline_exceeded("late")), "a:1: it can't be reached in time");
+        let local = Status::from_error(Box::new(std::io::Error::other("connection refused")));
+        assert_eq!(render(local), "a:1: it can't be reached: connection refused");
     }
-    format!("{address}: {why}")
 }

@@ -8,6 +8,7 @@ use super::host;
 use super::invariants::Violation;
 use super::plan::Lasting;
 use super::run::{Run, ScheduledEvent};
+use crate::alarm_kinds::AlarmKind;
 
 /// How long the cluster may be unavailable on a local network.
 const LOCAL_MS_MAX: u64 = 5_000;
@@ -59,7 +60,7 @@ impl Run<'_> {
             }
         }
         match fault {
-            Lasting::ExcessiveDistance => self.demand_advice()?,
+            Lasting::ExcessiveDistance => self.demand_alarm()?,
             Lasting::Distance | Lasting::DistanceAndCrash => self.serve(fault, DISTANT_MS_MAX)?,
             Lasting::LeaderKeepsOneFollower | Lasting::RandomLinks => {
                 self.serve(fault, LOCAL_MS_MAX)?
@@ -73,16 +74,15 @@ impl Run<'_> {
         self.progress()
     }
 
-    /// Waits until a node's alarm names the election timeout.
-    fn demand_advice(&mut self) -> Result<(), Violation> {
+    /// Waits until a node reports the slow network.
+    fn demand_alarm(&mut self) -> Result<(), Violation> {
         let end_ms = self.now_ms() + DISTANT_MS_MAX;
         while self.now_ms() <= end_ms {
             self.write_for(500)?;
             let alarms = self.hosts.iter().filter_map(|host| {
                 host.borrow().running.as_ref().map(|node| node.handle.health().alarms)
             });
-            if alarms.flatten().any(|alarm| alarm.detail.contains("PEAT_ELECTION_TIMEOUT_MS_MAX="))
-            {
+            if alarms.flatten().any(|alarm| alarm.code == AlarmKind::SlowNetwork.name()) {
                 return Ok(());
             }
         }

@@ -11,6 +11,7 @@ use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::cluster::cluster_client::ClusterClient;
 use peat_gateway_proto::cluster::raft_client::RaftClient;
 use peat_gateway_proto::internal::snapshot::snapshots_client::SnapshotsClient;
+use thiserror::Error;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Request, Status};
 
@@ -59,6 +60,20 @@ impl Lane {
             Lane::Urgent | Lane::Requests => KEEPALIVE_TIMEOUT,
             Lane::Log | Lane::Snapshot => BULK_KEEPALIVE_TIMEOUT,
         }
+    }
+}
+
+/// A peer address that is not a valid `host:port`.
+#[derive(Debug, Error)]
+#[error("could not use the peer address '{address}': {error}; it must be host:port")]
+pub(crate) struct InvalidAddress {
+    address: String,
+    error: tonic::transport::Error,
+}
+
+impl From<InvalidAddress> for Status {
+    fn from(error: InvalidAddress) -> Self {
+        Status::invalid_argument(error.to_string())
     }
 }
 
@@ -131,7 +146,7 @@ impl Peers {
     pub(crate) fn unidentified_client(
         &self,
         address: &str,
-    ) -> Result<ClusterClient<Channel>, String> {
+    ) -> Result<ClusterClient<Channel>, InvalidAddress> {
         channel(&PeerAddress::new(address), Lane::Requests, self.certificates.clone())
             .map(cluster_client)
     }
@@ -255,8 +270,8 @@ impl Peer {
         if let Some(open) = &*slot {
             return Ok(open.clone());
         }
-        let new = channel(&self.address, lane, self.certificates.clone());
-        Ok(slot.insert(new.map_err(Status::invalid_argument)?).clone())
+        let new = channel(&self.address, lane, self.certificates.clone())?;
+        Ok(slot.insert(new).clone())
     }
 }
 
@@ -276,13 +291,11 @@ fn channel(
     address: &PeerAddress,
     lane: Lane,
     certificates: Option<Arc<PeerCertificates>>,
-) -> Result<Channel, String> {
+) -> Result<Channel, InvalidAddress> {
     let text = address.as_str();
     // The scheme is always `http`, because the connector handles TLS below the channel.
     let endpoint = Endpoint::from_shared(format!("http://{text}"))
-        .map_err(|error| {
-            format!("could not use the peer address '{text}': {error}; it must be host:port")
-        })?
+        .map_err(|error| InvalidAddress { address: text.to_owned(), error })?
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(lane.keepalive_timeout())
         .keep_alive_while_idle(true)

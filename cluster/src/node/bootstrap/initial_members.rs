@@ -18,13 +18,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::errors::{InitializeError, RaftError};
+use thiserror::Error;
 
 use crate::blocking::blocking;
 use crate::causes::chain;
 use crate::error::StartError;
 use crate::membership::{InitialMembers, MembershipConfig};
 use crate::node::core::Core;
-use crate::node::handshake::{HandshakeClient, IdentifiedNode, describe};
+use crate::node::handshake::{CallError, HandshakeClient, IdentifiedNode, IdentifyError};
 use crate::node::readiness::Readiness;
 use crate::node::versions::Versions;
 use crate::raft::Member;
@@ -154,7 +155,7 @@ impl Bootstrap<'_> {
             Seeds::Listed { others, initiator: None } => {
                 let found = match self.query(others).await {
                     Ok(found) => found,
-                    Err(missing) => return Ok(Round::Missing(missing)),
+                    Err(error) => return Ok(Round::Missing(chain(&error))),
                 };
                 let listed = found.into_iter().map(|node| {
                     // Keep the listed address, which is known to reach the node.
@@ -185,7 +186,7 @@ impl Bootstrap<'_> {
     async fn named(&self, names: &[String], expect: usize) -> Result<Round, StartError> {
         let addresses = match resolve(names).await {
             Ok(addresses) => addresses,
-            Err(missing) => return Ok(Round::Missing(missing)),
+            Err(error) => return Ok(Round::Missing(chain(&error))),
         };
         if let Some(certificates) = self.certificates {
             certificates.set_discovered_names(addresses.clone());
@@ -201,7 +202,7 @@ impl Bootstrap<'_> {
         for (address, response) in join_all(queries).await {
             match response {
                 Ok(node) => drop(nodes.insert(node.node_id, node)),
-                Err(why) => missing[usize::from(address.starts_with('['))] = Some(why),
+                Err(error) => missing[usize::from(address.starts_with('['))] = Some(chain(&error)),
             }
         }
         for node in nodes.values() {
@@ -289,7 +290,7 @@ impl Bootstrap<'_> {
         }
     }
 
-    async fn query(&self, addresses: &[String]) -> Result<Vec<IdentifiedNode>, String> {
+    async fn query(&self, addresses: &[String]) -> Result<Vec<IdentifiedNode>, IdentifyError> {
         let queries = addresses.iter().map(|address| self.handshakes.identify(address));
         join_all(queries).await.into_iter().collect()
     }
@@ -375,7 +376,10 @@ impl Bootstrap<'_> {
                     let node = IdentifiedNode { cluster_id: Some(other), ..node };
                     return Err(foreign(&node, Some(cluster_id)));
                 }
-                Err(status) => return Ok(Round::Missing(describe(&node.address, &status))),
+                Err(status) => {
+                    let error = CallError::new(&node.address, status);
+                    return Ok(Round::Missing(chain(&error)));
+                }
             }
             if members.insert(node.node_id, node.member).is_some() {
                 return Err(StartError::Bootstrap(format!(
@@ -388,15 +392,23 @@ impl Bootstrap<'_> {
     }
 }
 
+/// A name that can't be resolved. The message completes "bootstrap is waiting for".
+#[derive(Debug, Error)]
+#[error("the name {name}")]
+struct ResolveError {
+    name: String,
+    source: std::io::Error,
+}
+
 /// Resolves the names, and maps each address to a name that resolves to it.
-async fn resolve(names: &[String]) -> Result<BTreeMap<String, String>, String> {
+async fn resolve(names: &[String]) -> Result<BTreeMap<String, String>, ResolveError> {
     let mut addresses = BTreeMap::new();
     for name in names {
         match tokio::net::lookup_host(name).await {
             Ok(found) => {
                 addresses.extend(found.map(|address| (address.to_string(), name.clone())));
             }
-            Err(error) => return Err(format!("the name {name}: {error}")),
+            Err(source) => return Err(ResolveError { name: name.clone(), source }),
         }
     }
     Ok(addresses)

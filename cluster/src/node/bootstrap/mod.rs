@@ -22,6 +22,7 @@ use super::handshake::HandshakeClient;
 use super::membership::message::result_from_wire;
 use super::membership::request::ChangeResult;
 use super::readiness::{Readiness, check_readiness};
+use crate::causes::chain;
 use crate::config::ClusterConfig;
 use crate::error::StartError;
 use crate::membership::{InitialMembers, MembershipError, code};
@@ -128,10 +129,7 @@ impl Bootstrapper<'_> {
     async fn join_cluster(&self, addresses: &[String]) -> Result<(), StartError> {
         let mut rounds = 0;
         while !self.core.raft.is_initialized().await.unwrap_or(false) {
-            let missing = match self.request_join(addresses).await? {
-                Ok(()) => "the log from the leader".to_owned(),
-                Err(missing) => missing,
-            };
+            let missing = self.request_join(addresses).await?;
             let reason = format!("this node is waiting for {missing}");
             if rounds % ROUNDS_PER_LOG == 0 {
                 tracing::info!("{reason}");
@@ -143,16 +141,16 @@ impl Bootstrapper<'_> {
         Ok(())
     }
 
-    /// Sends a join request to each address once. The inner error describes what is missing.
-    async fn request_join(&self, addresses: &[String]) -> Result<Result<(), String>, StartError> {
+    /// Sends a join request to each address once, and returns what this node is waiting for now.
+    async fn request_join(&self, addresses: &[String]) -> Result<String, StartError> {
         // A member's response is more informative than a failure to reach another address.
         let mut responded = None;
         let mut missing = String::new();
         for address in addresses {
             let found = match self.handshakes.identify(address).await {
                 Ok(found) => found,
-                Err(why) => {
-                    missing = why;
+                Err(error) => {
+                    missing = chain(&error);
                     continue;
                 }
             };
@@ -177,12 +175,12 @@ impl Bootstrapper<'_> {
             let response =
                 self.handshakes.join(address, cluster_id, member, self.core.boot_id).await;
             responded = Some(match response.map(result_from_wire) {
-                Ok(ChangeResult::Changed(_)) => return Ok(Ok(())),
+                Ok(ChangeResult::Changed(_)) => return Ok("the log from the leader".to_owned()),
                 Ok(ChangeResult::Refused(rejection))
                     if rejection.code == state_code::NODE_REMOVED =>
                 {
                     self.exit.leave(self.core).await;
-                    return Ok(Err(rejection.detail));
+                    return Ok(rejection.detail);
                 }
                 Ok(ChangeResult::Refused(rejection)) => rejection.detail,
                 Ok(ChangeResult::Nothing(why) | ChangeResult::Unknown(why)) => {
@@ -192,7 +190,7 @@ impl Bootstrapper<'_> {
                 Err(status) => format!("{address}: {}", status.message()),
             });
         }
-        Ok(Err(responded.unwrap_or_else(|| self.describe_missing_members(missing))))
+        Ok(responded.unwrap_or_else(|| self.describe_missing_members(missing)))
     }
 
     /// Describes what is missing when no member responds. The last member may have exited while this node was

@@ -89,16 +89,13 @@ impl Clocks {
         self.wrong.lock().unwrap_or_else(PoisonError::into_inner).contains(&node)
     }
 
-    /// Checks that this node's clock is accurate enough to timestamp proposals. First compares it with the
+    /// Returns whether this node's clock is accurate enough to timestamp proposals. First compares it with the
     /// voters' clocks if that has never been done, or if the local clock appears to have jumped, because the
     /// voters' clocks may have jumped too.
-    ///
-    /// # Errors
-    /// A message that reports how far the clock is from the median.
-    async fn check(&self) -> Result<(), String> {
+    async fn is_accurate(&self) -> bool {
         let has_completed_round = *self.rounds.borrow() > 0;
         if has_completed_round && self.excess_offset_ms().is_none() {
-            return Ok(());
+            return true;
         }
         let mut rounds = self.rounds.subscribe();
         self.needed.notify_one();
@@ -107,17 +104,15 @@ impl Clocks {
         if tokio::time::timeout(STAMP_TIMEOUT, rounds.changed()).await.is_err() {
             tracing::warn!("timed out waiting for clock readings from a quorum");
         }
-        self.problem().map_or(Ok(()), Err)
+        self.excess_offset_ms().is_none()
     }
 
     /// Returns the timestamp for a new proposal, in Unix ms. The cluster's clock ignores one that is lower
     /// than an earlier one.
     ///
-    /// # Errors
-    /// This node's clock is wrong, so it must not propose anything.
-    pub(crate) async fn stamp(&self) -> Result<u64, String> {
-        self.check().await?;
-        Ok(self.now_ms())
+    /// Returns `None` if this node's clock is wrong, so that it must not propose anything.
+    pub(crate) async fn stamp(&self) -> Option<u64> {
+        self.is_accurate().await.then(|| self.now_ms())
     }
 
     /// Describes the clock's offset if it is too large to timestamp proposals.
@@ -195,12 +190,13 @@ mod tests {
         assert_eq!([1, 2, 3].map(|node| clocks.is_wrong(node)), [false, true, false]);
         // This node's clock matches that of node 1.
         assert!((1_000..=2_500).contains(&clocks.offset_ms().unwrap().unsigned_abs()));
-        assert_eq!(clocks.check().await, Ok(()));
+        assert!(clocks.is_accurate().await);
         clocks.inject(Duration::from_secs(60));
-        let reason = clocks.check().await.unwrap_err();
+        assert!(!clocks.is_accurate().await);
+        let reason = clocks.problem().unwrap();
         assert!(reason.contains("ahead of the median"), "{reason}");
         clocks.inject(Duration::ZERO);
-        assert_eq!(clocks.check().await, Ok(()));
+        assert!(clocks.is_accurate().await);
     }
 
     #[tokio::test(start_paused = true)]
@@ -210,7 +206,7 @@ mod tests {
         let reported = readings(Instant::now(), &[(2, far)]);
         assert!(!clocks.update(0, &reported) && !clocks.update(3, &reported));
         assert_eq!((clocks.offset_ms(), clocks.is_wrong(2)), (None, false));
-        assert_eq!(clocks.check().await, Ok(()));
+        assert!(clocks.is_accurate().await);
     }
 
     #[tokio::test(start_paused = true)]

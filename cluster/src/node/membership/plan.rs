@@ -14,6 +14,7 @@ use super::change::{Changes, Members, MembershipContext, Plan, record_of};
 use super::quorum::check_quorum;
 use super::request::{Announcement, ChangeResult, Operation, Request};
 use super::validation::{check_cluster, rejected};
+use crate::causes::chain;
 use crate::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipChanged, MembershipCommand, code};
 use crate::node::transfer::{TransferError, transfer_leadership};
 use crate::raft::Member;
@@ -94,7 +95,8 @@ impl Members<'_> {
         address: &str,
         learner_only: bool,
     ) -> Result<Plan, ChangeResult> {
-        let found = self.handshakes.identify(address).await.map_err(|reason| {
+        let found = self.handshakes.identify(address).await.map_err(|error| {
+            let reason = chain(&error);
             rejected(
                 RejectionKind::Conflict,
                 code::UNREACHABLE_NODE,

@@ -60,7 +60,7 @@ impl MembershipRouter {
         let peer = match finder.find() {
             Ok(None) => return self.change_locally(request.clone(), deadline).await,
             Ok(Some(peer)) => peer,
-            Err(reason) => return ChangeResult::Nothing(reason),
+            Err(error) => return ChangeResult::Nothing(error.to_string()),
         };
         let timeout = deadline.saturating_duration_since(Instant::now());
         let send = async {

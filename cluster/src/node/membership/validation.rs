@@ -6,6 +6,7 @@ use peat_gateway_state::query;
 
 use super::change::{Members, MembershipContext};
 use super::request::{Announcement, ChangeResult};
+use crate::causes::chain;
 use crate::membership::code;
 use crate::node::handshake::IdentifiedNode;
 
@@ -38,7 +39,7 @@ impl Members<'_> {
 
     pub(super) fn check_not_removed(&self, node: u64) -> Result<(), ChangeResult> {
         let removed = query::removed_node(&self.core.store.view(), NodeId(node));
-        match removed.map_err(|error| ChangeResult::Nothing(error.to_string()))? {
+        match removed.map_err(|error| ChangeResult::Nothing(chain(&error)))? {
             None => Ok(()),
             Some(_) => Err(rejected(
                 RejectionKind::Conflict,
@@ -63,7 +64,7 @@ impl Members<'_> {
                 return Err(duplicate(node.node_id, address));
             }
             Ok(found) => format!("{address}: node {} responded instead", NodeId(found.node_id)),
-            Err(reason) => reason,
+            Err(error) => chain(&error),
         };
         Err(rejected(
             RejectionKind::Conflict,

@@ -10,6 +10,7 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
+use super::error::RoundError;
 use super::leader::LeaderState;
 use super::rounds::{ReadIndexSource, Rounds, round_timeout};
 use crate::node::find_leader::FindLeader;
@@ -38,7 +39,7 @@ impl<L> ReadIndexClient<L> {
     }
 
     /// Sends a request on the cached stream, or opens a new one.
-    async fn on_stream(&mut self, leader: Arc<Peer>) -> Result<Result<u64, String>, Status> {
+    async fn on_stream(&mut self, leader: Arc<Peer>) -> Result<proto::ReadAnswer, Status> {
         let cached = self.stream.take().filter(|stream| Arc::ptr_eq(&stream.peer, &leader));
         let mut stream = match cached {
             Some(stream) => stream,
@@ -63,7 +64,7 @@ impl<L> ReadIndexClient<L> {
             }
         };
         self.stream = Some(stream);
-        Ok(response.answer.map_or_else(|| Err("the leader's response is empty".to_owned()), index))
+        Ok(response)
     }
 }
 
@@ -72,7 +73,7 @@ impl<L: FindLeader> ReadIndexSource for ReadIndexClient<L> {
         round_timeout(&self.leader_state.peers)
     }
 
-    async fn request_index(&mut self) -> Result<u64, String> {
+    async fn request_index(&mut self) -> Result<u64, RoundError> {
         let Some(leader) = self.leader.find()? else {
             return self.local.index(Instant::now() + self.timeout()).await;
         };
@@ -82,17 +83,17 @@ impl<L: FindLeader> ReadIndexSource for ReadIndexClient<L> {
             Err(_) if had_stream => self.on_stream(leader).await,
             response => response,
         };
-        response.unwrap_or_else(|status| Err(status.message().to_owned()))
+        index(response.map_err(RoundError::Call)?)
     }
 }
 
-fn index(response: proto::ReadIndexResponse) -> Result<u64, String> {
-    match response.result {
+fn index(response: proto::ReadAnswer) -> Result<u64, RoundError> {
+    match response.answer.and_then(|answer| answer.result) {
         Some(proto::read_index_response::Result::Index(index)) => Ok(index),
-        Some(proto::read_index_response::Result::NotLeader(_)) => {
-            Err("the target node is no longer the leader".to_owned())
+        Some(proto::read_index_response::Result::NotLeader(_)) => Err(RoundError::NotLeader),
+        Some(proto::read_index_response::Result::Unavailable(reason)) => {
+            Err(RoundError::LeaderUnavailable(reason))
         }
-        Some(proto::read_index_response::Result::Unavailable(reason)) => Err(reason),
-        None => Err("the leader's response is empty".to_owned()),
+        None => Err(RoundError::EmptyResponse),
     }
 }

@@ -8,6 +8,7 @@ use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 
+use super::error::RoundError;
 use super::rounds::{ReadIndexSource, round_timeout};
 use super::voters::{Confirmed, Voters};
 #[cfg(any(test, feature = "mutants"))]
@@ -142,7 +143,7 @@ impl ReadIndexSource for Confirm {
         round_timeout(&self.leader_state.peers)
     }
 
-    async fn request_index(&mut self) -> Result<u64, String> {
+    async fn request_index(&mut self) -> Result<u64, RoundError> {
         let Self { leader_state, voters } = self;
         let timeout = VOTE_TIMEOUT + 2 * leader_state.peers.round_trip();
         let confirmation =
@@ -151,6 +152,7 @@ impl ReadIndexSource for Confirm {
             return Ok(index);
         }
         let linearizer = leader_state.raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
-        linearizer.map(|linearizer| linearizer.read_log_id().index()).map_err(|e| e.to_string())
+        let linearizer = linearizer.map_err(|error| RoundError::Unconfirmed(error.into()))?;
+        Ok(linearizer.read_log_id().index())
     }
 }

@@ -21,6 +21,7 @@
 //! Leases are never used, because a restarted follower loses its lease but keeps its vote.
 
 mod client;
+mod error;
 mod leader;
 mod rounds;
 pub(crate) mod view;
@@ -34,6 +35,7 @@ use tokio::time::Instant;
 use super::find_leader::FindLeader;
 use crate::wire::stored::vote_from_stored;
 use client::ReadIndexClient;
+use error::RoundError;
 use leader::Confirm;
 use rounds::{Rounds, round_timeout};
 
@@ -64,7 +66,7 @@ impl ReadRounds {
     ///
     /// # Errors
     /// No leader confirmed an index in time. The caller may retry.
-    pub(crate) async fn index(&self, deadline: Instant) -> Result<u64, String> {
+    pub(crate) async fn index(&self, deadline: Instant) -> Result<u64, RoundError> {
         self.reads.index(deadline).await
     }
 
@@ -73,7 +75,7 @@ impl ReadRounds {
     ///
     /// # Errors
     /// This node isn't the leader, or no quorum confirmed its leadership.
-    pub(crate) async fn index_as_leader(&self) -> Result<u64, String> {
+    pub(crate) async fn index_as_leader(&self) -> Result<u64, RoundError> {
         self.confirmations.index(Instant::now() + round_timeout(&self.leader_state.peers)).await
     }
 
@@ -85,7 +87,7 @@ impl ReadRounds {
         &self,
         from: u64,
         request: &proto::ReadQuestion,
-    ) -> Result<u64, String> {
+    ) -> Result<u64, RoundError> {
         let immediate = match &request.vote {
             Some(vote) => self.leader_state.index_with(from, &vote_from_stored(vote)),
             _ => None,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::error::RoundError;
 use crate::transport::peers::Peers;
 
 /// Maximum number of local reads or peer requests waiting for a round. Further ones are rejected.
@@ -18,13 +19,13 @@ pub(super) fn round_timeout(peers: &Peers) -> Duration {
     ROUND_TIMEOUT + 5 * peers.round_trip()
 }
 
-type Responder = oneshot::Sender<Result<u64, String>>;
+type Responder = oneshot::Sender<Result<u64, RoundError>>;
 
 /// The source of a round's read index.
 pub(super) trait ReadIndexSource: Send + 'static {
     /// Requests an index that contains every write acknowledged before this call. The future is
     /// dropped after [`ReadIndexSource::timeout`].
-    fn request_index(&mut self) -> impl Future<Output = Result<u64, String>> + Send;
+    fn request_index(&mut self) -> impl Future<Output = Result<u64, RoundError>> + Send;
 
     fn timeout(&self) -> Duration;
 }
@@ -44,7 +45,7 @@ impl Rounds {
             let mut batch = Vec::new();
             while waiting.recv_many(&mut batch, READS_MAX).await > 0 {
                 let round = tokio::time::timeout(source.timeout(), source.request_index());
-                let index = round.await.unwrap_or_else(|_| Err("request timed out".to_owned()));
+                let index = round.await.unwrap_or(Err(RoundError::RequestTimedOut));
                 for read in batch.drain(..) {
                     read.send(index.clone()).ok();
                 }
@@ -57,13 +58,13 @@ impl Rounds {
     ///
     /// # Errors
     /// The round failed, the deadline passed, or too many reads are waiting. The caller may retry.
-    pub(super) async fn index(&self, deadline: Instant) -> Result<u64, String> {
+    pub(super) async fn index(&self, deadline: Instant) -> Result<u64, RoundError> {
         let (responder, index) = oneshot::channel();
-        self.waiting.try_send(responder).map_err(|_| "too many reads are waiting".to_owned())?;
+        self.waiting.try_send(responder).map_err(|_| RoundError::Overloaded)?;
         match tokio::time::timeout_at(deadline, index).await {
             Ok(Ok(index)) => index,
-            Ok(Err(_)) => Err("this node is shutting down".to_owned()),
-            Err(_) => Err("timed out".to_owned()),
+            Ok(Err(_)) => Err(RoundError::ShuttingDown),
+            Err(_) => Err(RoundError::DeadlinePassed),
         }
     }
 }
@@ -76,7 +77,7 @@ mod tests {
     use tokio::sync::{Semaphore, watch};
     use tokio::time::Instant;
 
-    use super::{ReadIndexSource, Rounds};
+    use super::{ReadIndexSource, RoundError, Rounds};
 
     /// Responds with the request's sequence number, once the test permits.
     struct Numbered {
@@ -89,7 +90,7 @@ mod tests {
             Duration::from_secs(60)
         }
 
-        async fn request_index(&mut self) -> Result<u64, String> {
+        async fn request_index(&mut self) -> Result<u64, RoundError> {
             self.requests.send_modify(|requests| *requests += 1);
             self.permits.acquire().await.unwrap().forget();
             Ok(*self.requests.borrow())
@@ -116,9 +117,9 @@ mod tests {
             tokio::task::yield_now().await;
         }
         permits.add_permits(2);
-        assert_eq!(first.await.unwrap(), Ok(1));
+        assert_eq!(first.await.unwrap().unwrap(), 1);
         for read in later {
-            assert_eq!(read.await.unwrap(), Ok(2));
+            assert_eq!(read.await.unwrap().unwrap(), 2);
         }
     }
 }

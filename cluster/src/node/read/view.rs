@@ -56,13 +56,13 @@ async fn newest_index(
         if let Some(reason) = unhealthy_leader_reason(core) {
             return Err(ReadIndexError::Unavailable(reason));
         }
-        let reason = match rounds.index(deadline).await {
+        let error = match rounds.index(deadline).await {
             Ok(index) => return Ok(index),
-            Err(reason) => reason,
+            Err(error) => error,
         };
         let retry_at = Instant::now() + RETRY_DELAY;
         if retry_at >= deadline {
-            return Err(ReadIndexError::Unavailable(reason));
+            return Err(ReadIndexError::Unavailable(error.to_string()));
         }
         let changes = changes.get_or_insert_with(|| RoleWatch::new(core));
         if let Ok(false) = tokio::time::timeout_at(retry_at, changes.changed()).await {

@@ -32,7 +32,7 @@ async fn read_index(
     let result = if leader == Some(parts.core.node_id()) {
         match parts.reads.index_for(from, request).await {
             Ok(index) => Wire::Index(index),
-            Err(reason) => Wire::Unavailable(reason),
+            Err(error) => Wire::Unavailable(error.to_string()),
         }
     } else {
         let leader = leader.map(|leader| leader.0).unwrap_or_default();

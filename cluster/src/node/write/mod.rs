@@ -154,7 +154,7 @@ impl Proposals<'_> {
                 None => self.queues.lane.propose(envelope, None, deadline).await,
             },
             Ok(Some(leader)) => self.queues.forwarder.propose(&leader, envelope, deadline).await,
-            Err(reason) => Attempt::Unavailable(reason),
+            Err(error) => Attempt::Unavailable(error.to_string()),
         }
     }
 

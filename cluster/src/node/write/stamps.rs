@@ -36,7 +36,7 @@ impl Stamps {
 
     /// Returns the timestamp for the next proposals; `None` if they must be rejected.
     pub(super) async fn next(&mut self, raft: &Raft) -> Option<u64> {
-        let time_ms = self.clocks.stamp().await.ok()?;
+        let time_ms = self.clocks.stamp().await?;
         if time_ms.abs_diff(self.checked_ms) <= UNCHECKED_MS_MAX {
             return Some(time_ms);
         }
