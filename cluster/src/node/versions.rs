@@ -19,6 +19,7 @@ use super::read::ReadRounds;
 use super::read::view::read;
 use super::status;
 use crate::blocking::blocking;
+use crate::causes::chain;
 use crate::error::{CommonVersionError, ProposeError};
 use crate::request::Consistency;
 use crate::status::{NodeStatus, NodeVersions, Role, Upgrade};
@@ -60,7 +61,7 @@ impl Versions<'_> {
         let applied = match query::settings(&self.core.store.view()) {
             Ok(settings) => settings.map_or(FIRST_VERSION, |settings| settings.version),
             Err(error) => {
-                tracing::error!(%error, "could not read the cluster's version");
+                tracing::error!(error = chain(&error), "could not read the cluster's version");
                 FIRST_VERSION
             }
         };

@@ -9,6 +9,7 @@ use peat_gateway_cluster::{
     MembershipChanged, MembershipCommand, MembershipError, MembershipView, NodeHealth, NodeStatus,
     ProposeError, RaiseError, ReadIndexError, ReadinessError, Tap, Upgrade, VersionRaised,
 };
+use peat_gateway_host::causes::chain;
 use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_state::ids::{NodeId, OrgId};
 use peat_gateway_state::{Actor, Envelope, Reader, query};
@@ -438,7 +439,7 @@ impl Cluster for Handle {
                     .to_owned(),
             }
             .into()),
-            Err(error) => Err(ProbeError::Other(error.to_string())),
+            Err(error) => Err(ProbeError::Other(chain(&error))),
         }
     }
 

@@ -32,6 +32,7 @@ pub(super) mod watch;
 use peat_gateway_state::query;
 
 use super::core::Core;
+use crate::causes::chain;
 use crate::error::ReadinessError;
 use crate::membership::{MembershipConfig, MembershipView};
 
@@ -43,7 +44,7 @@ pub(crate) fn membership_view(core: &Core) -> MembershipView {
         index: membership.log_id().as_ref().map_or(0, |id| id.index),
         joint: membership.membership().get_joint_config().len() > 1,
         removed: removed.unwrap_or_else(|error| {
-            tracing::error!(%error, "could not read the removed nodes");
+            tracing::error!(error = chain(&error), "could not read the removed nodes");
             Vec::new()
         }),
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use peat_gateway_state::query;
 use tokio_util::sync::CancellationToken;
 
+use crate::causes::chain;
 use crate::node::core::Core;
 use crate::node::roles::RoleWatch;
 use crate::transport::admission::Retired;
@@ -49,6 +50,6 @@ fn follow_membership(core: &Core, retired: &Retired) {
             let gone = removed.iter().map(|node| node.node.0);
             retired.replace(gone.filter(|node| !members.contains(node)).collect());
         }
-        Err(error) => tracing::error!(%error, "could not read the removed nodes"),
+        Err(error) => tracing::error!(error = chain(&error), "could not read the removed nodes"),
     }
 }
