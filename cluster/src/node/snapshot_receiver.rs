@@ -308,6 +308,22 @@ impl Progress {
     }
 }
 
+/// The status has only the cause, because the warnings of both nodes already say what failed.
 fn rejected(error: StoreError) -> Status {
-    Status::failed_precondition(format!("could not receive the snapshot: {}", chain(&error)))
+    Status::failed_precondition(chain(&error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejection_does_not_repeat_the_text_of_the_warning() {
+        let status = rejected(StoreError::SnapshotTooLarge);
+        assert_eq!(status.code(), tonic::Code::FailedPrecondition);
+        assert_eq!(
+            status.message(),
+            "could not store the snapshot: the disk has too little free space"
+        );
+    }
 }
