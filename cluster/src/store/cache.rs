@@ -56,13 +56,16 @@ impl EntryCache {
         self.entries.iter().skip(skipped).map(|(entry, bytes)| (entry, *bytes))
     }
 
-    /// Removes the entries at and after `end`.
-    pub(super) fn truncate(&mut self, end: u64) {
+    /// Removes the entries at and after `end`, and returns them, newest first.
+    pub(super) fn truncate(&mut self, end: u64) -> Vec<Entry> {
+        let mut removed = Vec::new();
         while self.entries.back().is_some_and(|(entry, _)| entry.log_id.index >= end) {
-            if let Some((_, bytes)) = self.entries.pop_back() {
+            if let Some((entry, bytes)) = self.entries.pop_back() {
                 self.bytes -= bytes;
+                removed.push(entry);
             }
         }
+        removed
     }
 
     /// Removes the entries up to and including `last`.

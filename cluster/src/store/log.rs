@@ -84,7 +84,7 @@ impl LogStore {
         if kept.is_none() {
             log.first = None;
         }
-        log.cache.truncate(end);
+        log.truncated = log.cache.truncate(end);
         Ok(())
     }
 
@@ -120,6 +120,7 @@ impl LogStore {
         step!(PurgeWritten);
         log.purged = Some(id);
         log.cache.purge(id.index);
+        log.truncated = Vec::new();
         let change = match log.last {
             Some(last) if last.index > id.index => {
                 log.first = Some(id.index + 1);

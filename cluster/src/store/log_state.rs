@@ -27,6 +27,9 @@ pub(super) struct Log {
     /// The ID of the last stored entry; `None` for an empty log.
     pub last: Option<LogId>,
     pub cache: EntryCache,
+    /// The cached entries that the last truncation removed. openraft truncates without waiting for the
+    /// reads of a deposed leader's streams. A purge does wait for them, and so releases these entries.
+    pub truncated: Vec<Entry>,
 }
 
 /// Cached entries, or a reader of stored entries that works without the log's lock.
@@ -54,6 +57,7 @@ impl Log {
             first,
             last,
             cache: EntryCache::default(),
+            truncated: Vec::new(),
         })
     }
 

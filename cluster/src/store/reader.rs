@@ -104,6 +104,15 @@ impl LogReader {
         self.core.log().purged.is_some_and(|purged| purged.index >= index)
     }
 
+    /// Returns an entry that another leader has truncated, for a read that began while this node was the
+    /// leader. openraft has closed that read's stream, and doesn't send the entry.
+    fn truncated_entry(&self, index: u64) -> Option<Entry> {
+        if self.leads() {
+            return None;
+        }
+        self.core.log().truncated.iter().find(|entry| entry.log_id.index == index).cloned()
+    }
+
     /// Whether the newest vote is for this node and granted by a quorum. Another leader's vote is
     /// saved before that leader replaces any entry.
     fn leads(&self) -> bool {
@@ -132,13 +141,9 @@ impl RaftLogReader<TypeConfig> for LogReader {
     ) -> Result<Vec<Entry>, io::Error> {
         let entries = self.read_checked(start, end, REQUEST_LIMIT).await?;
         if start < end && entries.first().is_none_or(|first| first.log_id.index != start) {
-            if self.purged_beyond(start) || !self.leads() {
-                // A stream to a follower can briefly outlive this node's leadership, and its next entries
-                // may then be purged or truncated. openraft sends an empty result as a heartbeat, which
-                // the follower rejects. An error would shut down this node.
-                return Ok(Vec::new());
-            }
-            return Err(StoreError::MissingEntry { start, end, missing: start }.into());
+            // openraft forbids an empty result, and shuts down after an error.
+            let missing = StoreError::MissingEntry { start, end, missing: start };
+            return Ok(vec![self.truncated_entry(start).ok_or(missing)?]);
         }
         Ok(entries)
     }

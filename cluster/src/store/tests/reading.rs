@@ -52,22 +52,21 @@ async fn a_published_view_counts_as_applied_before_watchers_are_notified() {
 }
 
 #[tokio::test]
-async fn reading_purged_entries_returns_an_error_or_nothing_but_never_a_partial_result() {
+async fn reading_purged_entries_returns_an_error_and_never_an_empty_or_partial_result() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let mut log = store.log();
     append(&mut log, (1..=10).map(|index| filled(index, 10))).await;
     log.purge(log_id(1, 4)).await.unwrap();
     let mut reader = log.get_log_reader().await;
-    // A read for a follower may come after a purge; see `limited_get_log_entries`.
-    assert!(reader.limited_get_log_entries(4, 8).await.unwrap().is_empty());
+    assert!(reader.limited_get_log_entries(4, 8).await.is_err());
     assert_eq!(reader.limited_get_log_entries(5, 8).await.unwrap().len(), 3);
     let first = reader.entries_stream(3..8).await.boxed().next().await.unwrap();
     assert!(first.is_err());
 }
 
 #[tokio::test]
-async fn entries_truncated_by_another_leader_are_not_corruption() {
+async fn read_that_a_truncation_overtakes_is_neither_empty_nor_an_error() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let own = store.identity().node_id;
@@ -78,7 +77,11 @@ async fn entries_truncated_by_another_leader_are_not_corruption() {
     assert!(reader.limited_get_log_entries(11, 12).await.is_err(), "a leader has what it sends");
     log.save_vote(&vote(3, own ^ 1)).await.unwrap();
     log.truncate_after(Some(log_id(1, 5))).await.unwrap();
-    assert!(reader.limited_get_log_entries(6, 9).await.unwrap().is_empty());
+    assert_eq!(reader.limited_get_log_entries(6, 9).await.unwrap(), [filled(6, 10)]);
+    assert_eq!(reader.limited_get_log_entries(9, 11).await.unwrap(), [filled(9, 10)]);
+    assert!(reader.try_get_log_entries(6..9).await.unwrap().is_empty(), "they have left the log");
+    log.save_vote(&vote(4, own)).await.unwrap();
+    assert!(reader.limited_get_log_entries(6, 9).await.is_err(), "a leader never sends them");
 }
 
 #[tokio::test]
