@@ -4,6 +4,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Instant;
 
+use peat_gateway_host::causes::chain;
+
+use crate::error::Error;
 use crate::relay::{self, Copies};
 use crate::subject::ORGANIZATION;
 use crate::worker::Worker;
@@ -13,18 +16,20 @@ use crate::{RESTART_DELAY, executor, reader, subject};
 pub(crate) async fn run(worker: Arc<Worker>) {
     loop {
         let Err(error) = Box::pin(consume(&worker)).await;
+        let error = chain(&error);
         tracing::debug!(org = %worker.org, error, "restarting an ingress worker");
         worker.status().error.get_or_insert_with(|| (Instant::now(), String::new())).1 = error;
         tokio::time::sleep(RESTART_DELAY).await;
     }
 }
 
-async fn consume(worker: &Worker) -> Result<Infallible, String> {
+async fn consume(worker: &Worker) -> Result<Infallible, Error> {
     let org = &worker.org;
     let client = worker.connection.client();
-    let failed = |error| format!("could not subscribe: {error}");
-    let commands = client.subscribe(subject::commands(org, "*")).await.map_err(failed)?;
-    let requests = client.subscribe(format!("{org}.*.req.>")).await.map_err(failed)?;
+    let commands =
+        client.subscribe(subject::commands(org, "*")).await.map_err(Error::nats("subscribe"))?;
+    let requests =
+        client.subscribe(format!("{org}.*.req.>")).await.map_err(Error::nats("subscribe"))?;
     let stream = worker.connection.jetstream().get_stream(&worker.ingress.settings.stream_name);
     let last = stream.await.map_or(0, |stream| stream.cached_info().state.last_sequence);
     let copies = Copies::after(last);
@@ -34,7 +39,7 @@ async fn consume(worker: &Worker) -> Result<Infallible, String> {
         // The supervisor reports why the subject is missing.
         let is_captured = subjects.wait_for(|now| now.captured.contains(&own)).await.is_ok();
         if !is_captured {
-            return Err("the connection was closed".to_owned());
+            return Err(Error::ConnectionClosed);
         }
         tokio::select! {
             failed = Box::pin(reader::run(worker, &copies)) => failed,

@@ -5,12 +5,13 @@ use std::time::{Duration, Instant};
 
 use async_nats::HeaderMap;
 use async_nats::header::NATS_MESSAGE_ID;
-use peat_gateway_control::{Error, Kind};
+use peat_gateway_control::{self as control, Kind};
 use peat_gateway_state::command::IngressUpdate;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{IngressCommand, IngressFailure, IngressState};
 
-use crate::subject::Address;
+use crate::error::Error;
+use crate::subject::{self, Address};
 use crate::worker::Worker;
 use crate::{command, result};
 
@@ -22,7 +23,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(30);
 const DETAIL_BYTES_MAX: usize = 1024;
 
 /// Runs until an error requires the worker to restart. Every step continues from the replicated state.
-pub(crate) async fn run(worker: &Worker) -> Result<Infallible, String> {
+pub(crate) async fn run(worker: &Worker) -> Result<Infallible, Error> {
     loop {
         let org = worker.org.clone();
         let first = worker.leader.read(move |reader| query::ingress_queue(reader, &org, 1)).await?;
@@ -43,7 +44,7 @@ pub(crate) async fn run(worker: &Worker) -> Result<Infallible, String> {
     }
 }
 
-async fn attempt(worker: &Worker, queued: &IngressCommand) -> Result<(), String> {
+async fn attempt(worker: &Worker, queued: &IngressCommand) -> Result<(), Error> {
     if let Some(earlier) = queued.attempts.checked_sub(1) {
         let delay = BACKOFF_FIRST.saturating_mul(2_u32.saturating_pow(earlier));
         tokio::time::sleep(delay.min(BACKOFF_MAX)).await;
@@ -58,7 +59,7 @@ async fn attempt(worker: &Worker, queued: &IngressCommand) -> Result<(), String>
     let id = queued.id;
     let attempt = queued.attempts.saturating_add(1);
     let is_final = !may_heal(&error) || u64::from(attempt) >= worker.ingress.settings.max_deliver;
-    let Error { code, mut detail, source, .. } = error;
+    let control::Error { code, mut detail, source, .. } = error;
     detail.truncate(detail.floor_char_boundary(DETAIL_BYTES_MAX));
     tracing::warn!(
         org = %worker.org, request_id = format!("ingress-{id}"), attempt, is_final, %code, ?detail, ?source,
@@ -70,16 +71,16 @@ async fn attempt(worker: &Worker, queued: &IngressCommand) -> Result<(), String>
 }
 
 /// Whether time alone, or a concurrent API request, can make the command succeed.
-fn may_heal(error: &Error) -> bool {
+fn may_heal(error: &control::Error) -> bool {
     use Kind::{Internal, NoSpace, NotFound, TooMany, Unavailable, UnknownOutcome};
     matches!(error.kind, Internal | NoSpace | NotFound | TooMany | Unavailable | UnknownOutcome)
 }
 
-async fn publish(worker: &Worker, command: &IngressCommand) -> Result<(), String> {
+async fn publish(worker: &Worker, command: &IngressCommand) -> Result<(), Error> {
     let org = &worker.org;
     let address = Address::of(&command.message.subject);
     let result = result::of(org, command);
-    if result["command"] == "formations.create" {
+    if address.kind() == Some(subject::Kind::CreateFormation) {
         // The publisher may address the new formation as soon as it has the result.
         worker.wait_for_subjects().await;
     }
@@ -87,13 +88,13 @@ async fn publish(worker: &Worker, command: &IngressCommand) -> Result<(), String
     // A stream that stores results drops the copy that a failover may cause.
     headers.insert(NATS_MESSAGE_ID, format!("{org}-{}-{}", command.id, command.changed_at));
     let client = worker.connection.client();
-    let failed = |error: String| format!("could not publish a result: {error}");
+    let action = "publish a result";
     for subject in [address.result(org)].into_iter().chain(command.message.reply.clone()) {
         let sent = client.publish_with_headers(subject, headers.clone(), result.to_string().into());
-        sent.await.map_err(|error| failed(error.to_string()))?;
+        sent.await.map_err(Error::nats(action))?;
     }
-    client.flush().await.map_err(|error| failed(error.to_string()))?;
-    let status = result["status"].as_str().unwrap_or_default();
+    client.flush().await.map_err(Error::nats(action))?;
+    let status = result::status(command);
     worker.ingress.metrics.commands.with_label_values(&[address.label(), status]).inc();
     Ok(())
 }

@@ -12,6 +12,7 @@
 
 mod command;
 mod consumer;
+mod error;
 mod executor;
 mod metrics;
 mod reader;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use peat_gateway_cluster::Handle;
 use peat_gateway_config as config;
 use peat_gateway_control::Service;
+use peat_gateway_host::causes::chain;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::version::INGRESS_FROM;
@@ -37,6 +39,7 @@ use peat_gateway_state::record::Role;
 use peat_gateway_state::{Command, Outcome, ReadError, Reader};
 use prometheus::Registry;
 
+use error::Error;
 use metrics::Metrics;
 
 /// Delay before a failed connection or worker is started again.
@@ -76,7 +79,10 @@ impl Ingress {
                 if leader.0.handle.cluster_version() >= INGRESS_FROM {
                     let problem = Box::pin(supervisor::run(&self, &leader)).await;
                     if let Err(error) = supervisor::set_health(&leader, None, Some(problem)).await {
-                        tracing::debug!(error, "failed to record the state of the ingress");
+                        tracing::debug!(
+                            error = chain(&error),
+                            "failed to record the state of the ingress"
+                        );
                     }
                 }
                 tokio::time::sleep(RESTART_DELAY).await;
@@ -87,7 +93,7 @@ impl Ingress {
     }
 }
 
-/// The leader's access to the replicated state. Errors are sentences for the health report.
+/// The leader's access to the replicated state.
 #[derive(Clone)]
 struct Leader(LeaderWork);
 
@@ -95,18 +101,16 @@ impl Leader {
     async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&dyn Reader) -> Result<T, ReadError> + Send + 'static,
-    ) -> Result<T, String> {
-        self.0.read(read).await.map_err(|error| error.to_string())
+    ) -> Result<T, Error> {
+        Ok(self.0.read(read).await?)
     }
 
     /// Commits an update, and returns once this node's state includes it.
-    async fn report(&self, org: Option<&OrgId>, update: IngressUpdate) -> Result<(), String> {
+    async fn report(&self, org: Option<&OrgId>, update: IngressUpdate) -> Result<(), Error> {
         let report = ReportIngress { fence: self.0.fence, org_id: org.cloned(), update };
-        let failed = |reason| format!("could not record the progress: {reason}");
-        let committed = Box::pin(self.0.propose(Command::ReportIngress(report))).await;
-        let committed = committed.map_err(|error| failed(error.to_string()))?;
+        let committed = Box::pin(self.0.propose(Command::ReportIngress(report))).await?;
         if let Outcome::Refused(rejection) = committed.outcome {
-            return Err(failed(rejection.detail));
+            return Err(Error::Rejected(rejection));
         }
         self.wait_for(committed.applied_index).await;
         Ok(())

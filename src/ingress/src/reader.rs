@@ -13,6 +13,7 @@ use peat_gateway_state::command::IngressUpdate;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{IngressFailure, IngressMessage, StreamPosition};
 
+use crate::error::Error;
 use crate::relay::{Copies, header};
 use crate::subject::{self, Address, REPLY_HEADER, printable};
 use crate::worker::Worker;
@@ -27,9 +28,9 @@ const QUEUED_MAX: usize = 8;
 const CLOCK_TOLERANCE_MS: u64 = 5000;
 
 /// Runs until an error requires the worker to restart.
-pub(crate) async fn run(worker: &Worker, copies: &Copies) -> Result<Infallible, String> {
+pub(crate) async fn run(worker: &Worker, copies: &Copies) -> Result<Infallible, Error> {
     let consumer = Box::pin(consumer(worker)).await?;
-    let failed = |error: String| format!("could not read from the stream: {error}");
+    let action = "read from the stream";
     loop {
         while queue_is_full(worker).await? {
             worker.status().behind_since.get_or_insert_with(Instant::now);
@@ -37,17 +38,17 @@ pub(crate) async fn run(worker: &Worker, copies: &Copies) -> Result<Infallible, 
         }
         let began = Instant::now();
         let batch = consumer.batch().max_messages(1).expires(PULL_TIMEOUT).messages().await;
-        let message = batch.map_err(|error| failed(error.to_string()))?.next().await;
+        let message = batch.map_err(Error::nats(action))?.next().await;
         let pending = match message {
             Some(message) => {
-                let message = message.map_err(|error| failed(error.to_string()))?;
+                let message = message.map_err(Error::nats(action))?;
                 Box::pin(accept(worker, copies, &message)).await?
             }
             // A deleted consumer, or one that waits to redeliver a message, is as silent as an idle one.
             None => {
-                let info = consumer.get_info().await.map_err(|error| failed(error.to_string()))?;
+                let info = consumer.get_info().await.map_err(Error::nats(action))?;
                 if info.num_ack_pending > 0 {
-                    return Err(failed("another reader holds the next command".to_owned()));
+                    return Err(Error::CommandHeld);
                 }
                 info.num_pending
             }
@@ -60,19 +61,19 @@ pub(crate) async fn run(worker: &Worker, copies: &Copies) -> Result<Infallible, 
     }
 }
 
-async fn queue_is_full(worker: &Worker) -> Result<bool, String> {
+async fn queue_is_full(worker: &Worker) -> Result<bool, Error> {
     let org = worker.org.clone();
     let queue = worker.leader.read(move |reader| query::ingress_queue(reader, &org, QUEUED_MAX));
     Ok(queue.await?.len() >= QUEUED_MAX)
 }
 
 /// Returns the organization's durable consumer, which delivers one unacknowledged message at a time.
-async fn consumer(worker: &Worker) -> Result<PullConsumer, String> {
+async fn consumer(worker: &Worker) -> Result<PullConsumer, Error> {
     let settings = &worker.ingress.settings;
     let name = format!("{}-{}", settings.consumer_prefix, worker.org);
-    let failed = |error: String| format!("could not set up the consumer {name}: {error}");
+    let action = format!("set up the consumer {name}");
     let stream = worker.connection.jetstream().get_stream(&settings.stream_name).await;
-    let stream: jetstream::stream::Stream = stream.map_err(|error| failed(error.to_string()))?;
+    let stream: jetstream::stream::Stream = stream.map_err(Error::nats(&action))?;
     let mut config = pull::Config {
         durable_name: Some(name.clone()),
         filter_subject: subject::commands(&worker.org, "*"),
@@ -99,24 +100,24 @@ async fn consumer(worker: &Worker) -> Result<PullConsumer, String> {
                     == (&config.filter_subject, config.ack_wait)
                 && (found.max_ack_pending, found.max_deliver) == (1, -1);
             if fits && info.num_ack_pending == 0 && info.num_waiting == 0 {
-                return stream.get_consumer(&name).await.map_err(|error| failed(error.to_string()));
+                return stream.get_consumer(&name).await.map_err(Error::nats(&action));
             }
             // Replacing the consumer redelivers the previous leader's message now instead of after `ack_wait`,
             // and cancels that leader's pull request. It also converts the single-node gateway's push consumer.
             if stream.cached_info().config.retention != RetentionPolicy::WorkQueue {
                 config.deliver_policy = DeliverPolicy::ByStartSequence { start_sequence };
             }
-            stream.delete_consumer(&name).await.map_err(|error| failed(error.to_string()))?;
+            stream.delete_consumer(&name).await.map_err(Error::nats(&action))?;
         }
         Err(error) if error.kind() == ConsumerInfoErrorKind::NotFound => {}
-        Err(error) => return Err(failed(error.to_string())),
+        Err(error) => return Err(Error::Nats { action, cause: error.into() }),
     }
-    stream.create_consumer(config).await.map_err(|error| failed(error.to_string()))
+    stream.create_consumer(config).await.map_err(Error::nats(&action))
 }
 
 /// Queues and acknowledges a message, and returns the number of messages after it.
-async fn accept(worker: &Worker, copies: &Copies, received: &Message) -> Result<u64, String> {
-    let info = received.info().map_err(|error| format!("could not read a message: {error}"))?;
+async fn accept(worker: &Worker, copies: &Copies, received: &Message) -> Result<u64, Error> {
+    let info = received.info().map_err(Error::nats("read a message"))?;
     let stored_at_ns = u64::try_from(info.published.unix_timestamp_nanos()).unwrap_or_default();
     let position = StreamPosition { sequence: info.stream_sequence, stored_at_ns };
     let address = Address::of(&received.subject);
@@ -144,6 +145,6 @@ async fn accept(worker: &Worker, copies: &Copies, received: &Message) -> Result<
     worker.report(IngressUpdate::Accept { message, rejected }).await?;
     worker.queued.notify_one();
     let acknowledged = received.double_ack().await;
-    acknowledged.map_err(|error| format!("could not acknowledge a command: {error}"))?;
+    acknowledged.map_err(Error::nats("acknowledge a command"))?;
     Ok(info.pending)
 }

@@ -16,6 +16,7 @@ use peat_gateway_state::command::IngressUpdate;
 use serde_json::json;
 
 use crate::command::PAYLOAD_BYTES_MAX;
+use crate::error::Error;
 use crate::subject::{self, Address, REPLY_HEADER};
 use crate::worker::Worker;
 
@@ -28,8 +29,6 @@ const STORE_DELAY_MAX: Duration = Duration::from_secs(1);
 /// Maximum size in bytes of the subject or ID of a message that is stored for its publisher. The server closes
 /// a connection that exceeds its own limits, which a longer copy could.
 const TEXT_BYTES_MAX: usize = 512;
-/// The error if a subscription ends, which happens only when its connection does.
-const CLOSED: &str = "the subscription was closed";
 
 /// Returns the value of a header.
 pub(crate) fn header(message: &Message, name: impl IntoHeaderName) -> Option<&str> {
@@ -64,7 +63,7 @@ impl Copies {
         &self,
         worker: &Worker,
         mut commands: Subscriber,
-    ) -> Result<Infallible, String> {
+    ) -> Result<Infallible, Error> {
         while let Some(message) = commands.next().await {
             let app = message.subject.split('.').nth(1).unwrap_or_default();
             let was_captured = worker.is_captured(&subject::commands(&worker.org, app));
@@ -78,7 +77,7 @@ impl Copies {
                 });
             }
         }
-        Err(CLOSED.to_owned())
+        Err(Error::SubscriptionClosed)
     }
 
     /// Removes the copy of a stored message, and returns its reply subject.
@@ -105,7 +104,7 @@ impl Copies {
         &self,
         worker: &Worker,
         caught_up: Instant,
-    ) -> Result<(), String> {
+    ) -> Result<(), Error> {
         let is_overdue = |copy: &mut PublishedCopy| copy.received_at + STORE_DELAY_MAX < caught_up;
         loop {
             let Some(copy) = self.waiting().pop_front_if(is_overdue) else { return Ok(()) };
@@ -121,17 +120,17 @@ impl Copies {
 pub(crate) async fn requests(
     worker: &Worker,
     mut requests: Subscriber,
-) -> Result<Infallible, String> {
+) -> Result<Infallible, Error> {
     while let Some(request) = requests.next().await {
         // With one token after `req`, this is a sink's event of a formation that is named `req`.
         if Address::of(&request.subject).name.contains('.') {
             Box::pin(store(worker, &request)).await?;
         }
     }
-    Err(CLOSED.to_owned())
+    Err(Error::SubscriptionClosed)
 }
 
-async fn store(worker: &Worker, message: &Message) -> Result<(), String> {
+async fn store(worker: &Worker, message: &Message) -> Result<(), Error> {
     // A deposed leader that is still subscribed must not store a second copy. This update changes nothing, and
     // is rejected if another leader's epoch began before the message arrived.
     worker.report(IngressUpdate::Finish { id: 0 }).await?;
@@ -171,5 +170,5 @@ async fn store(worker: &Worker, message: &Message) -> Result<(), String> {
     };
     let Some(reply) = reply else { return Ok(()) };
     let sent = worker.connection.client().publish(reply.to_owned(), response.to_string().into());
-    sent.await.map_err(|error| format!("could not publish a reply: {error}"))
+    sent.await.map_err(Error::nats("publish a reply"))
 }

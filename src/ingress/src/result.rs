@@ -20,19 +20,23 @@ pub(crate) fn of(org: &OrgId, command: &IngressCommand) -> Value {
         "message_id": message.message_id,
         "stream_sequence": message.position.sequence,
         "ignored_fields": ignored_fields(address.kind(), &message.payload),
+        "status": status(command),
     });
     if let IngressState::Applied { index, outcome } = state {
-        result["status"] = "done".into();
         result["attempts"] = attempts.saturating_add(1).into();
         result["index"] = (*index).into();
         result["result"] = codec::decode_exact(outcome).map_or(Value::Null, summary);
     } else {
-        result["status"] = "failed".into();
         result["attempts"] = (*attempts).into();
         result["error"] =
             json!(failure.as_ref().map(|last| json!({"code": last.code, "detail": last.detail})));
     }
     result
+}
+
+/// Returns a finished command's status, for its result and the metrics.
+pub(crate) fn status(command: &IngressCommand) -> &'static str {
+    if matches!(command.state, IngressState::Applied { .. }) { "done" } else { "failed" }
 }
 
 /// Lists fields explicitly, because results are read by whoever NATS allows, not by holders of a role.

@@ -12,6 +12,7 @@ use async_nats::jetstream::{self, Context, ErrorCode};
 use serde_json::{Value, json};
 
 use crate::Ingress;
+use crate::error::Error;
 
 /// A stream needs at least one subject. This one can't belong to an organization, because its ID is reserved.
 const PLACEHOLDER: &str = "peat._org.ctl.>";
@@ -34,15 +35,13 @@ pub(crate) async fn open(
     jetstream: &Context,
     Ingress { settings, url, .. }: &Ingress,
     existed: bool,
-) -> Result<Value, String> {
+) -> Result<Value, Error> {
     let name = &settings.stream_name;
     let response = match call(jetstream, "INFO", name, &json!({})).await? {
         // nats-server 2.9 removes a deleted stream's directory last, along with the files of any stream that
         // has taken the name by then. The delay before the next connection lets it finish.
         Err(error) if error.error_code() == ErrorCode::STREAM_NOT_FOUND && existed => {
-            return Err(format!(
-                "the stream {name} was deleted, along with any commands in it; creating it again"
-            ));
+            return Err(Error::StreamDeleted { name: name.clone() });
         }
         Err(error) if error.error_code() == ErrorCode::STREAM_NOT_FOUND => {
             let config = Config {
@@ -65,7 +64,7 @@ pub(crate) async fn open(
         }
         response => response,
     };
-    response.map_err(|error| format!("could not set up the stream {name}: {error}"))
+    response.map_err(Error::nats(&format!("set up the stream {name}")))
 }
 
 /// Returns the subjects in a stream's configuration.
@@ -80,7 +79,7 @@ pub(crate) async fn update(
     jetstream: &Context,
     config: Value,
     wanted: &BTreeSet<String>,
-) -> Result<BTreeSet<String>, String> {
+) -> Result<BTreeSet<String>, Error> {
     let present = subjects(&config);
     let mut captured = present.clone();
     captured.retain(|subject| wanted.contains(subject) || !subject.ends_with(".ctl.>"));
@@ -110,7 +109,10 @@ pub(crate) async fn update(
                 // For a single subject, `first` is empty and still removes the obsolete subjects.
                 batches.extend((batch.len() > 1).then_some(second).into_iter().chain([first]));
             }
-            Err(error) => return Err(format!("could not update the stream {name}: {error}")),
+            Err(error) => {
+                let action = format!("update the stream {name}");
+                return Err(Error::Nats { action, cause: error.into() });
+            }
         }
     }
     Ok(stored)
@@ -122,12 +124,10 @@ async fn call(
     verb: &str,
     name: &str,
     body: &Value,
-) -> Result<Result<Value, jetstream::Error>, String> {
+) -> Result<Result<Value, jetstream::Error>, Error> {
     match jetstream.request::<_, _, Response<Value>>(format!("STREAM.{verb}.{name}"), body).await {
         Ok(Response::Ok(mut info)) => Ok(Ok(info["config"].take())),
         Ok(Response::Err { error }) => Ok(Err(error)),
-        Err(error) => Err(format!(
-            "could not reach the stream {name}: {error}; check that JetStream is enabled for the account"
-        )),
+        Err(cause) => Err(Error::StreamUnreachable { name: name.to_owned(), cause }),
     }
 }

@@ -10,6 +10,7 @@ use peat_gateway_cdc::sinks::NatsConnection;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cluster::Changes;
 use peat_gateway_config::{Ingress as Settings, Secret};
+use peat_gateway_host::causes::chain;
 use peat_gateway_host::limited_read::{self, SETTINGS_BYTES_MAX};
 use peat_gateway_state::command::IngressUpdate;
 use peat_gateway_state::ids::OrgId;
@@ -18,6 +19,7 @@ use peat_gateway_state::{ReadError, Reader, query};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::error::Error;
 use crate::stream::{self, Subjects};
 use crate::subject::{self, ORGANIZATION};
 use crate::worker::Worker;
@@ -32,7 +34,7 @@ type Tenants = BTreeMap<(OrgId, u64), Vec<String>>;
 /// Connects and consumes until the connection fails, and returns the reason.
 pub(crate) async fn run(ingress: &Ingress, leader: &Leader) -> String {
     let opened = async {
-        let credentials = credentials(&ingress.settings).await?;
+        let credentials = credentials(&ingress.settings).await.map_err(|error| chain(&error))?;
         let servers = &ingress.url.servers;
         let domain = ingress.url.domain.as_deref();
         NatsConnection::open_in_domain(servers, "peat-gateway ingress", domain, credentials).await
@@ -44,16 +46,16 @@ pub(crate) async fn run(ingress: &Ingress, leader: &Leader) -> String {
     tokio::select! {
         () = connection.lost() => "not connected to NATS: the connection was lost".to_owned(),
         Err(error) = Box::pin(supervise(ingress, leader, &connection)) => {
-            error + &connection.permission_errors()
+            chain(&error) + &connection.permission_errors()
         }
     }
 }
 
-async fn credentials(settings: &Settings) -> Result<SinkCredentials, String> {
-    async fn file(path: Option<&PathBuf>) -> Result<Option<SecretText>, String> {
+async fn credentials(settings: &Settings) -> Result<SinkCredentials, Error> {
+    async fn file(path: Option<&PathBuf>) -> Result<Option<SecretText>, Error> {
         let Some(path) = path else { return Ok(None) };
         let bytes = limited_read::file_async(path, SETTINGS_BYTES_MAX).await;
-        let bytes = bytes.map_err(|error| format!("could not read {}: {error}", path.display()))?;
+        let bytes = bytes.map_err(|source| Error::Credentials { path: path.clone(), source })?;
         Ok(Some(SecretText::new(&*String::from_utf8_lossy(&bytes))))
     }
     let secret = |secret: &Secret| SecretText::new(secret.expose());
@@ -73,7 +75,7 @@ async fn supervise(
     ingress: &Ingress,
     leader: &Leader,
     connection: &Arc<NatsConnection>,
-) -> Result<Infallible, String> {
+) -> Result<Infallible, Error> {
     let jetstream = connection.jetstream();
     let subjects = watch::Sender::new(Subjects::default());
     let mut workers: BTreeMap<(OrgId, u64), (Arc<Worker>, AbortOnDropHandle<()>)> = BTreeMap::new();
@@ -136,7 +138,7 @@ async fn supervise(
             });
             if let Err(error) = set_health(leader, Some(&key.0), worker.problem().or(overlap)).await
             {
-                tracing::debug!(error, "failed to record the state of the ingress");
+                tracing::debug!(error = chain(&error), "failed to record the state of the ingress");
             }
         }
         let changed = leader.0.handle.wait_for_changes(|now| revision(now) != seen);
@@ -196,7 +198,7 @@ pub(crate) async fn set_health(
     leader: &Leader,
     org: Option<&OrgId>,
     problem: Option<String>,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     let owned = org.cloned();
     let stored = leader.read(move |reader| query::ingress_health(reader, owned.as_ref())).await?;
     let epoch = leader.0.fence.epoch.map_or(0, |epoch| epoch.0);

@@ -12,21 +12,22 @@ use peat_gateway_state::command::IngressUpdate;
 use peat_gateway_state::record::{IngressFailure, IngressMessage, StreamPosition};
 use serde_json::{Value, json};
 
+use crate::error::Error;
 use crate::subject::{self, printable};
 use crate::worker::Worker;
 
 /// Turns the organization's first message at or after `sequence` into a dead letter if it is unreadable.
-pub(crate) async fn remove(worker: &Worker, stream: &Stream, sequence: u64) -> Result<(), String> {
-    let failed = |error: String| format!("could not inspect the next command: {error}");
+pub(crate) async fn remove(worker: &Worker, stream: &Stream, sequence: u64) -> Result<(), Error> {
+    let action = "inspect the next command";
     let api = format!("STREAM.MSG.GET.{}", worker.ingress.settings.stream_name);
     let query = json!({ "seq": sequence, "next_by_subj": subject::commands(&worker.org, "*") });
     let response = worker.connection.jetstream().request::<_, _, Response<Value>>(api, &query);
-    let Response::Ok(mut found) = response.await.map_err(|error| failed(error.to_string()))? else {
+    let Response::Ok(mut found) = response.await.map_err(Error::nats(action))? else {
         // There is no such message.
         return Ok(());
     };
-    let raw: RawMessage = serde_json::from_value(found["message"].take())
-        .map_err(|error| failed(error.to_string()))?;
+    let raw: RawMessage =
+        serde_json::from_value(found["message"].take()).map_err(Error::nats(action))?;
     let headers = raw.headers.map(|encoded| STANDARD.decode(encoded).unwrap_or_default());
     // The server replaces the bytes of a subject that aren't UTF-8.
     if !raw.subject.contains(char::REPLACEMENT_CHARACTER)
@@ -45,7 +46,7 @@ pub(crate) async fn remove(worker: &Worker, stream: &Stream, sequence: u64) -> R
     worker.report(IngressUpdate::Accept { message, rejected: Some(failure) }).await?;
     worker.queued.notify_one();
     let deleted = stream.delete_message(raw.sequence).await;
-    deleted.map(drop).map_err(|error| format!("could not delete an unreadable command: {error}"))
+    deleted.map(drop).map_err(Error::nats("delete an unreadable command"))
 }
 
 /// Whether the client accepts a header block, and doesn't take it for a status message of the server.

@@ -8,6 +8,7 @@ use peat_gateway_state::command::IngressUpdate;
 use peat_gateway_state::ids::OrgId;
 use tokio::sync::{Notify, watch};
 
+use crate::error::Error;
 use crate::stream::Subjects;
 use crate::{Ingress, Leader, subject};
 
@@ -73,7 +74,7 @@ impl Worker {
         })
     }
 
-    pub(crate) async fn report(&self, update: IngressUpdate) -> Result<(), String> {
+    pub(crate) async fn report(&self, update: IngressUpdate) -> Result<(), Error> {
         self.leader.report(Some(&self.org), update).await
     }
 
