@@ -15,6 +15,7 @@
 mod bucket;
 mod compat;
 mod encryption;
+mod error;
 mod fetch;
 mod file_time;
 mod metrics;
@@ -33,7 +34,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use peat_gateway_cluster::Handle;
+use peat_gateway_cluster::internal::AlarmKind;
 use peat_gateway_config::{BucketUrl, Config};
+use peat_gateway_host::causes::chain;
 use peat_gateway_keys::Keyring;
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::internal::is_held;
@@ -41,8 +44,9 @@ use peat_gateway_state::query;
 use prometheus::Registry;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
+use error::SaveError;
 pub use fetch::{Decrypted, Encrypted};
 use file_time::unix_seconds;
 use metrics::Metrics;
@@ -50,7 +54,7 @@ pub use peat_gateway_api_types::{BackupFailure, BackupFile, BackupStatus};
 pub use peat_gateway_host::private_file::{create, publish};
 use retention::Retention;
 pub use save::WriteSnapshot;
-use save::{Job, Saved, newest};
+use save::{FREE_BYTES_MIN, Job, Saved, newest};
 pub use status::BackupControl;
 
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
@@ -145,7 +149,7 @@ impl Schedule {
             // Among the real cluster's backups, those of a rehearsal would make a restore ambiguous.
             if matches!(is_held(&self.handle.local_view()), Ok(true)) {
                 if self.control.is_requested() {
-                    self.control.finished(self.control.requests(), Some(&HELD.to_owned()));
+                    self.control.finished(self.control.requests(), Some(HELD.to_owned()));
                 }
                 self.shutdown.run_until_cancelled(tokio::time::sleep(READY_DELAY)).await;
                 continue;
@@ -171,30 +175,30 @@ impl Schedule {
             self.control.began();
             let began = Instant::now();
             let saving = tokio::task::spawn_blocking(self.saver(job));
-            let saved = match saving.await {
-                Ok(saved) => saved,
-                Err(panic) => Err(format!("saving a snapshot panicked: {panic}")),
-            };
+            let saved = saving.await.map_err(SaveError::Panicked).flatten();
             if self.shutdown.is_cancelled() {
                 return;
             }
             // Saving again wouldn't help, and would fill a destination that can't be pruned.
             let unpruned = saved.as_ref().ok().and_then(|saved| saved.removed.as_ref().err());
-            let unpruned = unpruned.map(|cause| {
+            let unpruned = unpruned.map(|error| {
+                let cause = chain(error);
                 self.metrics.failures.inc();
-                error!(cause, "could not delete an old snapshot");
+                tracing::error!(cause, "could not delete an old snapshot");
                 format!("the snapshot was saved, but an old one couldn't be deleted: {cause}")
             });
-            self.control.finished(requests, saved.as_ref().err().or(unpruned.as_ref()));
+            let failure = saved.as_ref().err().map(|error| chain(error));
+            self.control.finished(requests, failure.or(unpruned));
             let pause = match saved {
                 Ok(saved) => {
                     last_saved = Some(Instant::now());
                     self.record_success(&saved, began.elapsed());
                     continue;
                 }
-                Err(reason) => {
+                Err(error) => {
                     self.metrics.failures.inc();
-                    error!(reason, directory = %self.directory.display(), "could not save a snapshot");
+                    let reason = chain(&error);
+                    tracing::error!(reason, directory = %self.directory.display(), "could not save a snapshot");
                     self.interval.min(RETRY_DELAY)
                 }
             };
@@ -211,13 +215,7 @@ impl Schedule {
                 return None;
             }
             // A node without a quorum isn't ready, but that is when an operator most needs its state.
-            let is_wanted = self.control.is_requested()
-                && !self
-                    .handle
-                    .health()
-                    .alarms
-                    .iter()
-                    .any(|alarm| ["damaged", "state_differs"].contains(&alarm.code.as_str()));
+            let is_wanted = self.control.is_requested() && !self.may_be_corrupt();
             if let Some(cluster_id) = self.handle.cluster_id()
                 && (is_wanted || self.handle.check_readiness().is_ok())
             {
@@ -225,6 +223,12 @@ impl Schedule {
             }
             self.shutdown.run_until_cancelled(tokio::time::sleep(READY_DELAY)).await?;
         }
+    }
+
+    /// Whether an alarm casts doubt on this node's state.
+    fn may_be_corrupt(&self) -> bool {
+        let codes = [AlarmKind::Damaged.name(), AlarmKind::StateDiffers.name()];
+        self.handle.health().alarms.iter().any(|alarm| codes.contains(&alarm.code.as_str()))
     }
 
     /// Compares the snapshots of earlier runs with the disk, without waiting for a node that may never become ready.
@@ -266,16 +270,16 @@ impl Schedule {
     }
 
     /// Returns the blocking work of saving a snapshot.
-    fn saver(&self, job: Job) -> impl FnOnce() -> Result<Saved, String> + use<> {
+    fn saver(&self, job: Job) -> impl FnOnce() -> Result<Saved, SaveError> + use<> {
         let url = self.bucket.clone();
         let keyring = self.keyring.clone();
         let control = self.control.clone();
         move || {
             let Some(url) = url else { return job.save() };
-            let keyring = keyring.ok_or("a bucket requires a configured key")?;
+            let keyring = keyring.ok_or(SaveError::NoKey)?;
             let saved = bucket::save(&url, &keyring, job);
             let (saved, snapshots) =
-                saved.map_err(|error| format!("could not back up to {url}: {error}"))?;
+                saved.map_err(|source| SaveError::Upload { url: url.to_string(), source })?;
             control.set_uploaded(snapshots);
             Ok(saved)
         }
@@ -292,6 +296,7 @@ impl Schedule {
             index: view.applied_index(),
             settings: query::settings(&view).ok().flatten(),
             keep: self.keep,
+            free_bytes_min: FREE_BYTES_MIN,
             retention: Arc::clone(&self.control.retention),
             stop: self.shutdown.clone(),
             write: Box::new(move |to| handle.write_snapshot(&view, to)),

@@ -13,6 +13,7 @@ use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::record::ClusterSettings;
 use tokio_util::sync::CancellationToken;
 
+use super::error::SaveError;
 use super::names::OwnFiles;
 use super::retention::Retention;
 use super::{BackupFile, create, publish};
@@ -21,7 +22,7 @@ use super::{BackupFile, create, publish};
 const CHECK_BYTES: usize = 8 << 20;
 /// Bytes that a snapshot must leave free on the data directory's disk, so that the node can keep
 /// running.
-const FREE_BYTES_MIN: u64 = 512 << 20;
+pub(super) const FREE_BYTES_MIN: u64 = 512 << 20;
 
 /// Writes a snapshot into a stream.
 pub type WriteSnapshot = Box<dyn FnOnce(&mut dyn Write) -> Result<(), SnapshotError> + Send>;
@@ -39,6 +40,8 @@ pub(super) struct Job {
     /// How many of this node's snapshots are kept, including the new one. Those that are ahead don't count.
     pub(super) keep: usize,
     pub(super) retention: Arc<Retention>,
+    /// Bytes to leave free if the directory is on the data directory's disk.
+    pub(super) free_bytes_min: u64,
     /// Cancels the snapshot.
     pub(super) stop: CancellationToken,
     pub(super) write: WriteSnapshot,
@@ -50,14 +53,14 @@ pub(super) struct Saved {
     pub(super) path: PathBuf,
     pub(super) bytes: u64,
     /// The number of old snapshots that were removed, or why one couldn't be.
-    pub(super) removed: Result<usize, String>,
+    pub(super) removed: Result<usize, SaveError>,
 }
 
 impl Job {
-    /// Saves the snapshot. The error message includes a remedy.
-    pub(super) fn save(self) -> Result<Saved, String> {
+    /// Saves the snapshot.
+    pub(super) fn save(self) -> Result<Saved, SaveError> {
         let directory = self.directory.clone();
-        let failed = |error: io::Error| describe_io_error(&directory, &error);
+        let failed = |error| SaveError::in_directory(&directory, error);
         fs::create_dir_all(&directory).map_err(failed)?;
         let own = self.own_files();
         own.remove_parts().map_err(failed)?;
@@ -74,16 +77,17 @@ impl Job {
             let part = own.part(&name);
             let written = self.write_and_check(&part);
             let published = written.and_then(|()| publish(&part, &path).map_err(failed));
-            if let Err(reason) = published {
+            if let Err(error) = published {
                 drop(fs::remove_file(&part));
-                return Err(reason);
+                return Err(error);
             }
         }
         // Old snapshots are removed only after the new one is complete.
         let files = own.list().map_err(failed)?;
         let saved = files.iter().find(|file| file.name == name);
-        let saved = saved
-            .ok_or_else(|| advise(&directory, "the snapshot that was just written is gone"))?;
+        let saved = saved.ok_or_else(|| {
+            failed(io::Error::other("the snapshot that was just written is gone"))
+        })?;
         let expired = retention.timeline().expire(&files, saved, keep);
         let removed = expired.iter().try_for_each(|old| fs::remove_file(directory.join(&old.name)));
         let removed = removed.map(|()| expired.len()).map_err(failed);
@@ -102,29 +106,31 @@ impl Job {
         Ok(self.retention.timeline().start(self.index, name_of))
     }
 
-    fn write_and_check(self, part: &Path) -> Result<(), String> {
-        let failed = |error: io::Error| describe_io_error(&self.directory, &error);
+    fn write_and_check(self, part: &Path) -> Result<(), SaveError> {
+        let failed = |error| SaveError::in_directory(&self.directory, error);
         let file = create(part).map_err(failed)?;
-        let shares_disk = shares_disk(&self.directory, &self.data_dir);
-        let guarded = Guarded { file, shares_disk, unchecked: CHECK_BYTES, stop: &self.stop };
+        let free_bytes_min =
+            shares_disk(&self.directory, &self.data_dir).then_some(self.free_bytes_min);
+        let guarded = Guarded {
+            file,
+            free_bytes_min,
+            unchecked: CHECK_BYTES,
+            stop: &self.stop,
+            failure: None,
+        };
         let mut to = BufWriter::with_capacity(256 << 10, guarded);
         let written = (self.write)(&mut to);
         let (guarded, rest) = to.into_parts();
         drop(rest);
-        if let Err(SnapshotError::Failed(reason) | SnapshotError::Refused(reason)) = written {
-            return Err(advise(&self.directory, &reason));
+        if let Err(error) = written {
+            let kind = guarded.failure.unwrap_or(io::ErrorKind::Other);
+            return Err(failed(io::Error::new(kind, error)));
         }
         guarded.file.sync_all().map_err(failed)?;
         drop(guarded);
-        let inspection = backup::inspect(part, &mut |_| {}).map_err(|error| {
-            format!("the snapshot that was just written can't be read back: {error}")
-        })?;
+        let inspection = backup::inspect(part, &mut |_| {}).map_err(SaveError::Unreadable)?;
         if inspection.applied_index != self.index {
-            return Err(
-                "the snapshot that was just written has an unexpected index; is the directory shared \
-                        with a node of the same ID?"
-                    .to_owned(),
-            );
+            return Err(SaveError::UnexpectedIndex);
         }
         Ok(())
     }
@@ -146,50 +152,45 @@ fn shares_disk(one: &Path, other: &Path) -> bool {
 /// A file whose writes fail if the node's own disk is nearly full or the node is shutting down.
 struct Guarded<'s> {
     file: File,
-    shares_disk: bool,
+    /// Set if the file is on the node's own disk.
+    free_bytes_min: Option<u64>,
     /// Bytes written since the last check.
     unchecked: usize,
     stop: &'s CancellationToken,
+    /// The kind of the last failed write, which a [`SnapshotError`] doesn't carry.
+    failure: Option<io::ErrorKind>,
+}
+
+impl Guarded<'_> {
+    fn check_if_due(&mut self) -> io::Result<()> {
+        if self.unchecked < CHECK_BYTES {
+            return Ok(());
+        }
+        self.unchecked = 0;
+        if self.stop.is_cancelled() {
+            return Err(io::Error::other("the node is stopping"));
+        }
+        if let Some(free_bytes_min) = self.free_bytes_min {
+            let disk = rustix::fs::fstatvfs(&self.file)?;
+            if disk.f_bavail.saturating_mul(disk.f_frsize) < free_bytes_min {
+                return Err(io::Error::from(io::ErrorKind::StorageFull));
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Write for Guarded<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.unchecked >= CHECK_BYTES {
-            self.unchecked = 0;
-            if self.stop.is_cancelled() {
-                return Err(io::Error::other("the node is stopping"));
-            }
-            if self.shares_disk {
-                let disk = rustix::fs::fstatvfs(&self.file)?;
-                if disk.f_bavail.saturating_mul(disk.f_frsize) < FREE_BYTES_MIN {
-                    return Err(io::Error::from(io::ErrorKind::StorageFull));
-                }
-            }
+        let written = self.check_if_due().and_then(|()| self.file.write(bytes));
+        match &written {
+            Ok(count) => self.unchecked += count,
+            Err(error) => self.failure = Some(error.kind()),
         }
-        let count = self.file.write(bytes)?;
-        self.unchecked += count;
-        Ok(count)
+        written
     }
 
     fn flush(&mut self) -> io::Result<()> {
         self.file.flush()
     }
-}
-
-fn describe_io_error(directory: &Path, error: &io::Error) -> String {
-    advise(directory, &error.to_string())
-}
-
-/// Returns advice for the operator about a directory that can't be written.
-fn advise(directory: &Path, reason: &str) -> String {
-    let full =
-        ["No space left", "no storage space", "os error 28", "Quota exceeded", "quota exceeded"];
-    if full.iter().any(|sign| reason.contains(sign)) {
-        return format!(
-            "{} is full, or the snapshot would leave the node too little disk space ({reason}): free up space, \
-             keep fewer snapshots (PEAT_BACKUP_KEEP), or choose another directory (PEAT_BACKUP_DIR)",
-            directory.display()
-        );
-    }
-    format!("{reason}; check {} and its permissions", directory.display())
 }

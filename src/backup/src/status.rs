@@ -132,12 +132,11 @@ impl BackupControl {
     }
 
     /// Records the end of an attempt. `requests` is the request count at the time the attempt started.
-    pub(super) fn finished(&self, requests: u64, failure: Option<&String>) {
+    pub(super) fn finished(&self, requests: u64, failure: Option<String>) {
         self.progress.send_modify(|progress| {
             progress.is_writing = false;
             progress.requests_served = requests;
-            progress.failure =
-                failure.map(|reason| BackupFailure { at: unix_ms(), reason: reason.clone() });
+            progress.failure = failure.map(|reason| BackupFailure { at: unix_ms(), reason });
         });
     }
 }

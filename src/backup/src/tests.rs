@@ -11,8 +11,9 @@ use peat_gateway_cluster::{
 use tokio_util::sync::CancellationToken;
 
 use super::WriteSnapshot;
+use super::error::SaveError;
 use super::retention::Retention;
-use super::save::{Job, newest};
+use super::save::{FREE_BYTES_MIN, Job, newest};
 
 /// Starts a single-node cluster that has state to save.
 async fn node(folder: &Path) -> Node {
@@ -57,6 +58,7 @@ fn job(handle: &Handle, folder: &Path, keep: usize) -> Job {
         node_id: handle.node_id(),
         index,
         keep,
+        free_bytes_min: FREE_BYTES_MIN,
         retention: retention(folder, index),
         stop: CancellationToken::new(),
         write,
@@ -98,7 +100,7 @@ async fn saved_snapshot_is_complete_and_only_the_nodes_own_oldest_are_deleted() 
     let job = job(&handle, folder.path(), 1);
     let index = job.index;
     let saved = job.save().unwrap();
-    assert_eq!(saved.removed, Ok(2));
+    assert_eq!(saved.removed.unwrap(), 2);
     let inspection = backup::inspect(&saved.path, &mut |_| {}).unwrap();
     assert_eq!(inspection.applied_index, index);
     assert_eq!(inspection.bytes, saved.bytes);
@@ -141,30 +143,31 @@ async fn failed_snapshot_keeps_the_old_ones_and_leaves_no_partial_file() {
     let cluster: String = hex::encode(handle.cluster_id().unwrap()).chars().take(8).collect();
     let old = format!("peat-{cluster}-{:020}-{}.snapshot", 0, handle.node_id());
     std::fs::write(backups.join(&old), "x").unwrap();
-    let attempt = |write: WriteSnapshot| {
-        let mut job = job(&handle, folder.path(), 1);
-        job.write = write;
-        let reason = job.save().unwrap_err();
+    let attempt = |job: Job| {
+        let error = job.save().unwrap_err();
         assert_eq!(names(folder.path()), std::slice::from_ref(&old));
-        reason
+        error
     };
-    let full = attempt(Box::new(|_| {
-        Err(Failed("could not write the stream: No space left on device (os error 28)".into()))
-    }));
+    let writing = |write: WriteSnapshot| Job { write, ..job(&handle, folder.path(), 1) };
+    let full =
+        attempt(Job { free_bytes_min: u64::MAX, ..job(&handle, folder.path(), 1) }).to_string();
     assert!(full.contains("PEAT_BACKUP_KEEP") && full.contains("backups"), "{full}");
-    let cut = attempt(Box::new(|to| {
+    // The backup directory isn't to blame for a full disk elsewhere.
+    let elsewhere = attempt(writing(Box::new(|_| Err(Failed("No space left on device".into())))));
+    assert!(matches!(elsewhere, SaveError::Directory { .. }), "{elsewhere}");
+    let cut = attempt(writing(Box::new(|to| {
         to.write_all(&[7; 200_000]).unwrap();
         Ok(())
-    }));
-    assert!(cut.contains("can't be read back"), "{cut}");
+    })));
+    assert!(matches!(cut, SaveError::Unreadable(_)), "{cut}");
     let mut stopped = job(&handle, folder.path(), 1);
     stopped.stop.cancel();
     stopped.write =
         Box::new(|to| to.write_all(&vec![7; 9 << 20]).map_err(|error| Failed(error.to_string())));
-    assert!(stopped.save().unwrap_err().contains("stopping"));
+    assert!(stopped.save().unwrap_err().to_string().contains("stopping"));
     let mut nowhere = job(&handle, folder.path(), 1);
     nowhere.directory = folder.path().join("backups").join(&old).join("below-a-file");
-    assert!(nowhere.save().unwrap_err().contains("permissions"));
+    assert!(nowhere.save().unwrap_err().to_string().contains("permissions"));
     node.stop().await;
 }
 
@@ -192,7 +195,7 @@ async fn snapshots_from_before_a_rollback_outlast_being_overtaken_and_restarts()
     let saved = first.save().unwrap();
     assert_eq!(saved.path, backups.join(own.name(index, 1)));
     assert_eq!(backup::inspect(&saved.path, &mut |_| {}).unwrap().applied_index, index);
-    assert_eq!(saved.removed, Ok(1));
+    assert_eq!(saved.removed.unwrap(), 1);
     assert!(!backups.join(shared).exists());
 
     let restarted = job(&handle, folder.path(), 1);

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::BackupFile;
 use super::encryption::{ENCRYPTED_EXTENSION, decrypt};
+use super::error::SaveError;
 use super::names::OwnFiles;
 use super::retention::{MARKS_FOLDER, marked_names};
 use super::save::{Job, Saved};
@@ -103,7 +104,11 @@ pub(super) fn save(
     let saved = newest.clone();
     let expired = retention.timeline().expire(&snapshots, &saved, job.keep);
     let deleted = expired.iter().try_for_each(|old| {
-        client.delete(&old.name).map_err(|error| format!("{} in {url}: {error}", old.name))?;
+        client.delete(&old.name).map_err(|source| SaveError::DeleteObject {
+            name: old.name.clone(),
+            url: url.to_string(),
+            source,
+        })?;
         snapshots.retain(|one| one.name != old.name);
         Ok(())
     });
