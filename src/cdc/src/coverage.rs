@@ -8,8 +8,8 @@ use peat_gateway_state::{ReadError, Reader, query};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use super::sinks::Settings;
 use super::sinks::credentials::{SecretText, SinkCredentials};
+use super::sinks::{Settings, SinkType};
 use super::snapshot;
 
 /// Why a destination lacks something of a document.
@@ -54,15 +54,15 @@ pub fn gap(
     } else {
         coverage.skip_of(app, key, head).map(|skip| skip.reason)
     };
-    // A Postgres sink writes whole documents with any payload.
-    let needs_all = sink.payload != Some(Payload::State) && sink.sink_type.name() != "Postgres";
     let earlier = || match discarded {
-        _ if !needs_all || head.deleted => None,
+        _ if sink.payload == Some(Payload::State) || head.deleted => None,
         Some(_) => Some(SkipReason::Discarded),
         None => coverage.earlier_skip_of(app, key, head).map(|skip| skip.reason),
     };
+    // This parses the sink's settings, so it comes last.
+    let is_superseded = || SinkType::read(&sink.sink_type).is_ok_and(|own| own.writes_documents());
     let gap = |is_latest| move |reason| Gap { reason, is_latest };
-    Ok(latest.map(gap(true)).or_else(|| earlier().map(gap(false))))
+    Ok(latest.map(gap(true)).or_else(|| earlier().filter(|_| !is_superseded()).map(gap(false))))
 }
 
 impl Gap {

@@ -156,6 +156,16 @@ impl SinkType {
         self.client().map_err(missing_feature)?.open(context)
     }
 
+    /// Whether the destination receives whole documents with any payload, so that it needs no earlier patches.
+    pub(crate) fn writes_documents(&self) -> bool {
+        match self {
+            Self::Postgres(_) => true,
+            Self::Nats(_) | Self::Webhook(_) | Self::File(_) | Self::Kafka(_) | Self::Redis(_) => {
+                false
+            }
+        }
+    }
+
     /// Whether these settings send credentials only to servers that received them under the `old` settings.
     pub fn uses_only_servers_of(&self, old: &Self) -> bool {
         self.name() == old.name() && self.kind().servers().is_subset(&old.kind().servers())

@@ -63,19 +63,21 @@ impl Settings {
             return Err(Invalid::of(field, &format!("must be {known}")));
         }
         let SinkOptions { kafka, nats, file, s3, .. } = &self.options;
-        let groups = [
-            ("kafka", kafka.is_some(), "Kafka"),
-            ("nats", nats.is_some(), "Nats"),
-            ("file", file.is_some(), "File"),
-            ("s3", s3.is_some(), "File"),
-        ];
-        for (field, is_set, kind) in groups {
-            if is_set && kind != self.sink_type.name() {
-                return Err(Invalid::of(
-                    field,
-                    &format!("applies only to a {kind} sink; remove it"),
-                ));
-            }
+        let only_for = |field, kind: &str| {
+            Err(Invalid::of(field, &format!("applies only to a {kind} sink; remove it")))
+        };
+        if kafka.is_some() && !matches!(self.sink_type, SinkType::Kafka(_)) {
+            return only_for("kafka", "Kafka");
+        }
+        if nats.is_some() && !matches!(self.sink_type, SinkType::Nats(_)) {
+            return only_for("nats", "Nats");
+        }
+        let is_file = matches!(self.sink_type, SinkType::File(_));
+        if file.is_some() && !is_file {
+            return only_for("file", "File");
+        }
+        if s3.is_some() && !is_file {
+            return only_for("s3", "File");
         }
         if self.options.aws_node_identity && !self.signs_for_aws() {
             return Err(Invalid::of("aws_node_identity", "requires s3 or kafka.msk_iam_region"));

@@ -15,9 +15,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_host::causes::chain;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::Url;
 use reqwest::header::CONTENT_TYPE;
+use reqwest::{StatusCode, Url};
 use serde_json::Value;
+use thiserror::Error;
 use zeroize::Zeroizing;
 
 use super::bearer::{Bearer, set_token};
@@ -105,8 +106,8 @@ impl Tokens {
         let issued = match &self.issuer {
             Issuer::OAuth { client, form, credentials } => {
                 let requested = Box::pin(request(client, form, credentials)).await;
-                requested.map_err(|cause| {
-                    let cause = credentials.redact(&cause);
+                requested.map_err(|error| {
+                    let cause = credentials.redact(&chain(&error));
                     Failure::down(format!("could not get a token from {}: {cause}", client.url))
                 })
             }
@@ -179,25 +180,44 @@ impl Tokens {
     }
 }
 
+/// Why a token endpoint gave no usable token.
+#[derive(Debug, Error)]
+enum TokenError {
+    #[error("the sink has no client ID")]
+    NoClientId,
+    /// The outbound policy doesn't allow the endpoint.
+    #[error(transparent)]
+    Denied(Failure),
+    #[error(transparent)]
+    Request(reqwest::Error),
+    #[error("the response is larger than {RESPONSE_BYTES_MAX} bytes")]
+    TooLarge,
+    #[error(
+        "it returned {status} without a token: {excerpt:?}; check the client ID, its secret, the scope and the audience"
+    )]
+    NoToken { status: StatusCode, excerpt: String },
+    #[error("its token has characters that SASL can't carry")]
+    InvalidCharacters,
+}
+
 /// Requests a token with the client credentials grant. (RFC 6749, 4.4)
 async fn request(
     client: &HttpClient,
     form: &str,
     credentials: &SinkCredentials,
-) -> Result<(Zeroizing<String>, Duration), String> {
-    let (id, secret) = credentials.login().ok().flatten().ok_or("the sink has no client ID")?;
-    let request =
-        (client.permitted().await.map_err(|denied| denied.reason)?.post(client.url.clone()))
-            .basic_auth(escaped(id), Some(escaped(secret)))
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .body(form.to_owned());
-    let failed = |error: reqwest::Error| chain(&error.without_url());
+) -> Result<(Zeroizing<String>, Duration), TokenError> {
+    let (id, secret) = credentials.login().ok().flatten().ok_or(TokenError::NoClientId)?;
+    let request = (client.permitted().await.map_err(TokenError::Denied)?.post(client.url.clone()))
+        .basic_auth(escaped(id), Some(escaped(secret)))
+        .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+        .body(form.to_owned());
+    let failed = |error: reqwest::Error| TokenError::Request(error.without_url());
     let mut response = request.send().await.map_err(failed)?;
     let mut body = Zeroizing::new(Vec::new());
     while let Some(chunk) = response.chunk().await.map_err(failed)? {
         body.extend_from_slice(&chunk);
         if body.len() > RESPONSE_BYTES_MAX {
-            return Err(format!("the response is larger than {RESPONSE_BYTES_MAX} bytes"));
+            return Err(TokenError::TooLarge);
         }
     }
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
@@ -207,11 +227,8 @@ async fn request(
             .as_str()
             .or_else(|| body["error"].as_str())
             .unwrap_or_default();
-        let error: String = credentials.redact(error).chars().take(EXCERPT_CHARACTERS).collect();
-        return Err(format!(
-            "it returned {} without a token: {error:?}; check the client ID, its secret, the scope and the audience",
-            response.status()
-        ));
+        let excerpt = credentials.redact(error).chars().take(EXCERPT_CHARACTERS).collect();
+        return Err(TokenError::NoToken { status: response.status(), excerpt });
     };
     // Some providers send the number as a string.
     let seconds = body["expires_in"].as_u64().or_else(|| body["expires_in"].as_str()?.parse().ok());
@@ -220,7 +237,7 @@ async fn request(
     if token.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ') {
         Ok((Zeroizing::new(token.to_owned()), lifetime))
     } else {
-        Err("its token has characters that SASL can't carry".to_owned())
+        Err(TokenError::InvalidCharacters)
     }
 }
 

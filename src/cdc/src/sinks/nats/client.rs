@@ -82,7 +82,7 @@ impl NatsDestination {
         }
         // Boxed, so that the connect future doesn't add to the size of every event's future.
         let connect = || Box::pin(Connection::open(&self.target, &self.credentials));
-        self.connection.get_or_try_init(connect).await.map_err(Failure::down)
+        self.connection.get_or_try_init(connect).await
     }
 
     async fn store(&self, delivery: &Delivery) -> Result<Receipt, Failure> {

@@ -56,12 +56,12 @@ impl Connection {
     /// Connects to the server. The stream is verified separately, by [`Connection::prepare`].
     ///
     /// # Errors
-    /// Returns a human-readable reason that contains no credentials.
+    /// The credentials are invalid, or no server accepts the connection.
     pub(super) async fn open(
         target: &Target,
         credentials: &SinkCredentials,
-    ) -> Result<Self, String> {
-        let options = options(credentials).map_err(|error| error.to_string())?;
+    ) -> Result<Self, Failure> {
+        let options = options(credentials).map_err(|invalid| Failure::down(invalid.why))?;
         let options =
             if target.ignores_discovered { options.ignore_discovered_servers() } else { options };
         let options = options.name(format!("peat-gateway {}", target.org));
@@ -73,7 +73,7 @@ impl Connection {
         url: &str,
         domain: Option<&str>,
         options: ConnectOptions,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Failure> {
         let (disconnect_sender, disconnects) = watch::channel(0);
         let (deny, denied) = watch::channel(Vec::new());
         let servers: Vec<&str> = url.split_terminator(',').map(str::trim).collect();
@@ -101,7 +101,9 @@ impl Connection {
                 std::future::ready(())
             })
             .connect(servers);
-        let client = connecting.await.map_err(|error| format!("could not connect: {error}"))?;
+        let client = connecting
+            .await
+            .map_err(|error| Failure::down(format!("could not connect: {error}")))?;
         let api = domain.map_or_else(|| "$JS.API".to_owned(), |domain| format!("$JS.{domain}.API"));
         let context = ContextBuilder::new()
             .api_prefix(api)
@@ -184,7 +186,7 @@ impl Connection {
         if self.prepared_for.load(Ordering::Relaxed) != disconnects {
             // Several lanes may run these checks concurrently, which is harmless.
             Box::pin(self.check_streams(tracker)).await?;
-            Box::pin(self.find_or_create_stream(target)).await.map_err(Failure::down)?;
+            Box::pin(self.find_or_create_stream(target)).await?;
             self.prepared_for.store(disconnects, Ordering::Relaxed);
         }
         Ok(())
@@ -252,7 +254,7 @@ impl Connection {
         Some(message.headers.get(NATS_MESSAGE_ID).is_some_and(|id| id.as_str() == mark.id))
     }
 
-    async fn find_or_create_stream(&self, target: &Target) -> Result<(), String> {
+    async fn find_or_create_stream(&self, target: &Target) -> Result<(), Failure> {
         let name = subject::stream_name(target);
         let wanted = subject::wildcard(target);
         let Some(found) = self.if_permitted(STREAM_INFO, self.context.get_stream(&name)).await
@@ -276,10 +278,10 @@ impl Connection {
                         .create_stream(target, subject::unique_stream_name(target), wanted)
                         .await;
                 }
-                Err(format!(
+                Err(Failure::down(format!(
                     "the stream {name} captures the subjects {subjects:?}, not {wanted}; add that subject to \
                      the stream, or change the sink's prefix"
-                ))
+                )))
             }
             Err(error) => match error.kind() {
                 GetStreamErrorKind::JetStream(response)
@@ -287,10 +289,10 @@ impl Connection {
                 {
                     self.create_stream(target, name, wanted).await
                 }
-                _ => Err(format!(
+                _ => Err(Failure::down(format!(
                     "could not look up the stream {name}: {error}{}; behind a leaf node, set the sink's nats.domain",
                     self.permission_errors()
-                )),
+                ))),
             },
         }
     }
@@ -300,7 +302,7 @@ impl Connection {
         target: &Target,
         name: String,
         wanted: String,
-    ) -> Result<(), String> {
+    ) -> Result<(), Failure> {
         let config = Config {
             name: name.clone(),
             subjects: vec![wanted.clone()],
@@ -326,33 +328,35 @@ impl Connection {
             CreateStreamErrorKind::JetStream(response)
                 if response.error_code() == ErrorCode::STREAM_MAX_BYTES_REQUIRED =>
             {
-                Err(format!(
+                Err(Failure::down(format!(
                     "could not create the stream {name}: the account requires a maximum stream size; set the \
                      sink's nats.max_bytes (--max-bytes), or create the stream \
                      yourself: nats stream add {name} --subjects '{wanted}' --storage file --max-bytes 10GB --defaults"
-                ))
+                )))
             }
-            _ => Err(format!(
+            _ => Err(Failure::down(format!(
                 "could not create the stream {name}: {error}{}",
                 self.permission_errors()
-            )),
+            ))),
         }
     }
 
     /// Accepts an existing stream with a different name if it captures all of the sink's subjects.
-    async fn accept_stream_of_subject(&self, name: &str, wanted: &str) -> Result<(), String> {
+    async fn accept_stream_of_subject(&self, name: &str, wanted: &str) -> Result<(), Failure> {
         let found = self.context.stream_by_subject(wanted).await;
-        let found = found.map_err(|error| format!("could not find the stream: {error}"))?;
+        let found =
+            found.map_err(|error| Failure::down(format!("could not find the stream: {error}")))?;
         let stream = self.context.get_stream(&found).await;
-        let stream = stream.map_err(|error| format!("could not look up {found}: {error}"))?;
+        let stream =
+            stream.map_err(|error| Failure::down(format!("could not look up {found}: {error}")))?;
         let subjects = &stream.cached_info().config.subjects;
         if subjects.iter().any(|pattern| subject::covers(pattern, wanted)) {
             return Ok(());
         }
-        Err(format!(
+        Err(Failure::down(format!(
             "could not create the stream {name}: {found} captures {subjects:?}, which overlaps with \
              {wanted} without covering it; change one of them"
-        ))
+        )))
     }
 }
 

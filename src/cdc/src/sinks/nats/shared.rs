@@ -39,7 +39,7 @@ impl NatsConnection {
             .map_err(|error| error.to_string())?;
         let options = connection::options(&credentials).map_err(|error| error.to_string())?;
         let connection = Connection::connect(&sink.url, domain, options.name(name)).await;
-        connection.map(Self).map_err(|reason| credentials.redact(&reason))
+        connection.map(Self).map_err(|failure| credentials.redact(&failure.reason))
     }
 
     /// Returns the client for core NATS.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_host::causes::chain;
-use peat_gateway_net::guard::Guard;
+use peat_gateway_net::guard::{Guard, ResolveError};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig};
 use tokio::time::{Instant, timeout_at};
@@ -111,7 +111,8 @@ impl Connector {
 
     async fn connect_host(&self, host: &Host, deadline: Instant) -> Result<Link, String> {
         let addresses = timeout_at(deadline, resolve(&self.guard, host)).await;
-        let addresses = self.in_order(addresses.map_err(|_| "timed out resolving the name")??);
+        let addresses = addresses.map_err(|_| "timed out resolving the name")?;
+        let addresses = self.in_order(addresses.map_err(|error| chain(&error))?);
         let seconds = self.parameters.integer("connect_timeout").filter(|seconds| *seconds > 0);
         let limit = seconds.map_or(ALL_HOSTS_TIMEOUT, |seconds| {
             Duration::from_secs(seconds.max(TIMEOUT_SECONDS_MIN).into())
@@ -239,9 +240,9 @@ fn share(deadline: Instant, candidates: usize) -> Instant {
     now + deadline.saturating_duration_since(now).div_f64(candidates as f64)
 }
 
-async fn resolve(guard: &Guard, host: &Host) -> Result<Vec<IpAddr>, String> {
-    let found = guard.resolve(&host.target(), host.port).await;
-    Ok(found.map_err(|error| error.to_string())?.iter().map(|address| address.ip()).collect())
+async fn resolve(guard: &Guard, host: &Host) -> Result<Vec<IpAddr>, ResolveError> {
+    let found = guard.resolve(&host.target(), host.port).await?;
+    Ok(found.iter().map(|address| address.ip()).collect())
 }
 
 async fn is_read_only(client: &Client) -> Result<bool, Error> {

@@ -3,7 +3,7 @@
 //! Statements are unnamed and settings are local to a transaction, so a pooler such as PgBouncer may run each
 //! transaction on a different server connection.
 
-use futures_util::TryFutureExt;
+use futures_util::{FutureExt, TryFutureExt};
 use tokio_postgres::error::DbError;
 use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{Error, Row};
@@ -53,9 +53,13 @@ impl Sql {
 
     /// Runs statements that have no parameters.
     pub(super) async fn script(&self, attempt: &str, statements: &str) -> Result<(), Failure> {
+        self.try_script(statements).await?.map_err(|error| self.failure(attempt, &error))
+    }
+
+    /// Like [`Sql::script`], for a caller that inspects the server's error. The outer error is a timeout.
+    pub(super) async fn try_script(&self, statements: &str) -> Result<Result<(), Error>, Failure> {
         let statements = statements.replace("{schema}", &self.quoted);
-        let response = self.link.client.batch_execute(&statements);
-        with_timeout(response.map_err(|error| self.failure(attempt, &error))).await
+        with_timeout(self.link.client.batch_execute(&statements).map(Ok)).await
     }
 
     /// Runs a statement and returns the number of rows that it wrote.
@@ -95,7 +99,8 @@ impl Sql {
         row.ok_or_else(|| Failure::down(format!("could not {attempt}: the server returned no row")))
     }
 
-    fn failure(&self, attempt: &str, error: &Error) -> Failure {
+    /// Describes and classifies a statement's error.
+    pub(super) fn failure(&self, attempt: &str, error: &Error) -> Failure {
         let cause = error.as_db_error();
         let is_rejection = cause.is_some_and(is_about_a_row);
         // An error about a row, or from a trigger, may quote values.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_state::record::Payload;
+use tokio_postgres::error::SqlState;
 
 use super::sql::{Sql, column};
 use super::text::Charset;
@@ -268,8 +269,9 @@ impl Catalog {
         };
         let statements: Vec<&str> = TABLES.lines().filter(|line| !remains(line)).collect();
         let script = format!("{create_schema} {}", statements.join("\n"));
-        sql.script("create the tables", &script).await.map_err(|failure| {
-            if !failure.reason.contains("SQLSTATE 42501") {
+        sql.try_script(&script).await?.map_err(|error| {
+            let failure = sql.failure("create the tables", &error);
+            if error.code() != Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
                 return failure;
             }
             Failure::down(format!(

@@ -280,7 +280,7 @@ impl Stream {
             Err(error) => error,
         };
         let mut failure = errors::failure(attempted, &error, &self.settings);
-        if failure.reason.contains("unknown command") {
+        if errors::is_unknown_command(&error) {
             // The server's own message quotes the beginning of the script.
             failure.reason = match connection.monitored_name().await {
                 Some(name) => format!(
@@ -293,7 +293,7 @@ impl Stream {
                     self.connector.address.as_sentinel_url("NAME")
                 ),
             };
-        } else if failure.reason.contains("READONLY") {
+        } else if errors::is_read_only(&error) {
             if let Some(watcher) = &connection.watcher {
                 failure.reason = format!(
                     "could not {attempted}: READONLY: the sentinels' primary {} is a replica; waiting for a failover",

@@ -23,6 +23,16 @@ pub(super) fn is_denied(error: &RedisError) -> bool {
         || matches!(error.code(), Some("NOAUTH" | "NOPERM" | "WRONGPASS"))
 }
 
+/// Whether the server doesn't have a command. Such an error has only the generic code.
+pub(super) fn is_unknown_command(error: &RedisError) -> bool {
+    describe(error).contains("unknown command")
+}
+
+/// Whether the server is a replica. Before Redis 7, a script's error has that code only in its text.
+pub(super) fn is_read_only(error: &RedisError) -> bool {
+    describe(error).contains("READONLY")
+}
+
 /// Builds the failure for an error. Server errors affect all events, so the destination counts as down.
 pub(super) fn failure(attempted: &str, error: &RedisError, sink: &RedisSink) -> Failure {
     let message = describe(error);
@@ -55,7 +65,7 @@ fn remedy(error: &RedisError, message: &str, sink: &RedisSink) -> Option<String>
         format!(
             "the key {stream} is not a stream: rename or delete it, or change the sink's stream"
         )
-    } else if has("READONLY") {
+    } else if is_read_only(error) {
         "the server is a replica: give the primary's URL, or follow failovers with redis+sentinel://host:26379/NAME".to_owned()
     } else if has("NOAUTH") {
         "the server requires a password: write redis://user:password@host, or set the sink's credentials".to_owned()

@@ -7,8 +7,9 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use redis::RedisResult;
 use redis::aio::MultiplexedConnection;
+use redis::{RedisError, RedisResult};
+use thiserror::Error;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -28,7 +29,7 @@ pub(super) struct Watcher {
     /// The primary at the time when the watcher started.
     pub(super) primary: Endpoint,
     /// The result of the latest poll.
-    latest: watch::Receiver<Result<Endpoint, String>>,
+    latest: watch::Receiver<Result<Endpoint, Failure>>,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -39,7 +40,7 @@ impl Watcher {
         let name = name.to_owned();
         let mut sentinels: Vec<Sentinel> =
             connector.address.endpoints.iter().cloned().map(Sentinel::new).collect();
-        let first = poll(&mut sentinels, &connector, &name).await.map_err(Failure::down)?;
+        let first = poll(&mut sentinels, &connector, &name).await?;
         let (sender, latest) = watch::channel(Ok(first.primary.clone()));
         let mut epoch = first.epoch;
         let task = tokio::spawn(async move {
@@ -91,19 +92,52 @@ async fn poll(
     sentinels: &mut [Sentinel],
     connector: &Connector,
     name: &str,
-) -> Result<View, String> {
+) -> Result<View, Failure> {
     let queries: Vec<_> =
         sentinels.iter_mut().map(|sentinel| sentinel.view(connector, name)).collect();
+    let results = join_all(queries).await;
     let mut views = Vec::new();
     let mut problems = Vec::new();
-    for result in join_all(queries).await {
+    for (sentinel, result) in sentinels.iter().zip(results) {
         match result {
             Ok(view) => views.push(view),
-            Err(problem) => problems.push(problem),
+            Err(error) => problems.push(format!("sentinel {}: {error}", sentinel.endpoint)),
         }
     }
     let newest = views.into_iter().max_by_key(|view| view.epoch);
-    newest.ok_or_else(|| format!("could not find the primary {name}: {}", problems.join("; ")))
+    newest.ok_or_else(|| {
+        Failure::down(format!("could not find the primary {name}: {}", problems.join("; ")))
+    })
+}
+
+/// Why a sentinel has no view of the primary.
+#[derive(Debug, Error)]
+enum SentinelError {
+    #[error("it monitors only {0:?}; put one of these in the URL")]
+    MonitorsOthers(Vec<String>),
+    #[error(
+        "{}; if the sentinels have their own password, set it as the credential token",
+        errors::describe(.0).trim_end_matches('.')
+    )]
+    Denied(RedisError),
+    #[error("it is not a sentinel; give the sentinels' port, usually 26379")]
+    NotASentinel,
+    #[error("{}", errors::describe(.0))]
+    Request(RedisError),
+    #[error("no response within {} s", POLL_TIMEOUT.as_secs())]
+    Timeout,
+}
+
+impl From<RedisError> for SentinelError {
+    fn from(error: RedisError) -> Self {
+        if errors::is_denied(&error) {
+            Self::Denied(error)
+        } else if errors::is_unknown_command(&error) {
+            Self::NotASentinel
+        } else {
+            Self::Request(error)
+        }
+    }
 }
 
 struct Sentinel {
@@ -116,32 +150,12 @@ impl Sentinel {
         Self { endpoint, connection: None }
     }
 
-    async fn view(&mut self, connector: &Connector, name: &str) -> Result<View, String> {
+    async fn view(&mut self, connector: &Connector, name: &str) -> Result<View, SentinelError> {
         let result = tokio::time::timeout(POLL_TIMEOUT, self.query(connector, name)).await;
-        let problem = match result {
-            Ok(Ok(Ok(view))) => return Ok(view),
-            Ok(Ok(Err(names))) => {
-                format!("it monitors only {names:?}; put one of these in the URL")
-            }
-            Ok(Err(error)) if errors::is_denied(&error) => format!(
-                "{}; if the sentinels have their own password, set it as the credential token",
-                errors::describe(&error).trim_end_matches('.')
-            ),
-            Ok(Err(error)) if error.to_string().contains("unknown command") => {
-                "it is not a sentinel; give the sentinels' port, usually 26379".to_owned()
-            }
-            Ok(Err(error)) => errors::describe(&error),
-            Err(_) => format!("no response within {} s", POLL_TIMEOUT.as_secs()),
-        };
-        Err(format!("sentinel {}: {problem}", self.endpoint))
+        result.map_err(|_| SentinelError::Timeout)?
     }
 
-    /// Returns the sentinel's view, or else the names that it does monitor.
-    async fn query(
-        &mut self,
-        connector: &Connector,
-        name: &str,
-    ) -> RedisResult<Result<View, Vec<String>>> {
+    async fn query(&mut self, connector: &Connector, name: &str) -> Result<View, SentinelError> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect(connector, name).await?,
@@ -155,11 +169,12 @@ impl Sentinel {
         let address = primary_address(&mut connection, name).await?;
         self.connection = Some(connection);
         let Some((host, port)) = address else {
-            return Ok(Err(monitored.iter().filter_map(|one| one.get("name").cloned()).collect()));
+            let names = monitored.iter().filter_map(|one| one.get("name").cloned());
+            return Err(SentinelError::MonitorsOthers(names.collect()));
         };
         let fields = monitored.iter().find(|one| one.get("name").is_some_and(|own| own == name));
         let epoch = fields.and_then(|fields| fields.get("config-epoch")?.parse().ok());
-        Ok(Ok(View { primary: Endpoint { host, port }, epoch: epoch.unwrap_or(0) }))
+        Ok(View { primary: Endpoint { host, port }, epoch: epoch.unwrap_or(0) })
     }
 
     /// Connects with the first login that the sentinel accepts. Sentinels have their own users, and many have none.
