@@ -81,7 +81,7 @@ impl Metrics {
 
 /// The metrics of one sink while its worker runs.
 pub(crate) struct SinkMetrics {
-    /// Events above the watermark.
+    /// Events that the sink hasn't acknowledged.
     pub(crate) lag_events: IntGauge,
     /// Age of the oldest unacknowledged event.
     pub(crate) lag_seconds: Gauge,

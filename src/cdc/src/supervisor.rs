@@ -256,7 +256,8 @@ async fn serve<J: Journal>(
                 previous.as_ref(),
                 &attempt_log,
             ))
-            .await?;
+            .await
+            .flatten()?;
         tracing::info!(
             org = %sink.org_id, sink = %sink.sink_id, after = context.cursor.acknowledged, "delivery started"
         );
@@ -271,17 +272,20 @@ async fn serve<J: Journal>(
     }
 }
 
-/// Retries until the sink starts. Its events remain in the journal in the meantime.
+/// Retries until the sink starts. Its events remain in the journal in the meantime. Returns `None` if the sink has
+/// been changed or deleted.
 async fn prepare_with_retries<J: Journal>(
     environment: &Environment<J>,
     sink: &Sink,
     previous: Option<&Cursor>,
     attempt_log: &Arc<AttemptLog>,
-) -> WorkerContext<J> {
+) -> Option<WorkerContext<J>> {
     let mut failures = 0;
     loop {
         let reason = match prepare(environment, sink, previous, attempt_log).await {
-            Ok(context) => return context,
+            Ok(context) => return Some(context),
+            // The cluster rejects reports about an outdated sink, whose worker is about to be stopped anyway.
+            Err(_) if matches!(environment.journal.is_current(sink), Ok(false)) => return None,
             Err(error) => format!("could not start the sink: {error}"),
         };
         failures += 1;

@@ -17,6 +17,7 @@ use peat_gateway_state::command::{
     CoverageUpdate, CursorAdvance, DeadLetterReport, ENVELOPE_BYTES_MAX, REPAIR_FROM, SinkUpdate,
 };
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
+use peat_gateway_state::internal::cursor_lag;
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
     Coverage, Cursor, DeadLetter, Decoding, JournalEvent, Relocation, Sink, SinkHistory,
@@ -141,6 +142,11 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// Returns the newest sequence of an organization's journal. Reads only one row, which every append rewrites, so it
     /// needs no blocking thread.
     fn last_sequence(&self, org: &OrgId) -> Result<u64, ReadError>;
+
+    /// Returns the number of events that a cursor hasn't acknowledged, as a sink's status counts them.
+    fn lag(&self, org: &OrgId, cursor: &Cursor) -> Result<u64, ReadError> {
+        cursor_lag(self.view().as_ref(), org, cursor)
+    }
 
     /// Returns the extents of all non-empty journals. Organizations with empty journals add no cost.
     fn extents(&self) -> Result<Vec<JournalExtent>, ReadError>;

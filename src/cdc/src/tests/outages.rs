@@ -141,3 +141,19 @@ async fn idle_sink_requests_a_repair_when_its_destination_loses_data() {
     .await;
     run.stop().await;
 }
+
+#[tokio::test]
+async fn lag_gauge_omits_the_sequences_that_a_restore_skipped() {
+    let (journal, sink) = journal();
+    journal.append(&["a:1".into(), "a:2".into()]);
+    journal.state.lock().unwrap().last += 1_000_000;
+    journal.append(&["a:3".into()]);
+    let down = Scripted::new(|_, _| async { Err(Failure::down("refused")) }.boxed());
+    let run = Run::start(&journal, &sink, Arc::new(down));
+    eventually("the gauge counts the events", async || match run.lag_events.get() {
+        3 => Ok(()),
+        lag => Err(format!("a lag of {lag}")),
+    })
+    .await;
+    run.stop().await;
+}

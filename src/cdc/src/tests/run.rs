@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_state::record::{Cursor, Sink};
-use prometheus::Registry;
+use prometheus::{IntGauge, Registry};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -51,6 +51,7 @@ pub(crate) struct Run {
     closing: CancellationToken,
     worker: JoinHandle<Cursor>,
     committer: JoinHandle<()>,
+    pub(crate) lag_events: IntGauge,
     _metrics: Registered,
 }
 
@@ -95,6 +96,7 @@ impl Run {
             attempt_log: Arc::clone(&attempt_log),
             contents: None,
         };
+        let lag_events = context.metrics.lag_events.clone();
         let working = Box::pin(worker::run(context, stop.clone()));
         let journal = Arc::clone(journal);
         let worker = tokio::spawn(async move {
@@ -103,7 +105,7 @@ impl Run {
                 never = attempt_log.report(journal.as_ref()) => never,
             }
         });
-        Self { stop, closing, worker, committer, _metrics: metrics }
+        Self { stop, closing, worker, committer, lag_events, _metrics: metrics }
     }
 
     /// Stops the worker gracefully, and returns its cursor.

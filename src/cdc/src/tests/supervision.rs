@@ -146,3 +146,26 @@ async fn sink_that_fails_to_start_recovers_once_the_cause_is_fixed() {
     delivery.shutdown.cancel();
     tokio::time::timeout(Duration::from_secs(10), delivery.task).await.unwrap().unwrap();
 }
+
+#[tokio::test]
+async fn sink_that_is_deleted_while_it_starts_logs_no_error() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = directory.path().join("errors.log");
+    let errors = tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::ERROR)
+        .with_writer(std::fs::File::create(&log).unwrap());
+    // This runtime runs all tasks on the test's thread.
+    let _logging = tracing::subscriber::set_default(errors.finish());
+    let journal = Arc::new(MemoryJournal::new());
+    journal.state.lock().unwrap().deletes_opening_sink = true;
+    journal.put_sink(file("first"), true, 1);
+    let delivery = start(&journal, directory.path());
+    eventually("the sink is deleted", async || {
+        let is_deleted = journal.state.lock().unwrap().sinks.is_empty();
+        if is_deleted { Ok(()) } else { Err("it hasn't been opened".into()) }
+    })
+    .await;
+    delivery.shutdown.cancel();
+    tokio::time::timeout(Duration::from_secs(10), delivery.task).await.unwrap().unwrap();
+    assert_eq!(std::fs::read_to_string(log).unwrap(), "");
+}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::record::HaltCause;
+use peat_gateway_state::record::{Cursor, HaltCause};
 
 use super::Worker;
 use crate::journal::Journal;
@@ -29,9 +29,10 @@ impl<J: Journal> Worker<J> {
     }
 
     fn measure(&self) {
-        match self.journal.extent(&self.sink.org_id) {
-            Ok(extent) => {
-                let lag = extent.last.saturating_sub(self.progress.acknowledged());
+        let (acknowledged, ahead) = self.progress.snapshot();
+        let cursor = Cursor { acknowledged, ahead, ..Cursor::default() };
+        match self.journal.lag(&self.sink.org_id, &cursor) {
+            Ok(lag) => {
                 let is_idle =
                     lag == 0 && self.lanes.is_empty() && !self.dead_letters.queue.is_draining();
                 if is_idle && !self.checks.is_failing() {

@@ -116,7 +116,7 @@ catalog! { DATA:
         CDC_LAG_MAX = GAUGE "peat_cdc_lag_max_seconds" [] "All; 0 on followers",
             "Age of the oldest unacknowledged event of any sink that this node delivers to.";
         CDC_LAG_EVENTS = GAUGE "peat_cdc_lag_events" [org, sink] WORKER,
-            "Number of journal events after the sink's watermark, including those it filters out.";
+            "Number of journal events that the sink hasn't acknowledged, including those it filters out.";
         CDC_CURSOR = GAUGE "peat_cdc_cursor" [org, sink] WORKER,
             "The sink's watermark, as last submitted for commit.";
         CDC_IN_FLIGHT = GAUGE "peat_cdc_in_flight" [org, sink] WORKER,

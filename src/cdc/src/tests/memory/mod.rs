@@ -1,25 +1,26 @@
 //! An in-memory journal. It records a violation if a cursor passes an event that the destination hasn't
 //! acknowledged.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod state;
+
 use std::sync::Mutex;
 
 use peat_gateway_cluster::Changes;
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{
     COVERAGE_FROM, CoverageUpdate, CursorAdvance, DeadLetterReport, SinkUpdate,
 };
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
-    CURSOR_RANGES_MAX, Coverage, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind, Images,
-    JournalEvent, Relocation, Sink, SinkFilter, SinkHistory, SinkKind, event_id,
+    Coverage, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind, JournalEvent, Relocation,
+    Sink, SinkFilter, SinkHistory, SinkKind, event_id,
 };
 use peat_gateway_state::{ReadError, Reader, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
+use self::state::State;
 use crate::journal::{
     CredentialsError, Journal, JournalExtent, READ_EVENTS_MAX, UnjournaledEvents, WorkError,
 };
@@ -37,37 +38,6 @@ pub(crate) struct MemoryJournal {
     epoch: Epoch,
     changes: watch::Sender<Changes>,
     pub(crate) state: Mutex<State>,
-}
-
-#[derive(Default)]
-pub(crate) struct State {
-    pub(crate) events: Vec<JournaledEvent>,
-    pub(crate) last: u64,
-    pub(crate) trimmed: u64,
-    /// The images of new events.
-    pub(crate) images: Option<Images>,
-    document_sequences: BTreeMap<String, u64>,
-    pub(crate) sinks: BTreeMap<SinkId, Sink>,
-    pub(crate) cursors: BTreeMap<SinkId, Cursor>,
-    pub(crate) credentials: Option<Vec<u8>>,
-    /// The sequences that destinations acknowledged; `None` if the test doesn't record them.
-    pub(crate) acknowledged: Option<BTreeSet<u64>>,
-    /// Whether failed events can be dead-lettered.
-    pub(crate) supports_dead_letters: bool,
-    /// The dead letters, each with its event.
-    pub(crate) dead_letters: BTreeMap<u64, (DeadLetter, JournaledEvent)>,
-    pub(crate) retention_ms: u64,
-    /// The number of rows above which the journal is considered nearly full.
-    pub(crate) rows_max: u64,
-    /// How many of the next commits fail.
-    pub(crate) commit_failures: u32,
-    pub(crate) is_fenced: bool,
-    pub(crate) commits: u64,
-    /// The number of event reads.
-    pub(crate) reads: u64,
-    /// The sink reports received.
-    pub(crate) reports: Vec<SinkUpdate>,
-    pub(crate) violations: Vec<String>,
 }
 
 impl MemoryJournal {
@@ -180,80 +150,6 @@ impl MemoryJournal {
     }
 }
 
-impl State {
-    fn update_dead_letters(&mut self, report: DeadLetterReport) {
-        for entry in report.set_aside {
-            let found = self.events.iter().find(|event| event.sequence == entry.sequence);
-            let Some(event) = found.cloned() else {
-                self.violations.push(format!("{entry:?} is no longer in the journal"));
-                continue;
-            };
-            let was_attempted = entry.attempts > 0;
-            let dead_letter = DeadLetter {
-                sequence: entry.sequence,
-                app_id: event.event.app_id.clone(),
-                document: event.event.document.clone(),
-                event_id: event.event.event_id,
-                state: if was_attempted { DeadLetterState::Refused } else { DeadLetterState::Due },
-                attempts: entry.attempts,
-                answer: entry.answer,
-                answer_headers: entry.answer_headers,
-                set_aside_at: unix_ms(),
-                refused_at: None,
-                bytes: 1,
-            };
-            self.dead_letters.entry(entry.sequence).or_insert((dead_letter, event));
-            if let Some(known) = &mut self.acknowledged {
-                known.insert(entry.sequence);
-            }
-        }
-        report.delivered.iter().for_each(|sequence| drop(self.dead_letters.remove(sequence)));
-        for entry in report.refused {
-            if let Some((dead_letter, _)) = self.dead_letters.get_mut(&entry.sequence) {
-                dead_letter.state = DeadLetterState::Refused;
-                dead_letter.attempts += entry.attempts;
-                dead_letter.answer = entry.answer;
-            }
-        }
-    }
-
-    fn advance(&mut self, advance: CursorAdvance, epoch: Epoch) {
-        let CursorAdvance { sink_id, acknowledged, ahead, checkpoint, .. } = advance;
-        let Some(stored) = self.cursors.get(&sink_id) else { return };
-        let mut violations = Vec::new();
-        if acknowledged > self.last || ahead.len() > CURSOR_RANGES_MAX {
-            violations.push(format!("cursor {acknowledged} with {} ranges", ahead.len()));
-        }
-        let mut above = acknowledged + 1;
-        for (first, last) in &ahead {
-            if *first <= above || last < first || *last > self.last {
-                violations.push(format!("range {first}..={last} after {above}"));
-            }
-            above = *last;
-        }
-        if let Some(known) = &self.acknowledged {
-            let filter = &self.sinks[&sink_id].filter;
-            let covers = |sequence: u64| {
-                sequence <= acknowledged
-                    || ahead.iter().any(|(first, last)| (*first..=*last).contains(&sequence))
-            };
-            for JournaledEvent { sequence, event } in &self.events {
-                let is_ours = filter.matches(&event.app_id, &event.document, event.kind);
-                if is_ours && covers(*sequence) && !known.contains(sequence) {
-                    violations.push(format!("cursor {acknowledged} {ahead:?} passes {sequence}"));
-                }
-            }
-        }
-        if acknowledged >= stored.acknowledged {
-            let trouble = stored.trouble.clone();
-            let cursor =
-                Cursor { trouble, acknowledged, ahead, epoch, checkpoint, ..Cursor::default() };
-            self.cursors.insert(sink_id, cursor);
-        }
-        self.violations.extend(violations);
-    }
-}
-
 impl Journal for MemoryJournal {
     fn epoch(&self) -> Epoch {
         self.epoch
@@ -320,6 +216,11 @@ impl Journal for MemoryJournal {
         Ok(self.state.lock().unwrap().last)
     }
 
+    fn lag(&self, _: &OrgId, cursor: &Cursor) -> Result<u64, ReadError> {
+        let state = self.state.lock().unwrap();
+        Ok(state.events.iter().filter(|one| !cursor.covers(one.sequence)).count() as u64)
+    }
+
     fn extents(&self) -> Result<Vec<JournalExtent>, ReadError> {
         let extent = self.extent(&org())?;
         Ok(if extent.last > extent.trimmed { vec![extent] } else { Vec::new() })
@@ -381,11 +282,16 @@ impl Journal for MemoryJournal {
     }
 
     fn coverage(&self, _: &Sink) -> Result<Option<Coverage>, ReadError> {
-        Ok(None)
+        Ok(self.state.lock().unwrap().deletes_opening_sink.then(Coverage::default))
     }
 
-    async fn report_coverage(&self, _: &Sink, _: CoverageUpdate) -> Result<(), WorkError> {
-        unreachable!("this journal records no skips: they are tested with real nodes")
+    async fn report_coverage(&self, sink: &Sink, _: CoverageUpdate) -> Result<(), WorkError> {
+        let mut state = self.state.lock().unwrap();
+        assert!(state.deletes_opening_sink, "skips are tested with real nodes");
+        state.sinks.remove(&sink.sink_id);
+        self.changes.send_modify(|changes| changes.sinks += 1);
+        let rejection = Rejection::new(RejectionKind::NotFound, "sink_not_found", "no such sink");
+        Err(WorkError::Rejected(rejection))
     }
 
     fn lineage(&self, _org: &OrgId) -> Result<String, ReadError> {
