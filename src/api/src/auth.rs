@@ -13,6 +13,7 @@ use reqwest::Url;
 
 use super::bearer::{access_token, bearer, bearer_of};
 use super::origin::Origin;
+use super::problem::Subcode;
 use super::request::requested_consistency;
 use super::{Access, Api, cookie};
 
@@ -189,7 +190,7 @@ fn configured(access: &Access, request: &Parts, origin: &Origin) -> Result<Calle
         }
         Access::Tokens(tokens) => match bearer(&request.headers) {
             Some(token) if tokens.contains(token) => Ok(Caller::Admin),
-            _ => Err(unauthenticated()),
+            _ => Err(Subcode::UnknownCredential.attach_to(unauthenticated())),
         },
     }
 }

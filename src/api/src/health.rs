@@ -5,9 +5,11 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use peat_gateway_api_types::{HealthStatus, HealthView};
+use peat_gateway_cluster::ReadinessError;
 use peat_gateway_control::access::{Operation, Resource, SignedIn, TokenStanding};
-use peat_gateway_control::{Caller, Error, Kind};
+use peat_gateway_control::{Caller, Error, Kind, ProbeError};
 use peat_gateway_host::problems::ProblemKind;
+use serde::Serialize;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -89,10 +91,25 @@ impl Api {
     }
 }
 
+/// The response of `/health`, with the field that the released [`HealthView`] can't gain.
+#[derive(Serialize)]
+struct HealthResponse {
+    #[serde(flatten)]
+    health: HealthView,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    leaderless: bool,
+}
+
 /// Returns the node's health. The status is always 200, as scripts for earlier gateways expect.
 #[utoipa::path(get, path = "/health", tag = "health", responses((status = 200, body = HealthView)))]
-async fn health(State(api): State<Api>) -> Json<HealthView> {
-    Json(api.health())
+async fn health(State(api): State<Api>) -> Json<HealthResponse> {
+    let leaderless = matches!(
+        api.service.status.check_readiness(),
+        Err(ProbeError::Readiness(
+            ReadinessError::NoLeaderContact | ReadinessError::LeaderContactLost { .. }
+        ))
+    );
+    Json(HealthResponse { health: api.health(), leaderless })
 }
 
 /// Returns this node's metrics in the Prometheus text format. Series with an organization label are

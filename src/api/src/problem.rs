@@ -35,6 +35,29 @@ struct Document {
     problem: Problem,
     #[serde(skip_serializing_if = "Option::is_none")]
     approval: Option<RequiredApproval>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subcode: Option<Subcode>,
+}
+
+/// Distinguishes errors that share a released code. The released [`Error`] can't gain a field, so it carries this as
+/// its source.
+#[derive(Clone, Copy, Debug, Serialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Subcode {
+    #[error("unknown query parameter")]
+    UnknownParameter,
+    #[error("missing or unrecognized credential")]
+    UnknownCredential,
+}
+
+impl Subcode {
+    pub(super) fn attach_to(self, error: Error) -> Error {
+        Error { source: Some(self.into()), ..error }
+    }
+
+    fn of(error: &Error) -> Option<Self> {
+        error.source.as_ref()?.downcast_ref().copied()
+    }
 }
 
 /// A response extension that carries the error to the outer layers.
@@ -98,7 +121,8 @@ pub(super) fn describe(response: Response, request_id: &str) -> Response {
             needed.action.clone().into(),
         ))
     });
-    let body = serde_json::to_vec(&Document { problem, approval });
+    let subcode = Subcode::of(&error);
+    let body = serde_json::to_vec(&Document { problem, approval, subcode });
     let body = body.expect("a problem has only strings and numbers");
     let (mut parts, _) = response.into_parts();
     let headers = &mut parts.headers;

@@ -13,6 +13,8 @@ use serde::de::{DeserializeOwned, DeserializeSeed, Error as _, SeqAccess, Visito
 use serde::{Deserializer, forward_to_deserialize_any};
 use serde_path_to_error::Segment;
 
+use super::problem::Subcode;
+
 /// Maximum length of a parameter name in an error message. Longer names are truncated.
 const NAME_BYTES_MAX: usize = 64;
 
@@ -54,7 +56,10 @@ impl<'a> QueryString<'a> {
     pub(super) fn finish(self) -> Result<(), Error> {
         let names = self.pairs().map(|(name, _)| name);
         match names.filter(|name| !self.declared.contains(&&**name)).min() {
-            Some(name) => Err(invalid_parameter(&name, "is not supported by this endpoint")),
+            Some(name) => {
+                let error = invalid_parameter(&name, "is not supported by this endpoint");
+                Err(Subcode::UnknownParameter.attach_to(error))
+            }
             None => Ok(()),
         }
     }

@@ -22,6 +22,34 @@ pub struct QueryResult {
     /// Why the result may not be what was meant, such as a field that no document has. Each is on one page only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The same warnings, each with the parameter that caused it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warning_details: Vec<QueryWarning>,
+}
+
+impl QueryResult {
+    /// Adds a warning to both `warnings` and `warning_details`.
+    pub fn add_warning(&mut self, warning: QueryWarning) {
+        self.warnings.push(warning.message.clone());
+        self.warning_details.push(warning);
+    }
+}
+
+/// Why a query's result may not be what was meant.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryWarning {
+    /// The text, as in `warnings`.
+    pub message: String,
+    /// The first of `collection`, `bbox`, `filter`, `sort` and `fields` that caused it; null if no parameter did.
+    pub parameter: Option<String>,
+}
+
+impl QueryWarning {
+    /// Creates a warning.
+    pub fn new(message: impl Into<String>, parameter: Option<&str>) -> Self {
+        Self { message: message.into(), parameter: parameter.map(str::to_owned) }
+    }
 }
 
 /// A document as the gateway observed it.

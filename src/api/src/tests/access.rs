@@ -46,7 +46,7 @@ async fn every_protected_route_needs_the_token() {
             // Once a token is configured, loopback requests need it too.
             let request = request(method, &path, &[headers, vec![("host", "localhost")]].concat());
             let response = gateway.send(request, "127.0.0.1:1000").await;
-            response.problem(401, "unauthenticated");
+            assert_eq!(response.problem(401, "unauthenticated")["subcode"], "unknown_credential");
             assert!(response.header("www-authenticate").starts_with("Bearer"), "{method} {path}");
         }
     }

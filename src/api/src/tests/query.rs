@@ -76,6 +76,15 @@ async fn an_invalid_parameter_is_named_with_what_is_expected() {
 }
 
 #[tokio::test]
+async fn only_an_unknown_parameter_has_a_subcode() {
+    let gateway = Gateway::with_acme().await;
+    let unknown = gateway.get("/orgs?color=red").await.problem(400, "invalid_query");
+    assert_eq!(unknown["subcode"], "unknown_parameter");
+    let invalid = gateway.get("/orgs?limit=0").await.problem(400, "invalid_query");
+    assert_eq!(invalid.get("subcode"), None);
+}
+
+#[tokio::test]
 async fn a_write_accepts_min_index_but_not_a_read_consistency() {
     let gateway = Gateway::with_acme().await;
     gateway.delete("/orgs/acme?consistency=stale").await.problem(400, "invalid_query");

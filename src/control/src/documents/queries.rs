@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use peat_gateway_api_types::query::{ContentQuery, VersionsQuery};
-use peat_gateway_api_types::{DocumentView, ObservedVersion, QueryResult};
+use peat_gateway_api_types::{DocumentView, ObservedVersion, QueryResult, QueryWarning};
 use peat_gateway_documents::AsOf;
 pub use peat_gateway_documents::query::Format;
 use peat_gateway_documents::query::{Export, Extent, Fields, Query, Scan, Source};
@@ -113,7 +113,9 @@ impl Documents {
             Ok(scan.page(source, Instant::now() + DESCRIBE_TIME_MAX)?)
         };
         let (session, mut result) = session.step(describe).await?;
-        result.warnings.extend(has_changed.then(|| VIEW_CHANGED.to_owned()));
+        if has_changed {
+            result.add_warning(QueryWarning::new(VIEW_CHANGED, None));
+        }
         if let Some(cursor) = &mut result.next_cursor
             && self.store.cluster_version() >= VIEW_CURSORS_FROM
         {
@@ -143,7 +145,7 @@ impl Documents {
         let (session, scan) = finish(session, scan).await?;
         let total = scan.total();
         let is_complete = scan.is_complete();
-        let warnings = scan.warnings().to_vec();
+        let warnings = scan.warnings().iter().map(|warning| warning.message.clone()).collect();
         let scope = FormationRef::parse(org, app)?;
         let progress = Some((session, Export::new(scan, format)?));
         Ok(Reply {

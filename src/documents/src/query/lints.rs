@@ -4,6 +4,7 @@
 
 use std::fmt;
 
+use peat_gateway_api_types::QueryWarning;
 use peat_gateway_scim::syntax::{Expression, Operator};
 use serde_json::Value;
 
@@ -22,6 +23,8 @@ pub(super) struct PendingLints(Vec<Lint>);
 struct Lint {
     /// Its position among the query's lints, by which a cursor names it.
     number: usize,
+    /// The query parameter that it is about.
+    parameter: &'static str,
     subject: Subject,
     /// A path that differs only in case, or a value that couldn't be compared.
     evidence: Evidence,
@@ -56,18 +59,28 @@ impl PendingLints {
     pub(super) fn new(query: &Query, left: Option<&[usize]>) -> Self {
         // With a prefix, the scan doesn't see the collection's other documents.
         let collection = query.collection.clone().filter(|name| *name == query.prefix);
-        let mut all = Vec::from_iter(collection.map(Subject::Collection));
-        all.extend(query.bounds.map(|_| Subject::Position));
-        query.filter.iter().for_each(|filter| add_conditions(&mut all, "", filter));
-        all.extend(query.sort.iter().map(|field| Subject::Field(field.path.clone(), Use::Sort)));
-        all.extend(query.fields.0.iter().map(|path| Subject::Field(path.clone(), Use::Read)));
-        all.retain(|one| !matches!(one, Subject::Field(path, _) if filter::is_metadata(path)));
-        let lints = all.into_iter().enumerate().map(|(number, subject)| Lint {
-            number,
-            subject,
-            evidence: Evidence::None,
-        });
-        Self(lints.filter(|one| left.is_none_or(|left| left.contains(&one.number))).collect())
+        let mut conditions = Vec::new();
+        query.filter.iter().for_each(|filter| add_conditions(&mut conditions, "", filter));
+        let sorted = query.sort.iter().map(|field| Subject::Field(field.path.clone(), Use::Sort));
+        let read = query.fields.0.iter().map(|path| Subject::Field(path.clone(), Use::Read));
+
+        let mut lints = Vec::new();
+        for (parameter, subjects) in [
+            ("collection", Vec::from_iter(collection.map(Subject::Collection))),
+            ("bbox", Vec::from_iter(query.bounds.map(|_| Subject::Position))),
+            ("filter", conditions),
+            ("sort", sorted.collect()),
+            ("fields", read.collect()),
+        ] {
+            for subject in subjects {
+                if !matches!(&subject, Subject::Field(path, _) if filter::is_metadata(path)) {
+                    let number = lints.len();
+                    lints.push(Lint { number, parameter, subject, evidence: Evidence::None });
+                }
+            }
+        }
+        lints.retain(|one| left.is_none_or(|left| left.contains(&one.number)));
+        Self(lints)
     }
 
     pub(super) fn numbers(&self) -> Vec<usize> {
@@ -126,13 +139,14 @@ impl PendingLints {
         &mut self,
         has_read_content: bool,
         is_continued: bool,
-    ) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for Lint { subject, evidence, .. } in std::mem::take(&mut self.0) {
-            let warning = match (subject, evidence) {
+    ) -> Vec<QueryWarning> {
+        let mut warnings = Vec::<QueryWarning>::new();
+        for Lint { parameter, subject, evidence, .. } in std::mem::take(&mut self.0) {
+            let message = match (subject, evidence) {
                 // It is the first lint, and explains all others.
                 (Subject::Collection(name), _) => {
-                    return vec![format!("no document is in the collection {name:?}")];
+                    let message = format!("no document is in the collection {name:?}");
+                    return vec![QueryWarning::new(message, Some(parameter))];
                 }
                 (_, Evidence::Empty) if !is_continued => continue,
                 _ if !has_read_content && !is_continued => continue,
@@ -149,8 +163,8 @@ impl PendingLints {
                 }
                 (Subject::Field(path, _), _) => format!("no document has the field {path:?}"),
             };
-            if !warnings.contains(&warning) {
-                warnings.push(warning);
+            if warnings.iter().all(|earlier| earlier.message != message) {
+                warnings.push(QueryWarning::new(message, Some(parameter)));
             }
         }
         warnings

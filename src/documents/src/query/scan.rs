@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use peat_gateway_api_types::{ObservedVersion, QueryResult};
+use peat_gateway_api_types::{ObservedVersion, QueryResult, QueryWarning};
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::record::Document;
 use peat_gateway_state::{ReadError, query};
@@ -57,7 +57,7 @@ pub struct Scan {
     lints: PendingLints,
     has_read_content: bool,
     /// Set when the last document has been examined.
-    warnings: Vec<String>,
+    warnings: Vec<QueryWarning>,
 }
 
 /// Where a page ends: the sort order, the last match, and the numbers of the remaining [`PendingLints`].
@@ -126,7 +126,7 @@ impl Scan {
     ///
     /// Internal: not part of the API.
     #[doc(hidden)]
-    pub fn warnings(&self) -> &[String] {
+    pub fn warnings(&self) -> &[QueryWarning] {
         &self.warnings
     }
 
@@ -297,7 +297,9 @@ impl Scan {
         };
         let cursor = last.map(|rank| Cursor(order_of(&self.query), rank, self.lints.numbers()));
         result.next_cursor = cursor.and_then(|cursor| serde_json::to_string(&cursor).ok());
-        result.warnings = std::mem::take(&mut self.warnings);
+        for warning in self.warnings.drain(..) {
+            result.add_warning(warning);
+        }
         result.total = (!self.may_pause()).then_some(self.total);
         result.unknown = self.unknown;
         result.complete = self.is_complete();

@@ -111,6 +111,22 @@ fn a_question_that_no_document_can_answer_is_a_warning_however_it_is_paged() {
 }
 
 #[test]
+fn a_warning_names_the_first_parameter_that_caused_it() {
+    let mut formation = Formation::of(&[r#"{"battery":5}"#]);
+    for (query, expected) in [
+        ("collection=unit&fields=name", &["collection"][..]),
+        ("bbox=0,0,1,1&sort=speed&fields=name", &["bbox", "sort", "fields"]),
+        ("filter=name pr&fields=name,callsign", &["filter", "fields"]),
+    ] {
+        let result = formation.page(query, 9, 9, None);
+        let details = || result.warning_details.iter();
+        let parameters = Vec::from_iter(details().filter_map(|one| one.parameter.as_deref()));
+        assert_eq!(parameters, expected, "{query}");
+        assert!(details().map(|one| &one.message).eq(&result.warnings), "{query}");
+    }
+}
+
+#[test]
 fn a_unit_is_at_its_own_position_or_nowhere() {
     let latitude = |content: &Value| position::find(content, None).map(|at| at.latitude);
     let place = |name: &str, form: usize, value: Value| match form {
