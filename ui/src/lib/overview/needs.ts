@@ -4,13 +4,12 @@ import { to } from '$lib/address';
 import { read } from '$lib/api/cache';
 import { connection } from '$lib/api/connection.svelte';
 import { session } from '$lib/api/session.svelte';
-import { finishUpgrade, releaseCluster } from '$lib/cluster/acts';
+import { releaseCluster } from '$lib/cluster/acts';
 import { membersByName } from '$lib/cluster/members';
 import type { Tone } from '$lib/components/tone';
 import type { Act } from '$lib/forms/acts.svelte';
 import { problemNeeds } from '$lib/overview/problems';
 import { inWords } from '$lib/text/names';
-import { duration } from '$lib/text/units';
 
 export interface Need {
   tone: Tone;
@@ -57,7 +56,8 @@ function unknownNeeds(): Need[] {
   return names.length ? [{ tone: 'warn', text: `Failed to check: ${names.join(', ')}`, detail, href }] : [];
 }
 
-export function clusterNeeds(): Need[] {
+/** Returns the issues that `/cluster` shows. */
+function statusNeeds(): Need[] {
   const cluster = sources().cluster?.data;
   if (!cluster) return [];
   const href = to`/cluster`;
@@ -76,25 +76,21 @@ export function clusterNeeds(): Need[] {
       href,
       act: releaseCluster(cluster.restored),
     });
-  if (cluster.upgrade) {
-    const { to: version, held_back_by, automatic_in_ms } = cluster.upgrade;
-    const automatic = automatic_in_ms ? `It finishes automatically in ${duration(automatic_in_ms)}.` : '';
-    needs.push({
-      tone: 'warn',
-      text: `The upgrade to version ${version} ${held_back_by.length ? 'is blocked' : 'can be finished'}`,
-      detail: held_back_by.join('; ') || automatic,
-      href,
-      act: finishUpgrade(cluster, version),
-    });
-  }
   return needs;
+}
+
+/** Returns the issues for the cluster's page. */
+export function clusterNeeds(): Need[] {
+  const { cluster, problems } = sources();
+  const upgrades = (problems?.data ?? []).filter(({ kind }) => kind === 'upgrade');
+  return [...statusNeeds(), ...problemNeeds(upgrades, cluster?.data)];
 }
 
 /** Returns all issues, most severe first. */
 export function currentNeeds(): Need[] {
   const { cluster, problems } = sources();
   const listed = (problems?.data ?? []).filter(({ kind }) => !cluster?.data || !OF_CLUSTER.includes(kind));
-  return [...unknownNeeds(), ...clusterNeeds(), ...problemNeeds(listed)].sort(
+  return [...unknownNeeds(), ...statusNeeds(), ...problemNeeds(listed, cluster?.data)].sort(
     (one, other) => Number(other.tone === 'bad') - Number(one.tone === 'bad'),
   );
 }

@@ -2,6 +2,8 @@
 
 import { to } from '$lib/address';
 import type { Schemas } from '$lib/api/routes';
+import { finishUpgrade } from '$lib/cluster/acts';
+import type { ClusterStatus } from '$lib/cluster/members';
 import { formationName, formationPage } from '$lib/formations/acts';
 import type { Need } from '$lib/overview/needs';
 import { asSentence, inWords, shortId, withMarks } from '$lib/text/names';
@@ -33,21 +35,30 @@ function silentNeed(problems: OpenProblem[]): Need {
   };
 }
 
+/** Returns the action that resolves a problem. It needs the cluster's status, which not everyone may read. */
+function actOf(kind: string, cluster?: ClusterStatus): Need['act'] {
+  return kind === 'upgrade' && cluster?.upgrade ? finishUpgrade(cluster, cluster.upgrade.to) : undefined;
+}
+
 /** A node with an older build sends only the kind and the message. */
-function needOf({ kind, message, title, link, since, critical }: OpenProblem): Need {
+export function needOf(
+  { kind, message, title, link, since, critical }: OpenProblem,
+  cluster?: ClusterStatus,
+): Need {
   return {
     tone: critical ? 'bad' : 'warn',
     text: withMarks(title || inWords(kind)),
     detail: asSentence(message).replaceAll('`', ''),
     since,
     href: link || to`/orgs`,
+    act: actOf(kind, cluster),
   };
 }
 
 /** Returns one entry for each problem, and one for all silent devices of a formation. */
-export function problemNeeds(problems: OpenProblem[]): Need[] {
+export function problemNeeds(problems: OpenProblem[], cluster?: ClusterStatus): Need[] {
   const silent = problems.filter(({ kind }) => kind === 'silent_devices');
   const byFormation = Map.groupBy(silent, ({ org_id, app_id }) => `${org_id}/${app_id}`);
   const others = problems.filter(({ kind }) => kind !== 'silent_devices');
-  return [...[...byFormation.values()].map(silentNeed), ...others.map(needOf)];
+  return [...[...byFormation.values()].map(silentNeed), ...others.map((problem) => needOf(problem, cluster))];
 }
