@@ -1,6 +1,10 @@
 import svelte from 'eslint-plugin-svelte';
 import typescript from 'typescript-eslint';
 
+/** The names under which the API and the UI pass text that is written for people. */
+const PROSE = '/^(advice|cause|description|detail|explanation|message|reason|remedy|title|warning)$/';
+const MATCHERS = '/^(endsWith|includes|indexOf|lastIndexOf|match|matchAll|replace|search|split|startsWith)$/';
+
 export default [
   { ignores: ['.svelte-kit', 'dist', 'test-results', 'src/lib/api/schema.d.ts'] },
   ...typescript.configs.recommended,
@@ -8,6 +12,23 @@ export default [
   {
     files: ['**/*.svelte', '**/*.svelte.ts'],
     languageOptions: { parserOptions: { parser: typescript.parser } },
+  },
+  {
+    files: ['src/**/*.ts', 'src/**/*.svelte'],
+    rules: {
+      'no-restricted-syntax': [
+        'error',
+        ...[
+          `CallExpression[callee.property.name=${MATCHERS}][callee.object.name=${PROSE}]`,
+          `CallExpression[callee.property.name=${MATCHERS}][callee.object.property.name=${PROSE}]`,
+          `CallExpression[callee.property.name=/^(exec|test)$/][arguments.0.name=${PROSE}]`,
+          `CallExpression[callee.property.name=/^(exec|test)$/][arguments.0.property.name=${PROSE}]`,
+        ].map((selector) => ({
+          selector,
+          message: 'The wording of a message may change. Use a code or a field.',
+        })),
+      ],
+    },
   },
   {
     rules: {

@@ -168,7 +168,7 @@ test('without a quorum, pages load with a warning and recover automatically', as
   await expect(user.button('New formation')).toBeDisabled();
 
   // Once the node reports the loss, no read waits for its timeout.
-  await eventually(async () => expect((await site.api('GET', '/health')).reason).toBeDefined());
+  await eventually(async () => expect((await site.api('GET', '/health')).leaderless).toBe(true));
   await page.goto('about:blank');
   // A consistent read that never returns shows that the page doesn't depend on it.
   await page.route('**/session', () => undefined);

@@ -271,16 +271,14 @@ export function checkProvider({ org_id, idp_id }: Provider): Act {
     permission,
     scope: { org_id },
     async run() {
-      const { ok, findings } = await (org_id
+      const { ok, findings, warnings } = await (org_id
         ? send('post', '/orgs/{org_id}/idps/{idp_id}/check', { org_id, idp_id })
         : send('post', '/access/idps/{idp_id}/check', { idp_id }));
-      const warnings = findings.filter((finding) => finding.text.startsWith('warning: '));
-      const text = (ok && warnings.length ? warnings : findings)
-        .filter((finding) => finding.ok === ok)
-        .map((finding) => asSentence(finding.text))
-        .join(' ');
-      if (!ok) throw new Error(text);
-      return { message: `Provider check passed${warnings.length ? ' with warnings' : ''}. ${text}` };
+      const sentences = (texts: string[]) => texts.map(asSentence).join(' ');
+      const decisive = findings.filter((finding) => finding.ok === ok).map(({ text }) => text);
+      if (!ok) throw new Error(sentences(decisive));
+      if (warnings) return { message: `Provider check passed with warnings. ${sentences(warnings)}` };
+      return { message: `Provider check passed. ${sentences(decisive)}` };
     },
   };
 }

@@ -10,6 +10,7 @@ import {
   type PathOf,
   type QueryOf,
   type Route,
+  type Schemas,
   urlOf,
 } from '$lib/api/routes';
 import { parseJson } from '$lib/text/json';
@@ -83,11 +84,13 @@ async function recovers(problem: Problem, url: string, tries: number): Promise<b
 let quorumCheck: Promise<void> | undefined;
 
 async function checkQuorum() {
-  const health: { reason?: string } = await fetch('/health', { signal: AbortSignal.timeout(FAILOVER_MS) })
+  const health: Partial<Schemas['HealthView']> = await fetch('/health', {
+    signal: AbortSignal.timeout(FAILOVER_MS),
+  })
     .then((response) => response.json())
     .catch(() => ({}));
-  // A node reports this only after several election timeouts.
-  if (health.reason?.includes('leader')) connection.staleSince ??= connection.now - FAILOVER_MS;
+  // A node reports this only after several election timeouts. With an older build, the read times out instead.
+  if (health.leaderless) connection.staleSince ??= connection.now - FAILOVER_MS;
   quorumCheck = undefined;
 }
 

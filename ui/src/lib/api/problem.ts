@@ -10,6 +10,8 @@ export class Problem extends Error {
     readonly fields: Schemas['FieldProblem'][] = [],
     /** The approval that the two-person rule demands. */
     readonly approval?: Schemas['RequiredApproval'],
+    /** Distinguishes errors that share a code. Nodes with an older build omit it. */
+    readonly subcode?: string,
   ) {
     super(detail);
   }
@@ -34,6 +36,7 @@ export class Problem extends Error {
       body.request_id,
       body.errors,
       body.approval,
+      body.subcode,
     );
   }
 
@@ -45,8 +48,7 @@ export class Problem extends Error {
   /** Whether the node that responded is older than this UI. */
   get needsUpgrade() {
     return (
-      ['unknown_path', 'version_not_enabled'].includes(this.code) ||
-      (this.code === 'invalid_query' && this.message.includes('is not supported'))
+      ['unknown_path', 'version_not_enabled'].includes(this.code) || this.subcode === 'unknown_parameter'
     );
   }
 }

@@ -4,13 +4,14 @@
   import Verdict from '$lib/audit/Verdict.svelte';
   import type { AuditEntry } from '$lib/audit/chain';
   import { type AuditQuery, actionPhrase, readAudit } from '$lib/audit/log';
+  import { targetName } from '$lib/audit/target';
   import Id from '$lib/components/Id.svelte';
   import Name from '$lib/components/Name.svelte';
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import { sinkName } from '$lib/sinks/states';
-  import { inWords, shortId } from '$lib/text/names';
+  import { inWords } from '$lib/text/names';
   import { amount, duration } from '$lib/text/units';
 
   /** A membership change or a leadership transfer is logged as `decided`, before it is carried out. */
@@ -34,17 +35,9 @@
     return details?.find(({ name }) => name === 'operation')?.value ?? action;
   }
 
-  /** Formats the target, showing a sink by name. Omits the target's kind, which the action already includes. */
-  function targetName({ target, action }: AuditEntry): string {
-    if (action === 'refused') return target;
-    return target
-      .replace(/^(sink\/[^/]+\/)(\w+)/, (_, prefix, id) => {
-        const sink = flow.sinks.find(({ sink_id }) => sink_id === id);
-        return prefix + (sink ? sinkName(sink) : id);
-      })
-      .replace(/^[\w-]+\//, '')
-      .replace(/^\S*[0-9a-f]{24}: /, '')
-      .replace(/\w{26,}/g, shortId);
+  function sinkNameOf(id: string): string {
+    const sink = flow.sinks.find(({ sink_id }) => sink_id === id);
+    return sink ? sinkName(sink) : id;
   }
 </script>
 
@@ -63,7 +56,7 @@
       <strong><Name text={entry.actor.principal} /></strong>
       {actionPhrase(effectiveAction(entry))}{entry.count > 1 ? ` ${amount(entry.count)} times` : ''}
     </td>
-    <td><Name text={targetName(entry)} /></td>
+    <td><Name text={entry.action === 'refused' ? entry.target : targetName(entry.target, sinkNameOf)} /></td>
     <td><Time at={entry.timestamp_ms} only="clock" /></td>
     <td>
       {#if SUCCESSES.includes(entry.result)}

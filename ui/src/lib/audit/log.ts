@@ -39,19 +39,19 @@ const PHRASES: Record<string, string> = {
   set_scim_trust: 'changed the trust in a SCIM directory',
 };
 
-/** Turns an action such as `revoke_certificate` into "revoked a certificate". */
-export function actionPhrase(action: string): string {
+function articleOf(thing: string): string {
+  if (/(s|ship|ing)$/.test(thing)) return '';
+  if (/^(cluster|journal|version)$/.test(thing)) return 'the';
+  return /^[aeiou]/i.test(thing) ? 'an' : 'a';
+}
+
+/** Turns an action such as `revoke_certificate` into "revoked a certificate". A `determiner` replaces the article. */
+export function actionPhrase(action: string, determiner?: string): string {
   const [verb, ...rest] = inWords(action).replace('api', 'API').split(' ');
   const thing = rest.join(' ');
   if (action in PHRASES || !thing) return PHRASES[action] ?? action;
-  const article = /(s|ship|ing)$/.test(thing)
-    ? ''
-    : /^(cluster|journal|version)$/.test(thing)
-      ? 'the '
-      : /^[aeiou]/i.test(thing)
-        ? 'an '
-        : 'a ';
-  return `${IRREGULAR[verb] ?? verb.replace(/e?$/, 'ed')} ${article}${thing}`;
+  const pastTense = IRREGULAR[verb] ?? verb.replace(/e?$/, 'ed');
+  return [pastTense, determiner ?? articleOf(thing), thing].filter(Boolean).join(' ');
 }
 
 export function readAudit(org_id: string | undefined, query: AuditQuery) {

@@ -3,6 +3,7 @@
   import type { InFormation, Schemas } from '$lib/api/routes';
   import Notice from '$lib/components/Notice.svelte';
   import KeepVersionsHint from '$lib/documents/KeepVersionsHint.svelte';
+  import { queryWarnings } from '$lib/documents/warnings';
   import { asSentence, withMarks } from '$lib/text/names';
   import { counted, sumOf } from '$lib/text/units';
 
@@ -10,22 +11,17 @@
     formation: InFormation;
     pages: Schemas['QueryResult'][];
     isPast: boolean;
-    /** Fields that the page requested on its own, and that documents needn't have. */
-    optional?: string[];
+    /** A parameter that the page sets on its own, so that warnings about it would only confuse. */
+    ignoredParameter?: string;
   }
-  let { formation, pages, isPast, optional = [] }: Props = $props();
-  const warnings = $derived(
-    pages
-      .flatMap(({ warnings }) => warnings ?? [])
-      .filter((text) => !optional.some((field) => text.includes(`field "${field}"`))),
-  );
+  let { formation, pages, isPast, ignoredParameter }: Props = $props();
   // Each page of a query that counts its matches has examined all documents.
   const unknown = $derived(
     typeof pages[0]?.total === 'number' ? pages[0].unknown : sumOf(pages, (page) => page.unknown),
   );
 </script>
 
-{#each new Set(warnings) as warning (warning)}
+{#each queryWarnings(pages, ignoredParameter) as warning (warning)}
   <Notice tone="warn" role="status">{withMarks(asSentence(warning)).replaceAll('`', '')}</Notice>
 {/each}
 {#if pages.some(({ complete }) => !complete)}

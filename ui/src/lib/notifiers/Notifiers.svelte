@@ -16,7 +16,7 @@
     setNotifier,
     testNotifier,
   } from '$lib/notifiers/acts';
-  import { readableResponse } from '$lib/sinks/letters';
+  import { unquoteResponse } from '$lib/sinks/responses';
   import { commandLine } from '$lib/text/shell';
   import { amount, duration } from '$lib/text/units';
 
@@ -34,7 +34,7 @@
   {#each source.data ?? [] as { name, failure } (name)}
     {#if failure}
       <Notice tone="warn">
-        Notifier {name} is failing, and retries: <Name text={readableResponse(failure)} />
+        Notifier {name} is failing, and retries: <Name text={unquoteResponse(failure)} />
       </Notice>
     {/if}
   {/each}

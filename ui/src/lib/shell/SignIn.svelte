@@ -39,7 +39,7 @@
       ? await session.signIn(token.trim()).then(() => undefined, Problem.from)
       : WRONG_TOKEN;
     // The gateway's advice about the Authorization header is for programs.
-    problem = failure?.status === 401 && /authorization/i.test(failure.message) ? WRONG_TOKEN : failure;
+    problem = failure?.subcode === 'unknown_credential' ? WRONG_TOKEN : failure;
     busy = false;
   }
 </script>

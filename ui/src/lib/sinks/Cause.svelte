@@ -9,7 +9,7 @@
   import Copy from '$lib/components/Copy.svelte';
   import Notice from '$lib/components/Notice.svelte';
   import Time from '$lib/components/Time.svelte';
-  import { readableResponse } from '$lib/sinks/letters';
+  import { readableResponse } from '$lib/sinks/responses';
   import { type Sink, sinkName, sinkState } from '$lib/sinks/states';
   import { asSentence } from '$lib/text/names';
   import { clockTime, isoTime } from '$lib/text/time';
@@ -49,7 +49,7 @@
     <strong>This sink {phrase}</strong>
     {#if since}since <Time at={since} />{/if}
   </p>
-  {#if status.reason}<p>{asSentence(readableResponse(status.reason))}</p>{/if}
+  {#if status.reason}<p>{asSentence(readableResponse(sink, status.reason))}</p>{/if}
   {#if status.dead_letters}
     <p>
       {counted(status.dead_letters, 'event')} dead-lettered for {counted(
@@ -74,7 +74,7 @@
   {#if change}
     <p>
       Shortly before, at {clockTime(change.timestamp_ms)}, {change.actor.principal}
-      {actionPhrase(change.action).replace(' a ', ' this ')}.
+      {actionPhrase(change.action, 'this')}.
       <a href={to`/orgs/${sink.org_id}/sinks/${sink.sink_id}/history?open=${change.number}`}>
         View the change
       </a>

@@ -2,6 +2,7 @@ import { send } from '$lib/api/client';
 import { type Schemas, urlOf } from '$lib/api/routes';
 import type { Act } from '$lib/forms/acts.svelte';
 import { REASON } from '$lib/forms/fields';
+import { readableResponse } from '$lib/sinks/responses';
 import { type Sink, sinkName } from '$lib/sinks/states';
 import { commandLine, curlLine } from '$lib/text/shell';
 import { amount, counted } from '$lib/text/units';
@@ -24,21 +25,6 @@ function command(verb: 'redrive' | 'discard', sink: Sink, which: Which, reason?:
   });
 }
 
-const ESCAPES: Record<string, string> = { n: '\n', r: '', t: '\t' };
-
-/** Undoes the quoting of a webhook's response body in a message. Control characters stay escaped. */
-export function readableResponse(message: string): string {
-  return message.replace(/(returned \d{3}[^"]*?): "((?:[^"\\]|\\.)*)"?/, (_, status, body: string) => {
-    const text = body.replace(/\\(["'\\nrt])/g, (_, escaped) => ESCAPES[escaped] ?? escaped).trim();
-    return text ? `${status}: ${text}` : status;
-  });
-}
-
-/** Returns text from a displayed response as the gateway stores it, to filter by it. */
-export function storedResponse(sink: Sink | undefined, text: string): string {
-  return sink && 'Webhook' in sink.sink_type ? text.replace(/["\\]/g, '\\$&') : text;
-}
-
 /** Describes a redrive. The gateway counts only rejected events, but it also delivers those that they block. */
 function redriveSummary(rejected: number, selected: number): string {
   const blocked = Math.max(0, selected - rejected);
@@ -51,11 +37,14 @@ async function countLetters(sink: Sink, which: Which): Promise<number> {
 }
 
 /** Returns a destination's error response with its headers. Nodes with an older build omit the headers. */
-export function answerText({ answer, answer_headers = [] }: Schemas['OpenedLetterView']): string {
+export function answerText(
+  sink: Sink | undefined,
+  { answer, answer_headers = [] }: Schemas['OpenedLetterView'],
+): string {
   const headers = answer_headers.map(
     ({ name, value }) => `${name}: ${value ?? '(not stored: may contain a secret)'}`,
   );
-  return [readableResponse(answer), '', ...headers].join('\n').trim();
+  return [readableResponse(sink, answer), '', ...headers].join('\n').trim();
 }
 
 export function redriveLetters(sink: Sink, which: Which, label: string): Act {

@@ -40,17 +40,21 @@
       <ActButton act={changeSink(sink)} />
     </Heading>
     {#if status && status.state !== 'running'}<Cause {sink} {status} />{/if}
-    {#each warnings as warning, index (index)}
+    {#if warnings.length}
       <Notice tone="warn">
-        <strong>Warning:</strong>
-        {asSentence(warning)}
+        {#each warnings as warning, index (index)}
+          <p>
+            <strong>Warning:</strong>
+            {asSentence(warning)}
+          </p>
+        {/each}
         {#snippet actions()}
-          {#if warning.includes('`sink backfill`')}
+          {#if coverage?.skips.some(({ accepted }) => !accepted)}
             <ActButton act={dismissBackfill(sink)} /><ActButton act={backfillSink(sink)} primary />
           {/if}
         {/snippet}
       </Notice>
-    {/each}
+    {/if}
     {#if coverage?.pending_repair}
       <Notice tone="warn">
         <strong>A repair is waiting for your decision.</strong>

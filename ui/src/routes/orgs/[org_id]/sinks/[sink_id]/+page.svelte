@@ -11,13 +11,8 @@
   import { documentPage } from '$lib/documents/address';
   import { presenceOf } from '$lib/documents/journal.svelte';
   import ActButton from '$lib/forms/ActButton.svelte';
-  import {
-    answerText,
-    discardLetters,
-    readableResponse,
-    redriveLetters,
-    storedResponse,
-  } from '$lib/sinks/letters';
+  import { answerText, discardLetters, redriveLetters } from '$lib/sinks/letters';
+  import { readableResponse, storedResponse } from '$lib/sinks/responses';
   import { prettyJson } from '$lib/text/json';
   import { shellWord } from '$lib/text/shell';
   import { amount, matches } from '$lib/text/units';
@@ -68,7 +63,7 @@
     <td><Time at={letter.set_aside_at} only="clock" /></td>
     <td>
       {#if letter.attempts}
-        <code>{readableResponse(letter.answer)}</code>
+        <code>{readableResponse(sink, letter.answer)}</code>
       {:else}
         <span class="quiet">blocked by an earlier event</span>
       {/if}
@@ -104,7 +99,7 @@
         </div>
         <div class="columns">
           <Code label="Event" text={prettyJson(letter.event)} />
-          {#if letter.attempts}<Code label="Last response" text={answerText(letter)} />{/if}
+          {#if letter.attempts}<Code label="Last response" text={answerText(sink, letter)} />{/if}
         </div>
       {/snippet}
     </Loaded>

@@ -125,12 +125,7 @@
       Only the first {amount(units.length)} positions are shown. Filter by collection or key to see the others.
     </Notice>
   {/if}
-  <QueryWarnings
-    {formation}
-    pages={query.result.pages}
-    isPast={!!at}
-    optional={LABEL_FIELDS.filter((field) => !param('filter').includes(field))}
-  />
+  <QueryWarnings {formation} pages={query.result.pages} isPast={!!at} ignoredParameter="fields" />
   <MapView
     {units}
     {selected}

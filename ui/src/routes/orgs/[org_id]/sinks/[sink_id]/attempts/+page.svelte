@@ -4,10 +4,11 @@
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
-  import { readableResponse } from '$lib/sinks/letters';
+  import { readableResponse } from '$lib/sinks/responses';
   import { amount, byteSize } from '$lib/text/units';
 
   let { params } = $props();
+  const sink = $derived(read('/orgs/{org_id}/sinks/{sink_id}', params).data);
 </script>
 
 <Table
@@ -24,7 +25,7 @@
     <td>
       <State tone={attempt.delivered ? 'well' : 'warn'} text={attempt.delivered ? 'delivered' : 'failed'} />
     </td>
-    <td><code>{readableResponse(attempt.answer)}</code></td>
+    <td><code>{readableResponse(sink, attempt.answer)}</code></td>
     <td>{attempt.sequence ? amount(attempt.events) : 'test'}</td>
     <td>{amount(attempt.duration_ms)} ms</td>
   {/snippet}
