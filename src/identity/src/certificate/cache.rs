@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use lru::LruCache;
 use tokio::sync::OnceCell;
 
-use super::fetch::SourceError;
+use super::source_error::SourceError;
 
 /// Minimum delay before retrying a source, so that a disconnected site doesn't hit a timeout on every request.
 pub(super) const RETRY_DELAY_MS: u64 = 30_000;
@@ -14,8 +14,6 @@ pub(super) const RETRY_DELAY_MS: u64 = 30_000;
 const CLOCK_SKEW_MS: u64 = 5 * 60_000;
 /// How long a response without `nextUpdate` is valid.
 const UNDATED_VALIDITY_MS: u64 = 3_600_000;
-
-pub(super) const FUTURE_DATED: &str = "it is dated in the future: check the clocks";
 
 /// What a source reports about a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +106,7 @@ impl<T: Clone> Cache<T> {
         let checked = async {
             let response = fetch.await?;
             if response.is_ahead_of(now_ms) {
-                return Err(FUTURE_DATED.into());
+                return Err(SourceError::FutureDated);
             }
             Ok(response)
         };

@@ -6,9 +6,10 @@ use x509_cert::der::oid::db::rfc5280::ID_KP_CLIENT_AUTH;
 use x509_cert::ext::pkix::KeyUsages;
 
 use super::Settings;
+use super::error::CertificateError;
 use super::path::{PathSearch, check_extensions};
 use super::x509::{ParsedCertificate, read_certificates};
-use crate::Finding;
+use crate::{Error, Finding};
 
 /// Maximum number of certificates that a client may present. A longer chain is rejected.
 const PRESENTED_MAX: usize = 8;
@@ -21,10 +22,11 @@ pub(super) struct TrustStore {
 }
 
 impl TrustStore {
-    pub(super) fn new(settings: &Settings) -> Result<Self, String> {
+    pub(super) fn new(settings: &Settings) -> Result<Self, Error> {
         let authorities = read_certificates("authorities_pem", &settings.authorities_pem)?;
         if authorities.is_empty() {
-            return Err("authorities_pem is empty: provide at least one CA certificate".to_owned());
+            let why = "authorities_pem is empty: provide at least one CA certificate";
+            return Err(Error::Misconfigured(why.to_owned()));
         }
         let mut purposes = identifiers("purposes", &settings.purposes)?;
         purposes.push(ID_KP_CLIENT_AUTH);
@@ -46,12 +48,11 @@ impl TrustStore {
         &self,
         presented: &[CertificateDer<'static>],
         now_ms: u64,
-    ) -> Result<Vec<ParsedCertificate>, String> {
-        let (holder, sent) =
-            presented
-                .split_first()
-                .filter(|_| presented.len() <= PRESENTED_MAX)
-                .ok_or_else(|| format!("a chain must have 1 to {PRESENTED_MAX} certificates"))?;
+    ) -> Result<Vec<ParsedCertificate>, CertificateError> {
+        let (holder, sent) = presented
+            .split_first()
+            .filter(|_| presented.len() <= PRESENTED_MAX)
+            .ok_or(CertificateError::ChainLength { length_max: PRESENTED_MAX })?;
         let holder = ParsedCertificate::new(holder)?;
         // Clients also send certificates that aren't part of the path, so an unreadable one isn't an error.
         let sent: Vec<_> = sent.iter().filter_map(|der| ParsedCertificate::new(der).ok()).collect();
@@ -65,19 +66,16 @@ impl TrustStore {
         Ok(path.into_iter().cloned().collect())
     }
 
-    fn check_use(&self, holder: &ParsedCertificate) -> Result<(), String> {
+    fn check_use(&self, holder: &ParsedCertificate) -> Result<(), CertificateError> {
         if !holder.permits(KeyUsages::DigitalSignature) {
-            return Err(
-                "its key usage doesn't allow signatures: use the authentication certificate"
-                    .to_owned(),
-            );
+            return Err(CertificateError::KeyUsage);
         }
         let purposes = holder.purposes();
         match self.purposes.iter().find(|purpose| !purposes.contains(purpose)) {
             Some(missing) if *missing == ID_KP_CLIENT_AUTH => {
-                Err("it lacks the client authentication purpose (extended key usage)".to_owned())
+                Err(CertificateError::LacksClientAuth)
             }
-            Some(missing) => Err(format!("it lacks the purpose (extended key usage) {missing}")),
+            Some(missing) => Err(CertificateError::LacksPurpose(*missing)),
             None => Ok(()),
         }
     }
@@ -101,13 +99,15 @@ impl TrustStore {
     }
 }
 
-fn identifiers(setting: &str, texts: &[String]) -> Result<Vec<ObjectIdentifier>, String> {
+fn identifiers(setting: &str, texts: &[String]) -> Result<Vec<ObjectIdentifier>, Error> {
     let read = |text: &String| {
         // The parser overflows on a number that doesn't fit in 32 bits.
         let fits = text.trim().split('.').all(|arc| arc.parse::<u32>().is_ok());
         let identifier = fits.then(|| ObjectIdentifier::new(text.trim()).ok()).flatten();
         identifier.ok_or_else(|| {
-            format!("{setting} contains {text:?}: expected an OID such as 1.3.6.1.5.5.7.3.2")
+            Error::Misconfigured(format!(
+                "{setting} contains {text:?}: expected an OID such as 1.3.6.1.5.5.7.3.2"
+            ))
         })
     };
     texts.iter().map(read).collect()

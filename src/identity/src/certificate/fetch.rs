@@ -7,8 +7,8 @@ use reqwest::{Response, StatusCode, Url};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
+use super::source_error::SourceError;
 use crate::Fetcher;
-use crate::failure::{Cause, Failure};
 
 /// A responder that exceeds this timeout is treated as unreachable.
 const OCSP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -20,33 +20,6 @@ const LIST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 const LIST_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum duration of a CRL download, after which it fails.
 const LIST_TIMEOUT: Duration = Duration::from_secs(12 * 3600);
-
-/// Why a revocation source provided no status.
-#[derive(Clone, Debug)]
-pub(super) struct SourceError {
-    pub(super) text: String,
-    /// Whether the source is down. Otherwise it has a status that the gateway can't read, which `best_effort` must
-    /// not ignore.
-    pub(super) is_outage: bool,
-}
-
-impl From<String> for SourceError {
-    fn from(text: String) -> Self {
-        Self { text, is_outage: false }
-    }
-}
-
-impl From<&str> for SourceError {
-    fn from(text: &str) -> Self {
-        text.to_owned().into()
-    }
-}
-
-impl From<Failure> for SourceError {
-    fn from(Failure { cause, error }: Failure) -> Self {
-        Self { text: error.to_string(), is_outage: cause != Cause::Misconfigured }
-    }
-}
 
 /// Whether a URL is allowed in the settings, which are stored in plaintext.
 pub(super) fn is_plain_url(url: &str) -> bool {
@@ -91,7 +64,7 @@ pub(super) async fn list(
                 }
             }
             Ok(Err(_)) | Err(_) => {
-                let broken = || format!("the download was interrupted after {received} bytes");
+                let broken = || SourceError::Interrupted { bytes: received };
                 let version =
                     version.clone().filter(|_| received > resumed_at).ok_or_else(broken)?;
                 let rest = fetcher.get(url).header(RANGE, format!("bytes={received}-"));
@@ -103,14 +76,9 @@ pub(super) async fn list(
             }
         }
     }
-    Err(format!("the download took more than {} hours", LIST_TIMEOUT.as_secs() / 3600).into())
+    Err(SourceError::TooSlow { hours: LIST_TIMEOUT.as_secs() / 3600 })
 }
 
 fn check_status(status: StatusCode) -> Result<(), SourceError> {
-    if status.is_success() {
-        return Ok(());
-    }
-    let is_outage = status.is_server_error() || status == StatusCode::REQUEST_TIMEOUT;
-    let hint = if status.is_redirection() { "; redirects aren't followed" } else { "" };
-    Err(SourceError { text: format!("the server returned {status}{hint}"), is_outage })
+    if status.is_success() { Ok(()) } else { Err(SourceError::HttpStatus(status)) }
 }

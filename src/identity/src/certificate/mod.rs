@@ -10,6 +10,8 @@
 mod cache;
 mod chain;
 mod crl;
+mod crl_error;
+mod error;
 mod fetch;
 mod name_constraints;
 mod names;
@@ -19,6 +21,7 @@ mod policies;
 mod possession;
 mod report;
 mod revocation;
+mod source_error;
 mod store;
 mod x509;
 
@@ -54,9 +57,8 @@ impl Checker {
     /// # Errors
     /// [`Error::Misconfigured`], which names the invalid setting.
     pub fn new(settings: &Settings, fetcher: Fetcher) -> Result<Self, Error> {
-        let trust = TrustStore::new(settings).map_err(Error::Misconfigured)?;
-        let sources =
-            Sources::new(settings, trust.issuers(), fetcher).map_err(Error::Misconfigured)?;
+        let trust = TrustStore::new(settings)?;
+        let sources = Sources::new(settings, trust.issuers(), fetcher)?;
         Ok(Self { settings: settings.clone(), trust: trust.into(), sources })
     }
 

@@ -11,6 +11,7 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{NameConstraints, SubjectAltName};
 use x509_cert::name::{Name, RelativeDistinguishedName};
 
+use super::error::CertificateError;
 use super::names::text;
 use super::x509::ParsedCertificate;
 
@@ -18,7 +19,7 @@ use super::x509::ParsedCertificate;
 const COMPARISONS_MAX: usize = 1 << 16;
 
 /// Checks each certificate of a path, leaf first, against the constraints of all CAs above it.
-pub(super) fn check(path: &[&ParsedCertificate]) -> Result<(), String> {
+pub(super) fn check(path: &[&ParsedCertificate]) -> Result<(), CertificateError> {
     for (depth, authority) in path.iter().enumerate().skip(1) {
         let Some(constraints) = authority.checked_extension::<NameConstraints>()? else { continue };
         let permitted = constraints.permitted_subtrees.unwrap_or_default();
@@ -29,17 +30,17 @@ pub(super) fn check(path: &[&ParsedCertificate]) -> Result<(), String> {
             if names.len() * (permitted.len() + excluded.len()) > COMPARISONS_MAX
                 || !names.iter().all(|name| is_allowed(name, &permitted, &excluded))
             {
-                return Err(format!(
-                    "a name of {} is outside the name constraints of {}",
-                    certificate.fields.subject, authority.fields.subject
-                ));
+                return Err(CertificateError::NameNotPermitted {
+                    subject: certificate.fields.subject.clone(),
+                    authority: authority.fields.subject.clone(),
+                });
             }
         }
     }
     Ok(())
 }
 
-fn names_of(certificate: &ParsedCertificate) -> Result<Vec<GeneralName>, String> {
+fn names_of(certificate: &ParsedCertificate) -> Result<Vec<GeneralName>, CertificateError> {
     let alternative = certificate.checked_extension::<SubjectAltName>()?;
     let mut names = alternative.map(|names| names.0).unwrap_or_default();
     let subject = &certificate.fields.subject;
@@ -49,7 +50,8 @@ fn names_of(certificate: &ParsedCertificate) -> Result<Vec<GeneralName>, String>
     let attributes = subject.0.iter().flat_map(|part| part.0.iter());
     for address in attributes.filter(|attribute| attribute.oid == EMAIL_ADDRESS) {
         let address = Ia5String::new(address.value.value());
-        let address = address.map_err(|_| format!("{subject} has an invalid email address"))?;
+        let address = address
+            .map_err(|_| CertificateError::InvalidEmailAddress { subject: subject.clone() })?;
         names.push(GeneralName::Rfc822Name(address));
     }
     Ok(names)

@@ -8,6 +8,7 @@ use x509_cert::der::{Any, Tag, Tagged};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
+use super::error::CertificateError;
 use super::x509::ParsedCertificate;
 use super::{NameFrom, Settings};
 use crate::Claims;
@@ -74,7 +75,10 @@ pub(super) struct HolderName {
 }
 
 /// Identifies the holder by the field that `name_from` selects.
-pub(super) fn holder_name(claims: &Claims, settings: &Settings) -> Result<HolderName, String> {
+pub(super) fn holder_name(
+    claims: &Claims,
+    settings: &Settings,
+) -> Result<HolderName, CertificateError> {
     let field = match settings.name_from {
         NameFrom::Email => "email",
         NameFrom::Upn => "upn",
@@ -88,11 +92,7 @@ pub(super) fn holder_name(claims: &Claims, settings: &Settings) -> Result<Holder
         .get(field)
         .and_then(|value| value.get(0).unwrap_or(value).as_str())
         .filter(|value| !value.is_empty() && !value.contains(char::is_control))
-        .ok_or_else(|| {
-            format!(
-                "it has no {field} to identify its holder: use another certificate, or change name_from"
-            )
-        })?;
+        .ok_or(CertificateError::NoHolderName { field })?;
     let mapped = settings.names.iter().find(|(from, _)| from.trim().eq_ignore_ascii_case(value));
     let name = mapped.map_or(value, |(_, name)| name.trim());
     Ok(HolderName { subject: value.to_owned(), name: name.to_owned() })

@@ -11,12 +11,13 @@ use x509_cert::der::{self, Any, Decode, Encode};
 use x509_cert::ext::pkix::{AuthorityInfoAccessSyntax, CrlReason};
 use x509_cert::spki::AlgorithmIdentifierOwned;
 use x509_ocsp::{
-    BasicOcspResponse, CertId, CertStatus, OcspGeneralizedTime, OcspRequest, OcspResponse,
-    OcspResponseStatus, Request, TbsRequest,
+    BasicOcspResponse, CertId, CertStatus, OcspGeneralizedTime, OcspRequest, OcspResponse, Request,
+    TbsRequest,
 };
 
 use super::cache::{DatedResponse, Status};
-use super::fetch::{self, SourceError};
+use super::fetch;
+use super::source_error::SourceError;
 use super::x509::{ParsedCertificate, http_url, millis};
 use crate::{Fetcher, Finding};
 
@@ -41,12 +42,9 @@ pub(super) async fn status(
     trusted: &[ParsedCertificate],
     now_ms: u64,
 ) -> Result<DatedResponse<Status>, SourceError> {
-    use OcspResponseStatus::{InternalError, TryLater};
     let (id, response) = send_request(fetcher, url, certificate, issuer).await?;
     let Some(bytes) = response.response_bytes else {
-        let status = response.response_status;
-        let is_outage = matches!(status, InternalError | TryLater);
-        return Err(SourceError { text: format!("the responder returned {status:?}"), is_outage });
+        return Err(SourceError::ResponderStatus(response.response_status));
     };
     let basic = verified(bytes.response.as_bytes(), std::slice::from_ref(issuer), trusted, now_ms)?;
     // Responders differ in how they encode the hash algorithm's parameters.
@@ -55,7 +53,7 @@ pub(super) async fn status(
     };
     let single =
         basic.tbs_response_data.responses.iter().find(|single| is_requested(&single.cert_id));
-    let single = single.ok_or("the response is for another certificate")?;
+    let single = single.ok_or(SourceError::OtherCertificate)?;
     let time_ms = |time: OcspGeneralizedTime| millis(time.0.to_unix_duration());
     let status = match single.cert_status {
         CertStatus::Good(_) => Status::Good,
@@ -74,8 +72,8 @@ fn verified(
     issuers: &[ParsedCertificate],
     trusted: &[ParsedCertificate],
     now_ms: u64,
-) -> Result<BasicOcspResponse, String> {
-    let basic = BasicOcspResponse::from_der(signed).map_err(not_ocsp)?;
+) -> Result<BasicOcspResponse, SourceError> {
+    let basic = BasicOcspResponse::from_der(signed).map_err(SourceError::NotOcsp)?;
     let enclosed = basic.certs.iter().flatten().take(SIGNERS_MAX);
     let delegates: Vec<_> = enclosed
         .filter_map(|signer| ParsedCertificate::new(&signer.to_der().ok()?).ok())
@@ -87,9 +85,7 @@ fn verified(
     let responders = trusted.iter().chain(&delegates);
     let responders = responders.filter(|signer| signer.validity_ms().contains(&now_ms));
     if !responders.chain(issuers).any(|signer| signer.has_signed(signed)) {
-        return Err("the response is signed neither by the issuer nor by a responder that the issuer authorized \
-                    or that has a valid certificate in ocsp_responders_pem"
-            .to_owned());
+        return Err(SourceError::UntrustedResponder);
     }
     Ok(basic)
 }
@@ -117,10 +113,10 @@ pub(super) async fn send_request(
     certificate: &ParsedCertificate,
     issuer: &ParsedCertificate,
 ) -> Result<(CertId, OcspResponse), SourceError> {
-    let (id, request) = encode_request(certificate, issuer)
-        .map_err(|error| format!("failed to encode the OCSP request: {error}"))?;
+    let (id, request) =
+        encode_request(certificate, issuer).map_err(SourceError::UnencodableRequest)?;
     let body = fetch::ocsp(fetcher, url, request).await?;
-    Ok((id, OcspResponse::from_der(&body).map_err(not_ocsp)?))
+    Ok((id, OcspResponse::from_der(&body).map_err(SourceError::NotOcsp)?))
 }
 
 fn encode_request(
@@ -138,8 +134,4 @@ fn encode_request(
     let request_list = vec![Request { req_cert: id.clone(), single_request_extensions: None }];
     let tbs_request = TbsRequest { request_list, ..TbsRequest::default() };
     Ok((id, OcspRequest { tbs_request, optional_signature: None }.to_der()?))
-}
-
-fn not_ocsp(error: der::Error) -> String {
-    format!("the response isn't valid OCSP ({error})")
 }

@@ -14,6 +14,7 @@ use x509_cert::ext::pkix::{
     SubjectAltName,
 };
 
+use super::error::CertificateError;
 use super::x509::ParsedCertificate;
 use super::{name_constraints, policies};
 
@@ -43,7 +44,7 @@ pub(super) struct PathSearch<'a> {
     now_ms: u64,
     signatures: usize,
     /// Why the first path that reached a trusted CA is invalid.
-    error: Option<String>,
+    error: Option<CertificateError>,
 }
 
 impl<'a> PathSearch<'a> {
@@ -60,22 +61,19 @@ impl<'a> PathSearch<'a> {
     pub(super) fn run(
         mut self,
         leaf: &'a ParsedCertificate,
-    ) -> Result<Vec<&'a ParsedCertificate>, String> {
+    ) -> Result<Vec<&'a ParsedCertificate>, CertificateError> {
         if leaf.extension::<BasicConstraints>().is_some_and(|basic| basic.ca) {
-            return Err("it is a CA certificate: put the leaf certificate first".to_owned());
+            return Err(CertificateError::LeafIsCa);
         }
         let mut path = vec![leaf];
         if self.extend(&mut path) {
             return Ok(path);
         }
-        Err(self.error.unwrap_or_else(|| {
-            if self.signatures > SIGNATURES_MAX {
-                "its chain has too many possible paths: remove unneeded intermediates"
-            } else {
-                "no trusted CA issued it; if an intermediate CA did, send that certificate too or add it to intermediates_pem"
-            }
-            .to_owned()
-        }))
+        Err(match self.error {
+            Some(error) => error,
+            None if self.signatures > SIGNATURES_MAX => CertificateError::TooManyPaths,
+            None => CertificateError::Untrusted,
+        })
     }
 
     /// Completes `path`, or leaves it unchanged and returns `false`.
@@ -116,21 +114,19 @@ impl<'a> PathSearch<'a> {
     }
 
     /// Validates a path whose signatures are verified.
-    fn validate(&self, path: &[&ParsedCertificate]) -> Result<(), String> {
+    fn validate(&self, path: &[&ParsedCertificate]) -> Result<(), CertificateError> {
         let (authority, certificates) = path.split_last().expect("a path ends with a CA");
         if !authority.validity_ms().contains(&self.now_ms) {
-            return Err("its CA certificate has expired or isn't valid yet".to_owned());
+            return Err(CertificateError::AuthorityNotCurrent);
         }
         for (depth, certificate) in certificates.iter().enumerate() {
             let subject = &certificate.fields.subject;
             let validity = certificate.validity_ms();
             if self.now_ms >= validity.end {
-                return Err(format!("the certificate of {subject} has expired"));
+                return Err(CertificateError::Expired { subject: subject.clone() });
             }
             if self.now_ms < validity.start {
-                return Err(format!(
-                    "the certificate of {subject} isn't valid yet: check the clocks"
-                ));
+                return Err(CertificateError::NotYetValid { subject: subject.clone() });
             }
             check_extensions(certificate)?;
             if depth > 0 {
@@ -147,21 +143,19 @@ impl<'a> PathSearch<'a> {
 }
 
 /// Checks that the gateway can enforce everything that a certificate requires.
-pub(super) fn check_extensions(certificate: &ParsedCertificate) -> Result<(), String> {
+pub(super) fn check_extensions(certificate: &ParsedCertificate) -> Result<(), CertificateError> {
     let subject = &certificate.fields.subject;
     if certificate.fields.version != Version::V3 || !certificate.has_one_signature_algorithm() {
-        return Err(format!("the certificate of {subject} isn't a valid version 3 certificate"));
+        return Err(CertificateError::NotVersion3 { subject: subject.clone() });
     }
     let mut seen = BTreeSet::new();
     for extension in certificate.fields.extensions.iter().flatten() {
         let id = extension.extn_id;
         if !seen.insert(id) {
-            return Err(format!("the certificate of {subject} has the extension {id} twice"));
+            return Err(CertificateError::DuplicateExtension { subject: subject.clone(), id });
         }
         if extension.critical && !ENFORCED.contains(&id) {
-            return Err(format!(
-                "the certificate of {subject} has the unsupported critical extension {id}"
-            ));
+            return Err(CertificateError::UnsupportedExtension { subject: subject.clone(), id });
         }
     }
     certificate.checked_extension::<BasicConstraints>()?;
@@ -173,29 +167,31 @@ pub(super) fn check_extensions(certificate: &ParsedCertificate) -> Result<(), St
 fn check_authority(
     authority: &ParsedCertificate,
     below: &[&ParsedCertificate],
-) -> Result<(), String> {
+) -> Result<(), CertificateError> {
     if let Some(basic) = authority.extension() {
         check_basic_constraints(authority, Some(basic), below)?;
     }
     if authority.extension::<KeyUsage>().is_some_and(|usage| !usage.key_cert_sign()) {
-        let subject = &authority.fields.subject;
-        return Err(format!("the key usage of {subject} doesn't allow certificate signing"));
+        return Err(CertificateError::AuthorityKeyUsage {
+            authority: authority.fields.subject.clone(),
+        });
     }
     Ok(())
 }
 
 /// Checks that `issuer` may issue client certificates through the intermediates `below` it.
-fn check_issuer(issuer: &ParsedCertificate, below: &[&ParsedCertificate]) -> Result<(), String> {
+fn check_issuer(
+    issuer: &ParsedCertificate,
+    below: &[&ParsedCertificate],
+) -> Result<(), CertificateError> {
     let subject = &issuer.fields.subject;
     check_basic_constraints(issuer, issuer.checked_extension()?, below)?;
     if !issuer.permits(KeyUsages::KeyCertSign) {
-        return Err("an issuer's key usage doesn't allow certificate signing".to_owned());
+        return Err(CertificateError::IssuerKeyUsage);
     }
     let purposes = issuer.checked_extension::<ExtendedKeyUsage>()?;
     if purposes.is_some_and(|purposes| !purposes.0.contains(&ID_KP_CLIENT_AUTH)) {
-        return Err(format!(
-            "{subject} lacks the client authentication purpose (extended key usage)"
-        ));
+        return Err(CertificateError::IssuerLacksClientAuth { issuer: subject.clone() });
     }
     Ok(())
 }
@@ -204,13 +200,13 @@ fn check_basic_constraints(
     issuer: &ParsedCertificate,
     basic: Option<BasicConstraints>,
     below: &[&ParsedCertificate],
-) -> Result<(), String> {
+) -> Result<(), CertificateError> {
     let subject = &issuer.fields.subject;
     let basic = basic.filter(|basic| basic.ca);
-    let basic = basic.ok_or_else(|| format!("its issuer {subject} isn't a CA"))?;
+    let basic = basic.ok_or_else(|| CertificateError::IssuerNotCa { issuer: subject.clone() })?;
     let length = below.iter().filter(|intermediate| !intermediate.is_self_issued()).count();
     if basic.path_len_constraint.is_some_and(|length_max| length > usize::from(length_max)) {
-        return Err(format!("its chain is longer than {subject} permits"));
+        return Err(CertificateError::PathTooLong { issuer: subject.clone() });
     }
     Ok(())
 }

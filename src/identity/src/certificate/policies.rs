@@ -7,11 +7,13 @@ use std::collections::BTreeSet;
 use x509_cert::der::oid::ObjectIdentifier;
 use x509_cert::ext::pkix::{InhibitAnyPolicy, PolicyConstraints, PolicyMapping, PolicyMappings};
 
+use super::error::CertificateError;
 use super::x509::ParsedCertificate;
 
 const ANY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.32.0");
 /// Maximum number of policies or mappings in a certificate, and of policies in a path. More are rejected.
 const POLICIES_MAX: usize = 1024;
+const TOO_MANY: CertificateError = CertificateError::TooManyPolicies { count_max: POLICIES_MAX };
 
 /// Pairs of a policy as the trusted CA names it, and an equivalent policy that the next certificate may assert.
 type Level = BTreeSet<(ObjectIdentifier, ObjectIdentifier)>;
@@ -21,7 +23,7 @@ type Level = BTreeSet<(ObjectIdentifier, ObjectIdentifier)>;
 pub(super) fn check(
     path: &[&ParsedCertificate],
     required: &[ObjectIdentifier],
-) -> Result<(), String> {
+) -> Result<(), CertificateError> {
     // Each counter is the number of certificates until a restriction applies.
     let mut until_no_any = u32::MAX;
     let mut until_no_mapping = u32::MAX;
@@ -57,12 +59,10 @@ pub(super) fn check(
         }
     }
     if !required.is_empty() && !level.iter().any(|(policy, _)| required.contains(policy)) {
-        return Err("it wasn't issued under a policy listed in the provider's settings".to_owned());
+        return Err(CertificateError::UnlistedPolicy);
     }
     if until_explicit == 0 && level.is_empty() {
-        return Err(
-            "a CA in its chain requires a policy that is valid for the whole chain".to_owned()
-        );
+        return Err(CertificateError::NoExplicitPolicy);
     }
     Ok(())
 }
@@ -82,14 +82,18 @@ fn descend(level: &Level, asserted: &[ObjectIdentifier], allows_any: bool) -> Le
 }
 
 /// Applies a CA's policy mappings, or removes the mapped policies if mapping is inhibited (§6.1.4 (b)).
-fn map(level: Level, mappings: &[PolicyMapping], is_allowed: bool) -> Result<Level, String> {
+fn map(
+    level: Level,
+    mappings: &[PolicyMapping],
+    is_allowed: bool,
+) -> Result<Level, CertificateError> {
     let mut next = level.clone();
     next.retain(|pair| mappings.iter().all(|mapping| mapping.issuer_domain_policy != pair.1));
     for mapping in mappings {
         let from = mapping.issuer_domain_policy;
         let to = mapping.subject_domain_policy;
         if from == ANY || to == ANY {
-            return Err("a CA in its chain maps anyPolicy, which isn't allowed".to_owned());
+            return Err(CertificateError::MapsAnyPolicy);
         }
         let mut origins: Vec<_> =
             level.iter().filter(|pair| pair.1 == from).map(|pair| pair.0).collect();
@@ -98,16 +102,12 @@ fn map(level: Level, mappings: &[PolicyMapping], is_allowed: bool) -> Result<Lev
         }
         next.extend(origins.into_iter().filter(|_| is_allowed).map(|origin| (origin, to)));
         if next.len() > POLICIES_MAX {
-            return Err(too_many());
+            return Err(TOO_MANY);
         }
     }
     Ok(next)
 }
 
-fn limited<T>(items: Vec<T>) -> Result<Vec<T>, String> {
-    if items.len() > POLICIES_MAX { Err(too_many()) } else { Ok(items) }
-}
-
-fn too_many() -> String {
-    format!("its chain has more than {POLICIES_MAX} policies or policy mappings")
+fn limited<T>(items: Vec<T>) -> Result<Vec<T>, CertificateError> {
+    if items.len() > POLICIES_MAX { Err(TOO_MANY) } else { Ok(items) }
 }

@@ -73,7 +73,7 @@ impl Sources {
                 }
             };
             if let Some(error) = &source.error {
-                status.detail += &format!("; the last download failed: {}", error.text);
+                status.detail += &format!("; the last download failed: {error}");
             }
             if source.download.is_some() {
                 status.detail += &format!("; downloading, {} bytes so far", source.received_bytes);
@@ -128,7 +128,7 @@ impl Sources {
         {
             let fetcher = &self.downloader.fetcher;
             findings.push(match ocsp::send_request(fetcher, url, authority, authority).await {
-                Err(error) => Finding::failed(format!("failed to query {url}: {}", error.text)),
+                Err(error) => Finding::failed(format!("failed to query {url}: {error}")),
                 Ok((_, response)) => {
                     ocsp::assess(url, &response, &self.downloader.issuers, &self.responders, now_ms)
                 }

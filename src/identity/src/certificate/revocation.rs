@@ -7,6 +7,7 @@
 //! A "revoked" response stops the search regardless of its age, and is remembered. A "good" response counts while it
 //! is valid. Without either, `best_effort` accepts a certificate only if all of its sources are down.
 
+use std::fmt::Display;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +17,11 @@ use tokio::time::Instant;
 
 use super::cache::{Cache, DatedResponse, Status};
 use super::crl::{self, Blob, Crl, CrlBudget, Parser};
-use super::fetch::{self, SourceError};
+use super::crl_error::CrlError;
+use super::source_error::SourceError;
 use super::store::{CrlStore, Downloader, ImportedCrl, Ledger, PERMANENT, SourceState};
 use super::x509::{ParsedCertificate, read_certificates, read_pem};
-use super::{Revocation, Settings, ocsp, rejected};
+use super::{Revocation, Settings, fetch, ocsp, rejected};
 use crate::{Error, Fetcher};
 
 /// How long an OCSP response is cached before the responder is queried again.
@@ -61,7 +63,14 @@ struct Search<'a> {
     good_as_of_ms: Option<u64>,
     /// [`PERMANENT`], or the date of the newest response that reports the certificate as on hold.
     revoked_as_of_ms: Option<u64>,
-    errors: Vec<SourceError>,
+    failed: Vec<FailedSource>,
+}
+
+/// A source that provided no current status.
+struct FailedSource {
+    /// Its URL, or where it is stored.
+    name: String,
+    error: SourceError,
 }
 
 impl Search<'_> {
@@ -87,16 +96,15 @@ impl Search<'_> {
         Ok(status.map(|status| self.record(&status)))
     }
 
-    fn fail(&mut self, source: &str, error: impl Into<SourceError>) {
-        let SourceError { text, is_outage } = error.into();
-        self.errors.push(SourceError { text: format!("{source}: {text}"), is_outage });
+    fn fail(&mut self, source: &str, error: SourceError) {
+        self.failed.push(FailedSource { name: source.to_owned(), error });
     }
 
     fn is_permanently_revoked(&self) -> bool {
         self.revoked_as_of_ms == Some(PERMANENT)
     }
 
-    fn unknown(&self, why: impl std::fmt::Display) -> Error {
+    fn unknown(&self, why: impl Display) -> Error {
         let subject = &self.certificate.fields.subject;
         Error::Unavailable(format!("failed to determine whether {subject} is revoked: {why}"))
     }
@@ -107,31 +115,34 @@ impl Sources {
         settings: &Settings,
         issuers: Vec<ParsedCertificate>,
         fetcher: Fetcher,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Error> {
         if settings.crl_urls.len() > CONFIGURED_URLS_MAX {
-            return Err(format!("crl_urls may have at most {CONFIGURED_URLS_MAX} URLs"));
+            let why = format!("crl_urls may have at most {CONFIGURED_URLS_MAX} URLs");
+            return Err(Error::Misconfigured(why));
         }
         for (setting, urls) in
             [("ocsp_url", settings.ocsp_url.as_slice()), ("crl_urls", &settings.crl_urls)]
         {
             if !urls.iter().all(|url| fetch::is_plain_url(url)) {
-                return Err(format!(
-                    "{setting} is invalid: expected an http(s) URL without a password"
-                ));
+                let why =
+                    format!("{setting} is invalid: expected an http(s) URL without a password");
+                return Err(Error::Misconfigured(why));
             }
         }
         // The size of the settings limits the size of these indexes.
         let budget = CrlBudget::new(u64::MAX, None);
         let index = |der: &CertificateRevocationListDer<'_>| {
-            let blob = Blob::create(None, budget.clone()).map_err(|error| error.to_string())?;
+            let blob = Blob::create(None, budget.clone()).map_err(CrlError::NotStored)?;
             let mut parser = Parser::new(der.as_ref())?;
             let head = parser.head()?;
             parser.finish(&head, &issuers, blob, None).map(Arc::new)
         };
+        let invalid =
+            |why: &dyn Display| Error::Misconfigured(format!("crls_pem is invalid: {why}"));
+        let lists: Vec<CertificateRevocationListDer<'static>> =
+            read_pem(&settings.crls_pem, "X509 CRL").map_err(|why| invalid(&why))?;
         let inline_lists =
-            read_pem::<CertificateRevocationListDer<'static>>(&settings.crls_pem, "X509 CRL")
-                .and_then(|lists| lists.iter().map(index).collect())
-                .map_err(|why| format!("crls_pem is invalid: {why}"))?;
+            lists.iter().map(index).collect::<Result<_, _>>().map_err(|why| invalid(&why))?;
         let store = Arc::new(CrlStore::in_memory());
         Ok(Self {
             mode: settings.revocation,
@@ -178,7 +189,7 @@ impl Sources {
                 needs_status,
                 good_as_of_ms: None,
                 revoked_as_of_ms: remembered,
-                errors: Vec::new(),
+                failed: Vec::new(),
             };
             // Below a certificate with unknown status, only a known revocation can change the result.
             let mut searched = self.search_held(&mut search);
@@ -210,13 +221,11 @@ impl Sources {
         let inline = self.inline_lists.iter().map(|list| ("crls_pem", list.clone()));
         let imported = self.imported.iter().filter_map(|one| store.imported(&one.id));
         for (source, list) in inline.chain(imported.map(|list| ("the imported CRL", list))) {
-            // A stored CRL can't be refreshed, so its age is the same as an outage of its source.
-            let outage = |text: &str| SourceError { text: text.to_owned(), is_outage: true };
             match search.consult(&list)? {
                 Some(true) => {}
-                Some(false) => search.fail(source, outage("it is out of date")),
+                Some(false) => search.fail(source, SourceError::StoredOutOfDate),
                 None if !list.issuer.is_same_ca(search.issuer) => {}
-                None => search.fail(source, outage("it doesn't cover this certificate")),
+                None => search.fail(source, SourceError::OtherScope),
             }
         }
         for list in store.sources().into_iter().filter_map(|(_, source)| source.list) {
@@ -250,8 +259,8 @@ impl Sources {
                 _ if search.is_permanently_revoked() => return Ok(()),
                 Some(error) => search.fail(&url, error),
                 None if is_current => return Ok(()),
-                None if is_unknown => search.fail(&url, "it doesn't know this certificate"),
-                None => search.fail(&url, "it is out of date"),
+                None if is_unknown => search.fail(&url, SourceError::UnknownCertificate),
+                None => search.fail(&url, SourceError::OutOfDate),
             }
         }
         let named: Vec<_> = crl::urls_of(certificate).into_iter().take(NAMED_URLS_MAX).collect();
@@ -305,17 +314,11 @@ impl Sources {
             return Ok(false);
         }
         let error = match (source.download, source.error, is_current) {
-            (Some(_), ..) => {
-                let bytes = source.received_bytes;
-                format!("the CRL is still being downloaded ({bytes} bytes so far); try again")
-                    .into()
-            }
+            (Some(_), ..) => SourceError::Downloading { bytes: source.received_bytes },
             (None, Some(error), _) => error,
-            (None, None, Some(_)) => "it is out of date".into(),
-            (None, None, None) => SourceError {
-                text: "it doesn't cover this certificate".to_owned(),
-                is_outage: !is_named && source.list.is_some(),
-            },
+            (None, None, Some(_)) => SourceError::OutOfDate,
+            (None, None, None) if !is_named && source.list.is_some() => SourceError::OtherScope,
+            (None, None, None) => SourceError::NotCovered,
         };
         search.fail(url, error);
         Ok(false)
@@ -334,18 +337,19 @@ impl Sources {
                 "this node doesn't have the imported CRL yet; try again, or run `idp check`",
             ));
         }
-        let is_outage = search.errors.iter().all(|error| error.is_outage);
+        let is_outage = search.failed.iter().all(|source| source.error.is_outage());
         if search.good_as_of_ms.is_some() || (!search.needs_status && is_outage) {
             return Ok(());
         }
-        let errors: Vec<_> = search.errors.iter().map(|error| error.text.as_str()).collect();
+        let describe = |source: &FailedSource| format!("{}: {}", source.name, source.error);
+        let errors: Vec<_> = search.failed.iter().map(describe).collect();
         let subject = &search.certificate.fields.subject;
         let errors = errors.join("; ");
         if self.mode == Revocation::BestEffort && is_outage {
             tracing::warn!(%subject, troubles = errors, "accepted a certificate with unknown revocation status");
             return Ok(());
         }
-        if errors.is_empty() {
+        if search.failed.is_empty() {
             return Err(rejected(
                 "it specifies no revocation source: set the provider's ocsp_url or crl_urls, or import its CA's CRL",
             ));

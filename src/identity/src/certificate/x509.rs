@@ -1,5 +1,6 @@
 //! Certificate parsing and signature verification.
 
+use std::fmt::Display;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -14,6 +15,9 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{CertificatePolicies, ExtendedKeyUsage, KeyUsage, KeyUsages};
 use x509_cert::{Certificate, TbsCertificate};
 
+use super::error::{CertificateError, PemError};
+use crate::Error;
+
 /// Maximum length of a URL in a certificate. A longer one is ignored.
 const URL_BYTES_MAX: usize = 2048;
 
@@ -25,9 +29,8 @@ pub(super) struct ParsedCertificate {
 }
 
 impl ParsedCertificate {
-    pub(super) fn new(der: &[u8]) -> Result<Self, String> {
-        let certificate =
-            Certificate::from_der(der).map_err(|error| format!("it isn't X.509: {error}"))?;
+    pub(super) fn new(der: &[u8]) -> Result<Self, CertificateError> {
+        let certificate = Certificate::from_der(der).map_err(CertificateError::NotX509)?;
         Ok(Self { der: der.to_vec().into(), fields: certificate.tbs_certificate })
     }
 
@@ -39,13 +42,10 @@ impl ParsedCertificate {
     /// Returns an extension, or an error if it is present but can't be read.
     pub(super) fn checked_extension<T: DecodeOwned + AssociatedOid>(
         &self,
-    ) -> Result<Option<T>, String> {
-        let found = self.fields.get().map_err(|_| {
-            format!(
-                "the certificate of {} has a malformed extension {}",
-                self.fields.subject,
-                T::OID
-            )
+    ) -> Result<Option<T>, CertificateError> {
+        let found = self.fields.get().map_err(|_| CertificateError::MalformedExtension {
+            subject: self.fields.subject.clone(),
+            id: T::OID,
         })?;
         Ok(found.map(|(_, extension)| extension))
     }
@@ -150,28 +150,26 @@ pub(super) fn algorithms() -> WebPkiSupportedAlgorithms {
 }
 
 /// Parses the PEM sections of one type, tolerating indentation and a byte order mark added by an editor.
-pub(super) fn read_pem<T: PemObject>(text: &str, label: &str) -> Result<Vec<T>, String> {
+pub(super) fn read_pem<T: PemObject>(text: &str, label: &'static str) -> Result<Vec<T>, PemError> {
     let lines: Vec<_> =
         text.lines().map(|line| line.trim_start_matches('\u{feff}').trim()).collect();
     let sections: Result<Vec<T>, _> = T::pem_slice_iter(lines.join("\n").as_bytes()).collect();
     let sections = sections.ok().filter(|found| !found.is_empty() || text.trim().is_empty());
-    sections.ok_or_else(|| {
-        format!("expected PEM from -----BEGIN {label}----- to -----END {label}-----")
-    })
+    sections.ok_or(PemError { label })
 }
 
 /// Parses the certificates in a setting.
-pub(super) fn read_certificates(
-    setting: &str,
-    pem: &str,
-) -> Result<Vec<ParsedCertificate>, String> {
+pub(super) fn read_certificates(setting: &str, pem: &str) -> Result<Vec<ParsedCertificate>, Error> {
     // Settings are stored in plaintext and returned to callers with read access.
     if pem.contains("PRIVATE KEY") {
-        return Err(format!("{setting} contains a private key: provide only certificates"));
+        let why = format!("{setting} contains a private key: provide only certificates");
+        return Err(Error::Misconfigured(why));
     }
-    read_pem::<CertificateDer<'static>>(pem, "CERTIFICATE")
-        .and_then(|all| all.iter().map(|der| ParsedCertificate::new(der)).collect())
-        .map_err(|why| format!("{setting} can't be parsed: {why}"))
+    let invalid =
+        |why: &dyn Display| Error::Misconfigured(format!("{setting} can't be parsed: {why}"));
+    let all: Vec<CertificateDer<'static>> =
+        read_pem(pem, "CERTIFICATE").map_err(|why| invalid(&why))?;
+    all.iter().map(|der| ParsedCertificate::new(der).map_err(|why| invalid(&why))).collect()
 }
 
 /// Returns the URL if the gateway can fetch it over HTTP. Certificates often contain LDAP URLs too.

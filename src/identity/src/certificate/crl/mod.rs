@@ -25,6 +25,7 @@ use x509_cert::ext::pkix::name::{DistributionPointName, GeneralName};
 use x509_cert::ext::pkix::{BasicConstraints, CrlDistributionPoints, IssuingDistributionPoint};
 
 use super::cache::{DatedResponse, Status};
+use super::crl_error::CrlError;
 use super::x509::{ParsedCertificate, http_url};
 
 /// The index of a CRL with a verified signature.
@@ -39,21 +40,20 @@ pub(super) struct Crl {
 }
 
 impl Crl {
-    fn new(id: String, header: Header, blob: Blob) -> Result<Self, String> {
-        let bytes = |text: &String| hex::decode(text).map_err(|error| error.to_string());
-        let issuer = ParsedCertificate::new(&bytes(&header.issuer)?)?;
+    fn new(id: String, header: Header, blob: Blob) -> Result<Self, CrlError> {
+        let bytes = |text: &String| hex::decode(text).map_err(CrlError::IndexHeader);
+        let issuer =
+            ParsedCertificate::new(&bytes(&header.issuer)?).map_err(CrlError::IndexIssuer)?;
         let scope = header.scope.as_ref().map(|scope| {
             let point = IssuingDistributionPoint::from_der(&bytes(scope)?).ok();
-            point.filter(|point| !point.indirect_crl).ok_or_else(|| {
-                "the CRL is indirect or malformed: use the issuer's own CRL".to_owned()
-            })
+            point.filter(|point| !point.indirect_crl).ok_or(CrlError::UnsupportedScope)
         });
         Ok(Self { scope: scope.transpose()?, id, header, issuer, blob })
     }
 
     /// Opens an index that this node or another node wrote, and verifies its checksum. Blocks.
-    pub(super) fn open(blob: Blob) -> Result<Self, String> {
-        let (id, header) = index::verify(&blob).map_err(|error| error.to_string())?;
+    pub(super) fn open(blob: Blob) -> Result<Self, CrlError> {
+        let (id, header) = index::verify(&blob).map_err(CrlError::Unreadable)?;
         Self::new(id, header, blob)
     }
 

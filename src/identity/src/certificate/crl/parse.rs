@@ -1,6 +1,6 @@
 //! A streaming parser of CRLs, whose memory use doesn't depend on the size of the input. All functions block.
 
-use std::io::{self, Read};
+use std::io::Read;
 
 use x509_cert::der::Decode;
 use x509_cert::der::oid::db::rfc5280::{
@@ -13,6 +13,7 @@ use x509_cert::time::Time;
 
 use super::signature::SignedContent;
 use super::{Blob, Crl, Header, index, pem};
+use crate::certificate::crl_error::CrlError;
 use crate::certificate::x509::{ParsedCertificate, millis};
 
 /// Maximum size of a CRL as DER. A larger one is rejected.
@@ -43,10 +44,6 @@ const KNOWN_ENTRY_EXTENSIONS: [&[u8]; 4] =
 /// The reason `certificateHold`, as an ENUMERATED in an OCTET STRING.
 const ON_HOLD: &[u8] = &[4, 3, 0x0a, 1, 6];
 
-const MALFORMED: &str = "it isn't a well-formed CRL";
-const TRUNCATED: &str = "it is truncated";
-const UNKNOWN_SIGNER: &str = "the CRL isn't signed by a CA in authorities_pem or intermediates_pem";
-
 /// Reads consecutive CRLs.
 pub(in crate::certificate) struct Parser<'a> {
     der: Box<dyn Read + 'a>,
@@ -72,8 +69,8 @@ pub(in crate::certificate) struct Head {
 
 impl<'a> Parser<'a> {
     /// Starts reading DER or PEM.
-    pub(in crate::certificate) fn new(input: impl Read + 'a) -> Result<Self, String> {
-        let der = pem::decoded(input.take(INPUT_BYTES_MAX)).map_err(|error| error.to_string())?;
+    pub(in crate::certificate) fn new(input: impl Read + 'a) -> Result<Self, CrlError> {
+        let der = pem::decoded(input.take(INPUT_BYTES_MAX)).map_err(CrlError::Unreadable)?;
         Ok(Self {
             der,
             buffer: vec![0; 4 * FIELD_BYTES_MAX],
@@ -84,24 +81,24 @@ impl<'a> Parser<'a> {
     }
 
     /// Whether the input continues after a CRL, other than with white space.
-    pub(in crate::certificate) fn has_more(&mut self) -> Result<bool, String> {
+    pub(in crate::certificate) fn has_more(&mut self) -> Result<bool, CrlError> {
         let rest = self.peek(PREFIX_BYTES)?;
         Ok(rest.len() >= PREFIX_BYTES || !rest.trim_ascii().is_empty())
     }
 
     /// Reads a CRL up to its entries.
-    pub(in crate::certificate) fn head(&mut self) -> Result<Head, String> {
+    pub(in crate::certificate) fn head(&mut self) -> Result<Head, CrlError> {
         let start = self.offset;
         let prefix = self.peek(PREFIX_BYTES)?;
         let sequence = |bytes| match tag_and_length(bytes) {
             Some(TagAndLength { tag: SEQUENCE, header_bytes, content_bytes }) => {
                 Ok((header_bytes, (header_bytes + content_bytes) as u64))
             }
-            _ => Err(MALFORMED),
+            _ => Err(CrlError::Malformed),
         };
         let (outer, bytes) = sequence(prefix)?;
         if bytes > CRL_BYTES_MAX {
-            return Err(format!("it has {bytes} bytes, and the limit is {CRL_BYTES_MAX}"));
+            return Err(CrlError::TooLarge { bytes, bytes_max: CRL_BYTES_MAX });
         }
         let (inner, signed_bytes) = sequence(&prefix[outer..])?;
         let mut fields = &prefix[outer + inner..];
@@ -112,9 +109,9 @@ impl<'a> Parser<'a> {
         let (algorithm, rest) = match element(fields) {
             Some(Element { tag: SEQUENCE, content, rest }) => (content.to_vec(), rest),
             Some(Element { tag: EXTENSIONS, .. }) => {
-                return Err("it is a certificate, not a CRL".to_owned());
+                return Err(CrlError::IsCertificate);
             }
-            _ => return Err(MALFORMED.to_owned()),
+            _ => return Err(CrlError::Malformed),
         };
         let signed_prefix = prefix.len() - rest.len() - outer;
         let signed = SignedContent::new(&algorithm, signed_bytes)?;
@@ -123,7 +120,7 @@ impl<'a> Parser<'a> {
         self.consume(signed_prefix);
 
         let signed_end = start + outer as u64 + signed_bytes;
-        let issuer = Name::from_der(&self.field()?).map_err(|_| MALFORMED)?;
+        let issuer = Name::from_der(&self.field()?).map_err(|_| CrlError::Malformed)?;
         let this_update_ms = self.time()?;
         let next_update_ms = match self.next_tag(signed_end)? {
             Some(UTC_TIME | GENERALIZED_TIME) => Some(self.time()?),
@@ -148,12 +145,12 @@ impl<'a> Parser<'a> {
         signers: &[ParsedCertificate],
         blob: Blob,
         url: Option<String>,
-    ) -> Result<Crl, String> {
+    ) -> Result<Crl, CrlError> {
         let signers: Vec<_> = (signers.iter())
             .filter(|one| one.fields.subject == head.issuer && one.permits(KeyUsages::CRLSign))
             .collect();
         if signers.is_empty() {
-            return Err(format!("{UNKNOWN_SIGNER}; its issuer is {:?}", head.issuer.to_string()));
+            return Err(CrlError::UnknownIssuer { issuer: head.issuer.to_string() });
         }
         let mut index = index::Writer::new(blob);
         if self.next_tag(head.signed_end)? == Some(SEQUENCE) {
@@ -164,23 +161,23 @@ impl<'a> Parser<'a> {
             _ => None,
         };
         let signed = self.signed.take().filter(|_| self.offset == head.signed_end);
-        let signed = signed.ok_or(MALFORMED)?;
+        let signed = signed.ok_or(CrlError::Malformed)?;
         let algorithm = self.field()?;
         let signature = self.field()?;
         let Some(Element { tag: SEQUENCE, content: algorithm, .. }) = element(&algorithm) else {
-            return Err(MALFORMED.to_owned());
+            return Err(CrlError::Malformed);
         };
         let Some(Element { tag: BIT_STRING, content: [0, signature @ ..], .. }) =
             element(&signature)
         else {
-            return Err(MALFORMED.to_owned());
+            return Err(CrlError::Malformed);
         };
         if algorithm != head.algorithm || self.offset != head.end {
-            return Err(MALFORMED.to_owned());
+            return Err(CrlError::Malformed);
         }
         let signer = signers.into_iter().find(|signer| signed.is_signed_by(signer, signature));
         let header = Header {
-            issuer: hex::encode(&signer.ok_or(UNKNOWN_SIGNER)?.der),
+            issuer: hex::encode(&signer.ok_or(CrlError::InvalidSignature)?.der),
             scope,
             this_update_ms: head.this_update_ms,
             next_update_ms: head.next_update_ms,
@@ -188,28 +185,28 @@ impl<'a> Parser<'a> {
             signed_bytes: head.signed_bytes,
             url,
         };
-        let (id, blob) = index.finish(&header).map_err(not_stored)?;
+        let (id, blob) = index.finish(&header).map_err(CrlError::NotStored)?;
         Crl::new(id, header, blob)
     }
 
-    fn entries(&mut self, signed_end: u64, index: &mut index::Writer) -> Result<(), String> {
-        let start = tag_and_length(self.peek(TAG_BYTES_MAX)?).ok_or(MALFORMED)?;
+    fn entries(&mut self, signed_end: u64, index: &mut index::Writer) -> Result<(), CrlError> {
+        let start = tag_and_length(self.peek(TAG_BYTES_MAX)?).ok_or(CrlError::Malformed)?;
         self.consume(start.header_bytes);
         let end = self.offset + start.content_bytes as u64;
         if end > signed_end {
-            return Err(MALFORMED.to_owned());
+            return Err(CrlError::Malformed);
         }
         while self.offset < end {
             let wanted = (end - self.offset).min(FIELD_BYTES_MAX as u64) as usize;
-            let mut rest = self.peek(wanted)?.get(..wanted).ok_or(TRUNCATED)?;
+            let mut rest = self.peek(wanted)?.get(..wanted).ok_or(CrlError::Truncated)?;
             while let Some(Element { tag: SEQUENCE, content: fields, rest: after }) = element(rest)
             {
-                let (serial, extensions) = entry(fields).ok_or(MALFORMED)?;
-                index.add(serial, is_on_hold(extensions)?).map_err(not_stored)?;
+                let (serial, extensions) = entry(fields).ok_or(CrlError::Malformed)?;
+                index.add(serial, is_on_hold(extensions)?).map_err(CrlError::NotStored)?;
                 rest = after;
             }
             match wanted - rest.len() {
-                0 => return Err(MALFORMED.to_owned()),
+                0 => return Err(CrlError::Malformed),
                 parsed => self.consume(parsed),
             }
         }
@@ -217,35 +214,37 @@ impl<'a> Parser<'a> {
     }
 
     /// Returns the tag of the next field, if it starts before the offset `end`.
-    fn next_tag(&mut self, end: u64) -> Result<Option<u8>, String> {
+    fn next_tag(&mut self, end: u64) -> Result<Option<u8>, CrlError> {
         let is_inside = self.offset < end;
         Ok(self.peek(1)?.first().copied().filter(|_| is_inside))
     }
 
     /// Consumes a field, and returns it with its tag and length.
-    fn field(&mut self) -> Result<Vec<u8>, String> {
+    fn field(&mut self) -> Result<Vec<u8>, CrlError> {
         let start = self.peek(TAG_BYTES_MAX)?;
-        let why = if start.len() < TAG_BYTES_MAX { TRUNCATED } else { MALFORMED };
+        let why =
+            if start.len() < TAG_BYTES_MAX { CrlError::Truncated } else { CrlError::Malformed };
         let length = tag_and_length(start).map(|start| start.header_bytes + start.content_bytes);
         let length = length.filter(|length| *length <= FIELD_BYTES_MAX).ok_or(why)?;
-        let field = self.peek(length)?.get(..length).ok_or(TRUNCATED)?.to_vec();
+        let field = self.peek(length)?.get(..length).ok_or(CrlError::Truncated)?.to_vec();
         self.consume(length);
         Ok(field)
     }
 
-    fn time(&mut self) -> Result<u64, String> {
-        Ok(millis(Time::from_der(&self.field()?).map_err(|_| MALFORMED)?.to_unix_duration()))
+    fn time(&mut self) -> Result<u64, CrlError> {
+        let time = Time::from_der(&self.field()?).map_err(|_| CrlError::Malformed)?;
+        Ok(millis(time.to_unix_duration()))
     }
 
     /// Returns the next bytes: at least `length`, unless the input ends first.
-    fn peek(&mut self, length: usize) -> Result<&[u8], String> {
+    fn peek(&mut self, length: usize) -> Result<&[u8], CrlError> {
         if self.unread.len() < length {
             self.buffer.copy_within(self.unread.clone(), 0);
             self.unread = 0..self.unread.len();
         }
         while self.unread.len() < length {
             let free = &mut self.buffer[self.unread.end..];
-            match self.der.read(free).map_err(|error| error.to_string())? {
+            match self.der.read(free).map_err(CrlError::Unreadable)? {
                 0 => break,
                 read => self.unread.end += read,
             }
@@ -313,7 +312,7 @@ fn entry(fields: &[u8]) -> Option<(&[u8], &[u8])> {
 
 /// Whether an entry's reason is `certificateHold`. Any other entry counts as revoked. An unknown critical extension
 /// may affect other certificates too, so it makes the whole CRL unusable (RFC 5280 §5.3).
-fn is_on_hold(mut extensions: &[u8]) -> Result<bool, &'static str> {
+fn is_on_hold(mut extensions: &[u8]) -> Result<bool, CrlError> {
     let mut is_on_hold = None;
     while let Some(Element { content: extension, rest, .. }) = element(extensions) {
         match element(extension) {
@@ -323,9 +322,7 @@ fn is_on_hold(mut extensions: &[u8]) -> Result<bool, &'static str> {
             Some(Element { content: id, rest: [BOOLEAN, 1, 1..=0xff, ..], .. })
                 if !KNOWN_ENTRY_EXTENSIONS.contains(&id) =>
             {
-                return Err(
-                    "an entry of the CRL has an unsupported critical extension: use OCSP, or a CRL without it",
-                );
+                return Err(CrlError::UnsupportedEntryExtension);
             }
             _ => {}
         }
@@ -335,23 +332,17 @@ fn is_on_hold(mut extensions: &[u8]) -> Result<bool, &'static str> {
 }
 
 /// Checks a CRL's extensions, and returns its issuing distribution point in hex.
-fn scope(field: &[u8]) -> Result<Option<String>, String> {
+fn scope(field: &[u8]) -> Result<Option<String>, CrlError> {
     let extensions = element(field).and_then(|list| Extensions::from_der(list.content).ok());
     let mut scope = None;
-    for Extension { extn_id, critical, extn_value } in extensions.ok_or(MALFORMED)? {
+    for Extension { extn_id, critical, extn_value } in extensions.ok_or(CrlError::Malformed)? {
         if extn_id == ID_CE_ISSUING_DISTRIBUTION_POINT {
             scope = Some(hex::encode(extn_value.as_bytes()));
         } else if critical || extn_id == ID_CE_DELTA_CRL_INDICATOR {
-            return Err(format!(
-                "the CRL has the unsupported extension {extn_id}: use a complete CRL"
-            ));
+            return Err(CrlError::UnsupportedExtension(extn_id));
         }
     }
     Ok(scope)
-}
-
-fn not_stored(error: io::Error) -> String {
-    format!("failed to store it: {error}")
 }
 
 #[cfg(test)]
@@ -366,8 +357,9 @@ mod tests {
     use super::*;
     use crate::certificate::CrlBudget;
 
-    fn parse(input: &[u8], signer: &ParsedCertificate) -> Result<Crl, String> {
-        let blob = Blob::create(None, CrlBudget::new(u64::MAX, None)).map_err(not_stored)?;
+    fn parse(input: &[u8], signer: &ParsedCertificate) -> Result<Crl, CrlError> {
+        let blob =
+            Blob::create(None, CrlBudget::new(u64::MAX, None)).map_err(CrlError::NotStored)?;
         let mut parser = Parser::new(input)?;
         let head = parser.head()?;
         parser.finish(&head, std::slice::from_ref(signer), blob, None)
@@ -398,7 +390,7 @@ mod tests {
         let id = parse(&der, &signer).unwrap().id;
         let edited = format!("\u{feff}Issuer: CA\n{}", pem.replace('\n', " \r\n\t"));
         assert_eq!(parse(edited.as_bytes(), &signer).unwrap().id, id);
-        assert_eq!(parse(&signer.der, &signer).err().unwrap(), "it is a certificate, not a CRL");
+        assert!(matches!(parse(&signer.der, &signer), Err(CrlError::IsCertificate)));
 
         let config = ProptestConfig {
             cases: 1000,

@@ -11,6 +11,7 @@ use rustls::pki_types::alg_id;
 use sha2::{Sha256, Sha384, Sha512};
 use x509_cert::der::Encode;
 
+use crate::certificate::crl_error::CrlError;
 use crate::certificate::x509::ParsedCertificate;
 
 /// Maximum size of a CRL signed with Ed25519, which can't verify a digest. A larger one is rejected.
@@ -34,15 +35,12 @@ pub(super) enum SignedContent {
 
 impl SignedContent {
     /// Prepares for content of `length` bytes. `algorithm` is the content of an `AlgorithmIdentifier`.
-    pub(super) fn new(algorithm: &[u8], length: u64) -> Result<Self, String> {
+    pub(super) fn new(algorithm: &[u8], length: u64) -> Result<Self, CrlError> {
         if algorithm == alg_id::ED25519.as_ref() {
             return if length <= ED25519_BYTES_MAX {
                 Ok(Self::Ed25519(Vec::new()))
             } else {
-                Err(format!(
-                    "a CRL signed with Ed25519 may have at most {} MiB",
-                    ED25519_BYTES_MAX >> 20
-                ))
+                Err(CrlError::TooLargeForEd25519 { bytes_max: ED25519_BYTES_MAX })
             };
         }
         let known = [
@@ -59,9 +57,7 @@ impl SignedContent {
         let found = known.into_iter().find(|(id, ..)| {
             id.as_ref() == algorithm || id.as_ref().strip_suffix(NULL) == Some(algorithm)
         });
-        let (_, scheme, hash) = found.ok_or(
-            "its signature algorithm isn't supported: expected RSA or ECDSA with SHA-2, or Ed25519",
-        )?;
+        let (_, scheme, hash) = found.ok_or(CrlError::UnsupportedAlgorithm)?;
         Ok(Self::Digest(scheme, Box::new(Context::new(hash))))
     }
 

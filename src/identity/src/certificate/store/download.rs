@@ -11,9 +11,11 @@ use x509_cert::name::Name;
 
 use super::{ChunkReader, CrlStore, State};
 use crate::Fetcher;
-use crate::certificate::cache::{FUTURE_DATED, RETRY_DELAY_MS};
+use crate::certificate::cache::RETRY_DELAY_MS;
 use crate::certificate::crl::{Crl, Head, Parser};
-use crate::certificate::fetch::{self, SourceError};
+use crate::certificate::crl_error::CrlError;
+use crate::certificate::fetch;
+use crate::certificate::source_error::SourceError;
 use crate::certificate::x509::ParsedCertificate;
 
 /// A CRL is refreshed after half of its remaining validity, within these bounds.
@@ -70,21 +72,24 @@ impl Source {
         let state = &mut self.state;
         let stored = result.and_then(|list| {
             let Some(mut list) = list else { return Ok(()) };
-            let kept = list.blob.keep_as(&file_name(url));
-            kept.map_err(|error| format!("failed to store it: {error}"))?;
+            list.blob.keep_as(&file_name(url)).map_err(CrlError::NotStored)?;
             tracing::info!(url, entries = list.header.entries, took_ms, "downloaded a CRL");
             state.issuer = Some(list.issuer.fields.subject.clone());
             state.list = Some(Arc::new(list));
             Ok(())
         });
         let previous = state.error.take();
-        if let Err(mut error) = stored {
-            // An outage must not hide that the server's CRL is unusable.
-            error.is_outage &= previous.as_ref().is_none_or(|previous| previous.is_outage);
-            if previous.is_none_or(|previous| previous.text != error.text) {
-                tracing::warn!(url, error = error.text, "failed to download a CRL; retrying");
+        if let Err(error) = stored {
+            let message = error.to_string();
+            let is_logged =
+                previous.as_ref().is_some_and(|previous| previous.to_string() == message);
+            if !is_logged {
+                tracing::warn!(url, error = message, "failed to download a CRL; retrying");
             }
-            state.error = Some(error);
+            state.error = Some(match previous {
+                Some(previous) => error.after(&previous),
+                None => error,
+            });
         }
         let next_update_ms = state.list.as_ref().map_or(0, |list| list.dated(()).next_update_ms);
         let remaining_ms = self.started_at_ms.and_then(|at| next_update_ms.checked_sub(at));
@@ -178,7 +183,7 @@ impl Downloader {
             let list =
                 parser.finish(&head, &signers, downloader.store.new_blob()?, Some(own_url))?;
             if list.dated(()).is_ahead_of(started_at_ms + elapsed_ms(started)) {
-                Err(FUTURE_DATED.to_owned())
+                Err(CrlError::FutureDated)
             } else {
                 Ok(Some(list))
             }
@@ -187,7 +192,7 @@ impl Downloader {
             self.update(url, |source| source.state.received_bytes = bytes);
         };
         let fetched = Box::pin(fetch::list(&self.fetcher, url, sender, progress)).await;
-        let parsed = parsing.await.map_err(|error| error.to_string()).flatten();
+        let parsed = parsing.await.map_err(CrlError::Task).flatten();
         // If the transfer failed, the parser only knows that its input is truncated.
         parsed.map_err(|why| fetched.err().unwrap_or_else(|| why.into()))
     }

@@ -10,8 +10,8 @@ use tokio::sync::mpsc;
 
 use super::{ChunkReader, CrlStore, Import};
 use crate::Error;
-use crate::certificate::cache::FUTURE_DATED;
 use crate::certificate::crl::{Crl, Parser};
+use crate::certificate::crl_error::CrlError;
 use crate::certificate::x509::ParsedCertificate;
 
 /// How long a new index is kept without a reference, which covers the time until its import is committed.
@@ -76,19 +76,20 @@ impl CrlStore {
             let mut parser = Parser::new(ChunkReader::new(chunks))?;
             while lists.is_empty() || parser.has_more()? {
                 if lists.len() == ImportedCrl::MAX {
-                    return Err(format!("it has more than {} CRLs", ImportedCrl::MAX));
+                    return Err(CrlError::TooMany { count_max: ImportedCrl::MAX });
                 }
                 let head = parser.head()?;
                 let list = parser.finish(&head, &signers, self.new_blob()?, None)?;
                 if list.dated(()).is_ahead_of(now_ms) {
-                    return Err(FUTURE_DATED.to_owned());
+                    return Err(CrlError::FutureDated);
                 }
                 lists.push(list);
             }
             let kept = lists.into_iter().map(|list| self.keep(list)).collect::<io::Result<_>>();
-            kept.map_err(|error| format!("failed to store it: {error}"))
+            kept.map_err(CrlError::NotStored)
         });
-        read.await.map_err(|error| Error::Unavailable(error.to_string()))?.map_err(Error::Refused)
+        let imported = read.await.map_err(|error| Error::Unavailable(error.to_string()))?;
+        imported.map_err(|error| Error::Refused(error.to_string()))
     }
 
     fn keep(&self, mut list: Crl) -> io::Result<ImportedCrl> {

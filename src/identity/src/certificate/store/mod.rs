@@ -26,6 +26,7 @@ use tokio::sync::mpsc;
 
 use self::download::Source;
 use super::crl::{Blob, Crl, CrlBudget};
+use super::crl_error::CrlError;
 use super::x509::ParsedCertificate;
 
 const LEDGER_FILE: &str = "ledger.json";
@@ -107,7 +108,7 @@ impl CrlStore {
                 None => drop(self.state().imported.insert(list.id.clone(), Import::new(list))),
             },
             Err(error) => {
-                tracing::warn!(path = %path.display(), error, "deleting an unreadable CRL index");
+                tracing::warn!(path = %path.display(), error = error.to_string(), "deleting an unreadable CRL index");
                 fs::remove_file(path)?;
             }
         }
@@ -173,9 +174,8 @@ impl CrlStore {
         self.state().ledger.revoked_as_of(certificate, issuer)
     }
 
-    fn new_blob(&self) -> Result<Blob, String> {
-        Blob::create(self.directory.as_deref(), self.budget.clone())
-            .map_err(|error| format!("failed to store it: {error}"))
+    fn new_blob(&self) -> Result<Blob, CrlError> {
+        Blob::create(self.directory.as_deref(), self.budget.clone()).map_err(CrlError::NotStored)
     }
 
     fn sync_directory(&self) -> io::Result<()> {
