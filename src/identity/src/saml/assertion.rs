@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::Settings;
+use super::assertion_error::AssertionError;
 use super::xml::{self, ASSERTION, Element};
 use crate::{Claims, Identity};
 
@@ -41,10 +42,13 @@ pub(super) fn identity(
     assertion: &Element,
     expected: &Expected<'_>,
     settings: &Settings,
-) -> Result<Identity, String> {
+) -> Result<Identity, AssertionError> {
     let issuer = &assertion.one(ASSERTION, "Issuer")?.text;
     if issuer != expected.issuer {
-        return Err(format!("its issuer is {issuer:?}, not {:?}", expected.issuer));
+        return Err(AssertionError::OtherIssuer {
+            found: issuer.clone(),
+            expected: expected.issuer.to_owned(),
+        });
     }
     let conditions = assertion.one(ASSERTION, "Conditions")?;
     check_conditions(conditions, expected.audience)?;
@@ -53,15 +57,13 @@ pub(super) fn identity(
     let valid_until_ms = check_times(assertion, conditions, confirmation, expected.now_ms)?;
     if expected.request_id.is_some() && assertion.all(ASSERTION, "AuthnStatement").next().is_none()
     {
-        return Err("it has no AuthnStatement, so it doesn't confirm a sign-in".to_owned());
+        return Err(AssertionError::NoAuthnStatement);
     }
 
     // Skipping an encrypted part could hide the group that a deny rule matches.
     for part in ["EncryptedID", "EncryptedAttribute"] {
         if !assertion.anywhere(part).is_empty() {
-            return Err(format!(
-                "it has an {part}: configure the provider to encrypt only the whole assertion"
-            ));
+            return Err(AssertionError::PartlyEncrypted { element: part });
         }
     }
 
@@ -76,7 +78,7 @@ pub(super) fn identity(
     claims.insert("sub".to_owned(), json!(subject));
     claims.insert("acr".to_owned(), json!(context_class(assertion)));
     // The hash includes the recipient, so that one organization's provider can't consume another's IDs.
-    let id = assertion.attribute("ID").ok_or("its Assertion has no ID")?;
+    let id = assertion.attribute("ID").ok_or(AssertionError::NoId)?;
     let proof_hash = Sha256::digest(["saml", expected.recipient, issuer, id].join("\0")).into();
     Ok(Identity { subject, name, groups, claims, proof_hash, valid_until_ms })
 }
@@ -86,26 +88,20 @@ fn subject_and_name(
     subject: &Element,
     claims: &Claims,
     settings: &Settings,
-) -> Result<(String, String), String> {
+) -> Result<(String, String), AssertionError> {
     let has_name_id = subject.all(ASSERTION, "NameID").next().is_some();
     let name_id = has_name_id.then(|| subject.one(ASSERTION, "NameID")).transpose()?;
     let stable_id = name_id.filter(|name_id| name_id.attribute("Format") != Some(TRANSIENT));
-    let missing = |attribute: &str, setting: &str| {
-        format!(
-            "it lacks the attribute {attribute:?}: configure the provider to send it, or change {setting}"
-        )
+    let missing = |attribute: &str, setting| AssertionError::MissingAttribute {
+        attribute: attribute.to_owned(),
+        setting,
     };
     let name = match (&settings.name_attribute, stable_id) {
         (Some(attribute), _) => (texts(claims, attribute).into_iter().next())
             .ok_or_else(|| missing(attribute, "name_attribute"))?,
         (None, Some(name_id)) => name_id.text.clone(),
-        (None, None) if has_name_id => {
-            return Err("its NameID changes with every sign-in: set name_attribute".to_owned());
-        }
-        (None, None) => {
-            let why = "it has no NameID: set name_attribute, or configure the provider to send one";
-            return Err(why.to_owned());
-        }
+        (None, None) if has_name_id => return Err(AssertionError::TransientNameId),
+        (None, None) => return Err(AssertionError::NoNameId),
     };
     let permanent = PERMANENT_IDS.into_iter().find(|id| !has_name_id && claims.contains_key(*id));
     let subject = match settings.subject_attribute.as_deref().or(permanent) {
@@ -113,59 +109,57 @@ fn subject_and_name(
         Some(attribute) => match &texts(claims, attribute)[..] {
             [only] => only.clone(),
             [] => return Err(missing(attribute, "subject_attribute")),
-            _ => return Err(format!("its attribute {attribute:?} must have exactly one value")),
+            _ => return Err(AssertionError::AmbiguousSubject { attribute: attribute.to_owned() }),
         },
         None => stable_id.map_or(&name, |name_id| &name_id.text).clone(),
     };
     if name.is_empty() || subject.is_empty() {
-        return Err("its NameID, name attribute or subject attribute is empty".to_owned());
+        return Err(AssertionError::EmptyName);
     }
     Ok((subject, name))
 }
 
 /// Returns the earliest `SessionNotOnOrAfter`.
-fn session_end_ms(assertion: &Element, now_ms: u64) -> Result<Option<u64>, String> {
+fn session_end_ms(assertion: &Element, now_ms: u64) -> Result<Option<u64>, AssertionError> {
     let statements = assertion.all(ASSERTION, "AuthnStatement");
     let ends = statements.map(|statement| time_ms(statement, "SessionNotOnOrAfter"));
     let end_ms = ends.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().min();
     if end_ms.is_some_and(|end_ms| end_ms <= now_ms) {
-        return Err("the session at the provider has expired: sign in again".to_owned());
+        return Err(AssertionError::SessionExpired);
     }
     Ok(end_ms)
 }
 
-fn check_conditions(conditions: &Element, audience: &str) -> Result<(), String> {
+fn check_conditions(conditions: &Element, audience: &str) -> Result<(), AssertionError> {
     let mut restrictions = conditions.all(ASSERTION, "AudienceRestriction").peekable();
     let names_gateway = |restriction: &Element| {
         restriction.all(ASSERTION, "Audience").any(|named| named.text == audience)
     };
     if restrictions.peek().is_none() || !restrictions.all(names_gateway) {
-        return Err(format!(
-            "it is intended for another service: its audience must be {audience:?}"
-        ));
+        return Err(AssertionError::OtherAudience { expected: audience.to_owned() });
     }
     let known = ["AudienceRestriction", "OneTimeUse", "ProxyRestriction"];
     if !conditions.children.iter().all(|child| known.iter().any(|name| child.is(ASSERTION, name))) {
-        return Err("it has a condition that the gateway doesn't support".to_owned());
+        return Err(AssertionError::UnsupportedCondition);
     }
     Ok(())
 }
 
 /// Returns the `SubjectConfirmationData` that lets the bearer present the assertion here.
-fn confirmation<'a>(subject: &'a Element, expected: &Expected<'_>) -> Result<&'a Element, String> {
+fn confirmation<'a>(
+    subject: &'a Element,
+    expected: &Expected<'_>,
+) -> Result<&'a Element, AssertionError> {
     let data = subject
         .all(ASSERTION, "SubjectConfirmation")
         .filter(|confirmation| confirmation.attribute("Method") == Some(BEARER))
         .flat_map(|confirmation| confirmation.all(ASSERTION, "SubjectConfirmationData"))
         .find(|data| data.attribute("Recipient") == Some(expected.recipient))
-        .ok_or_else(|| {
-            format!("it has no bearer confirmation for the recipient {:?}", expected.recipient)
+        .ok_or_else(|| AssertionError::OtherRecipient {
+            expected: expected.recipient.to_owned(),
         })?;
     if expected.request_id.is_some() && data.attribute("InResponseTo") != expected.request_id {
-        return Err(
-            "it isn't a response to this browser's request: sign in again from the gateway's page"
-                .to_owned(),
-        );
+        return Err(AssertionError::OtherRequest);
     }
     Ok(data)
 }
@@ -176,10 +170,10 @@ fn check_times(
     conditions: &Element,
     confirmation: &Element,
     now_ms: u64,
-) -> Result<u64, String> {
-    let issued = time_ms(assertion, "IssueInstant")?.ok_or("it has no IssueInstant")?;
+) -> Result<u64, AssertionError> {
+    let issued = time_ms(assertion, "IssueInstant")?.ok_or(AssertionError::NoIssueInstant)?;
     if confirmation.attribute("NotOnOrAfter").is_none() {
-        return Err("its SubjectConfirmationData has no NotOnOrAfter".to_owned());
+        return Err(AssertionError::NoExpiry);
     }
     let mut start = issued;
     let mut end = issued + AGE_MS_MAX;
@@ -189,20 +183,18 @@ fn check_times(
     }
     if now_ms + CLOCK_SKEW_MS < start {
         let seconds = (start - now_ms) / 1000;
-        return Err(format!(
-            "it becomes valid in {seconds} s: check the clocks of the provider and the gateway"
-        ));
+        return Err(AssertionError::NotYetValid { seconds });
     }
     if now_ms >= end + CLOCK_SKEW_MS {
         let seconds = (now_ms - end) / 1000;
-        return Err(format!("it expired {seconds} s ago: get a new one, or check the clocks"));
+        return Err(AssertionError::Expired { seconds });
     }
     Ok(end + CLOCK_SKEW_MS)
 }
 
-fn time_ms(element: &Element, attribute: &str) -> Result<Option<u64>, String> {
+fn time_ms(element: &Element, attribute: &'static str) -> Result<Option<u64>, AssertionError> {
     let Some(text) = element.attribute(attribute) else { return Ok(None) };
-    xml::time_ms(text).map(Some).ok_or_else(|| format!("its {attribute} isn't a valid timestamp"))
+    xml::time_ms(text).map(Some).ok_or(AssertionError::InvalidTimestamp { attribute })
 }
 
 /// Returns each attribute's values as a list under its `Name`. Some providers repeat the attribute for each value.

@@ -112,7 +112,7 @@ impl Checker {
             Error::Misconfigured(format!("the SAML metadata at {url} can't be used: {why:.400}"))
         };
         let xml = str::from_utf8(&body).map_err(|_| unusable("it isn't UTF-8".to_owned()))?;
-        let fetched = Metadata::parse(xml).map_err(unusable)?;
+        let fetched = Metadata::parse(xml).map_err(|error| unusable(error.to_string()))?;
         if let Some(until) = fetched.valid_until_ms.filter(|_| fetched.is_expired(now_ms)) {
             return Err(unusable(format!("it expired at {}", timestamp(until))));
         }

@@ -13,6 +13,7 @@ use openssl::rsa::Padding;
 use openssl::symm::{Cipher, Crypter, Mode, decrypt_aead};
 use zeroize::Zeroizing;
 
+use super::Rejection;
 use super::keys::Key;
 use super::xml::{Element, SIGNATURE};
 
@@ -51,7 +52,7 @@ struct WrappedKey {
 }
 
 impl Ciphertext {
-    pub(super) fn read(assertion: &Element) -> Result<Self, String> {
+    pub(super) fn read(assertion: &Element) -> Result<Self, Rejection> {
         let data = assertion.one(ENCRYPTION, "EncryptedData")?;
         let method = algorithm(data.one(ENCRYPTION, "EncryptionMethod")?);
         let (cipher, is_gcm) =
@@ -67,7 +68,9 @@ impl Ciphertext {
         // Okta puts the key next to the data, and other providers put it inside.
         let wrapped_keys = assertion.anywhere("EncryptedKey");
         if !(1..=WRAPPED_KEYS_MAX).contains(&wrapped_keys.len()) {
-            return Err(format!("it must have 1 to {WRAPPED_KEYS_MAX} EncryptedKey elements"));
+            return Err(
+                format!("it must have 1 to {WRAPPED_KEYS_MAX} EncryptedKey elements").into()
+            );
         }
         let wrapped_keys =
             wrapped_keys.into_iter().map(WrappedKey::read).collect::<Result<_, _>>()?;
@@ -106,7 +109,7 @@ impl Ciphertext {
 }
 
 impl WrappedKey {
-    fn read(key: &Element) -> Result<Self, String> {
+    fn read(key: &Element) -> Result<Self, Rejection> {
         let method = key.one(ENCRYPTION, "EncryptionMethod")?;
         // PKCS #1 v1.5 is excluded because of Bleichenbacher's attack, which could also forge signatures.
         if ![OAEP, OAEP_MGF1P].contains(&algorithm(method)) {
@@ -139,7 +142,7 @@ impl WrappedKey {
 
 /// Returns the hash of a `DigestMethod` or an `MGF`. OAEP doesn't rely on collision resistance, so its default,
 /// SHA-1, is safe here.
-fn digest(method: Option<&Element>) -> Result<MessageDigest, String> {
+fn digest(method: Option<&Element>) -> Result<MessageDigest, Rejection> {
     let name = method.map_or("sha1", |method| algorithm(method).rsplit('#').next().unwrap_or(""));
     match name.trim_start_matches("mgf1") {
         "sha1" => Ok(MessageDigest::sha1()),
@@ -155,15 +158,17 @@ fn algorithm(method: &Element) -> &str {
 }
 
 /// A `CipherReference`, which would make the gateway fetch a URL, isn't supported.
-fn cipher_value(parent: &Element) -> Result<Vec<u8>, String> {
+fn cipher_value(parent: &Element) -> Result<Vec<u8>, Rejection> {
     decode(parent.one(ENCRYPTION, "CipherData")?.one(ENCRYPTION, "CipherValue")?)
 }
 
-fn decode(element: &Element) -> Result<Vec<u8>, String> {
+fn decode(element: &Element) -> Result<Vec<u8>, Rejection> {
     let compact: String = element.text.split_whitespace().collect();
-    STANDARD.decode(compact).map_err(|_| format!("its {} isn't base64", element.name))
+    STANDARD.decode(compact).map_err(|_| format!("its {} isn't base64", element.name).into())
 }
 
-fn unsupported(purpose: &str, supported: &str) -> String {
-    format!("its {purpose} algorithm isn't accepted: configure the provider to use {supported}")
+fn unsupported(purpose: &str, supported: &str) -> Rejection {
+    Rejection::Invalid(format!(
+        "its {purpose} algorithm isn't accepted: configure the provider to use {supported}"
+    ))
 }

@@ -8,10 +8,31 @@ use sha2::{Digest, Sha256};
 use x509_cert::Certificate;
 use x509_cert::der::Decode;
 
-use super::xml::{Element, METADATA, POST_BINDING, REDIRECT_BINDING, time_ms};
+use super::xml::{Element, METADATA, POST_BINDING, REDIRECT_BINDING, XmlError, time_ms};
 
 /// Maximum number of signing certificates in the metadata, because each is tried on every response.
 const CERTIFICATES_MAX: usize = 16;
+
+/// Why a document isn't the metadata of an identity provider.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MetadataError {
+    #[error(transparent)]
+    Xml(#[from] XmlError),
+    #[error("it must have exactly one EntityDescriptor")]
+    NotOneEntity,
+    #[error("it has no entityID")]
+    NoEntityId,
+    #[error("it has no signing certificate")]
+    NoCertificate,
+    #[error("it may have at most {CERTIFICATES_MAX} signing certificates")]
+    TooManyCertificates,
+    #[error("a signing certificate can't be parsed")]
+    InvalidCertificate,
+    #[error("its validUntil isn't a valid timestamp")]
+    InvalidExpiry,
+    #[error("its sign-in location isn't an http(s) URL")]
+    InvalidSignInUrl,
+}
 
 /// A provider's metadata. Fetched metadata is stored as this type's JSON, so field names must not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,10 +53,10 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    pub(super) fn parse(xml: &str) -> Result<Self, String> {
+    pub(super) fn parse(xml: &str) -> Result<Self, MetadataError> {
         let root = Element::parse(xml.trim_start_matches('\u{feff}').trim())?;
         let [entity] = root.anywhere("EntityDescriptor")[..] else {
-            return Err("it must have exactly one EntityDescriptor".to_owned());
+            return Err(MetadataError::NotOneEntity);
         };
         let provider = entity.one(METADATA, "IDPSSODescriptor")?;
         let mut certificates: Vec<String> = provider
@@ -47,20 +68,20 @@ impl Metadata {
         certificates.sort();
         certificates.dedup();
         if certificates.len() > CERTIFICATES_MAX {
-            return Err(format!("it may have at most {CERTIFICATES_MAX} signing certificates"));
+            return Err(MetadataError::TooManyCertificates);
         }
         let expirations: Option<Vec<_>> =
             certificates.iter().map(|text| expiration_ms(text)).collect();
-        let expirations = expirations.ok_or("a signing certificate can't be parsed")?;
+        let expirations = expirations.ok_or(MetadataError::InvalidCertificate)?;
         let limited = root.anywhere("EntitiesDescriptor").into_iter().chain([entity, provider]);
         // `xs:dateTime` allows a time without a zone, and SAML core §1.3.3 defines it as UTC.
         let limits = limited.filter_map(|element| element.attribute("validUntil")).map(|text| {
             let parsed = time_ms(text).or_else(|| time_ms(&format!("{text}Z")));
-            parsed.ok_or("its validUntil isn't a valid timestamp")
+            parsed.ok_or(MetadataError::InvalidExpiry)
         });
         Ok(Self {
             source: String::new(),
-            entity_id: entity.attribute("entityID").ok_or("it has no entityID")?.to_owned(),
+            entity_id: entity.attribute("entityID").ok_or(MetadataError::NoEntityId)?.to_owned(),
             redirect_url: sign_in_url(provider, REDIRECT_BINDING)?,
             // Stored metadata may have an invalid one, because earlier releases ignored this binding.
             post_url: sign_in_url(provider, POST_BINDING).unwrap_or_default(),
@@ -68,7 +89,7 @@ impl Metadata {
             certificates_expire_at_ms: expirations
                 .into_iter()
                 .max()
-                .ok_or("it has no signing certificate")?,
+                .ok_or(MetadataError::NoCertificate)?,
             valid_until_ms: limits.collect::<Result<Vec<_>, _>>()?.into_iter().min(),
             wants_signed_requests: matches!(
                 provider.attribute("WantAuthnRequestsSigned"),
@@ -105,7 +126,7 @@ impl Metadata {
 }
 
 /// Returns the location as written, because providers compare it with the request's `Destination`.
-fn sign_in_url(provider: &Element, binding: &str) -> Result<Option<String>, &'static str> {
+fn sign_in_url(provider: &Element, binding: &str) -> Result<Option<String>, MetadataError> {
     let mut services = provider.all(METADATA, "SingleSignOnService");
     let Some(service) = services.find(|service| service.attribute("Binding") == Some(binding))
     else {
@@ -114,7 +135,7 @@ fn sign_in_url(provider: &Element, binding: &str) -> Result<Option<String>, &'st
     let location = service.attribute("Location").unwrap_or_default().trim();
     match Url::parse(location) {
         Ok(url) if matches!(url.scheme(), "http" | "https") => Ok(Some(location.to_owned())),
-        _ => Err("its sign-in location isn't an http(s) URL"),
+        _ => Err(MetadataError::InvalidSignInUrl),
     }
 }
 

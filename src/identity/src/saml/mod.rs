@@ -13,6 +13,8 @@
 #[cfg(feature = "saml")]
 mod assertion;
 #[cfg(feature = "saml")]
+mod assertion_error;
+#[cfg(feature = "saml")]
 mod checker;
 #[cfg(feature = "saml")]
 mod encryption;

@@ -1,5 +1,7 @@
 //! Why a provider's response is rejected.
 
+use super::assertion_error::AssertionError;
+use super::xml::XmlError;
 use crate::Error;
 
 /// Why a response was not accepted.
@@ -32,6 +34,18 @@ impl From<String> for Rejection {
 impl From<&str> for Rejection {
     fn from(why: &str) -> Self {
         Self::Invalid(why.to_owned())
+    }
+}
+
+impl From<XmlError> for Rejection {
+    fn from(error: XmlError) -> Self {
+        Self::Invalid(error.to_string())
+    }
+}
+
+impl From<AssertionError> for Rejection {
+    fn from(error: AssertionError) -> Self {
+        Self::Invalid(error.to_string())
     }
 }
 

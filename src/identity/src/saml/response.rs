@@ -53,8 +53,11 @@ impl Checker {
         let provider = self.provider(now_ms).map_err(|error| error.to_string())?;
         let xml = decode(encoded).ok_or("it isn't base64-encoded UTF-8")?;
         let xml = xml.trim_start_matches('\u{feff}').trim();
-        let root =
-            Element::parse(xml).map_err(|why| format!("its XML can't be parsed: {why:.200}"))?;
+        let root = Element::parse(xml).map_err(|error| {
+            // The message can quote unauthenticated input, and only a string can be truncated.
+            let why = error.to_string();
+            format!("its XML can't be parsed: {why:.200}")
+        })?;
         if root.is(PROTOCOL, "Response") {
             self.check_response(&root)?;
         }
@@ -132,16 +135,16 @@ impl Checker {
     }
 
     /// The `Response` may be unsigned, so its content is only ever used as a reason to reject it.
-    fn check_response(&self, response: &Element) -> Result<(), String> {
+    fn check_response(&self, response: &Element) -> Result<(), Rejection> {
         let code = response.one(PROTOCOL, "Status")?.one(PROTOCOL, "StatusCode")?;
         if status_name(code) != "Success" {
             let name = status_name(code.one(PROTOCOL, "StatusCode").unwrap_or(code));
-            return Err(format!(
-                "sign-in failed at the provider (status {name}): see the provider's log"
-            ));
+            let why =
+                format!("sign-in failed at the provider (status {name}): see the provider's log");
+            return Err(why.into());
         }
         if response.attribute("Destination").is_some_and(|named| named != self.acs_url) {
-            return Err(format!("its destination must be {:?}", self.acs_url));
+            return Err(format!("its destination must be {:?}", self.acs_url).into());
         }
         Ok(())
     }

@@ -82,7 +82,7 @@ pub(super) fn verify(
 }
 
 /// Checks that a signature covers its entire enclosing element and uses strong algorithms.
-fn check_structure(signature: &Element, signed: &Element) -> Result<(), String> {
+fn check_structure(signature: &Element, signed: &Element) -> Result<(), Rejection> {
     let reference = signature.one(SIGNATURE, "SignedInfo")?.one(SIGNATURE, "Reference")?;
     let target = reference.attribute("URI").and_then(|uri| uri.strip_prefix('#'));
     if target.is_none_or(str::is_empty)
@@ -91,7 +91,7 @@ fn check_structure(signature: &Element, signed: &Element) -> Result<(), String> 
         || signature.anywhere("Transform").len() > TRANSFORMS.len()
         || !signature.anywhere("Object").is_empty()
     {
-        return Err("a signature must cover exactly its enclosing element".to_owned());
+        return Err("a signature must cover exactly its enclosing element".into());
     }
     let allowed: [(&str, &[&str]); 4] = [
         ("SignatureMethod", &METHODS),
@@ -104,10 +104,10 @@ fn check_structure(signature: &Element, signed: &Element) -> Result<(), String> 
             step.attribute("Algorithm").is_some_and(|used| algorithms.contains(&used))
         };
         if !signature.anywhere(name).into_iter().all(is_allowed) {
-            return Err(format!(
-                "its {name} isn't accepted: configure the provider to use {}",
-                algorithms[0]
-            ));
+            let preferred = algorithms[0];
+            let why =
+                format!("its {name} isn't accepted: configure the provider to use {preferred}");
+            return Err(why.into());
         }
     }
     Ok(())

@@ -4,6 +4,7 @@
 //! The `saml_rs` tree drops namespaces: it treats `xmlns:NotOnOrAfter="…"`, which a signature doesn't cover, as an
 //! attribute. That tree is therefore built only to enforce the limits.
 
+use saml_rs::error::SamlError;
 use saml_rs::xml::{XmlLimits, dom};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -21,6 +22,22 @@ pub(super) const BYTES_MAX: usize = 256 * 1024;
 /// Maximum nesting depth of elements. Deeper documents are rejected.
 const DEPTH_MAX: usize = 32;
 
+/// Why a document can't be parsed, or doesn't have the expected structure.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum XmlError {
+    /// The document is malformed, has a DTD or exceeds a limit.
+    #[error(transparent)]
+    Screening(Box<SamlError>),
+    #[error(transparent)]
+    Syntax(uppsala::XmlError),
+    #[error("it has no element")]
+    Empty,
+    #[error("an element has two attributes with the same name")]
+    DuplicateAttribute,
+    #[error("its {parent} must have exactly one {child}")]
+    NotExactlyOne { parent: String, child: &'static str },
+}
+
 /// An element with its namespace resolved.
 pub(super) struct Element {
     namespace: String,
@@ -36,22 +53,23 @@ pub(super) struct Element {
 
 impl Element {
     /// Parses a document and returns its root element.
-    pub(super) fn parse(xml: &str) -> Result<Self, String> {
+    pub(super) fn parse(xml: &str) -> Result<Self, XmlError> {
         let limits =
             XmlLimits { max_bytes: BYTES_MAX, max_depth: DEPTH_MAX, ..XmlLimits::default() };
-        dom::parse_with_limits(xml, limits).map_err(|error| error.to_string())?;
-        let document = uppsala::parse(xml).map_err(|error| error.to_string())?;
-        Self::read(&document, document.document_element().ok_or("it has no element")?)
+        dom::parse_with_limits(xml, limits)
+            .map_err(|error| XmlError::Screening(Box::new(error)))?;
+        let document = uppsala::parse(xml).map_err(XmlError::Syntax)?;
+        Self::read(&document, document.document_element().ok_or(XmlError::Empty)?)
     }
 
-    fn read(document: &Document<'_>, node: NodeId) -> Result<Self, String> {
-        let element = document.element(node).ok_or("it has no element")?;
+    fn read(document: &Document<'_>, node: NodeId) -> Result<Self, XmlError> {
+        let element = document.element(node).ok_or(XmlError::Empty)?;
         let mut attributes = Vec::new();
         for (position, attribute) in element.attributes.iter().enumerate() {
             let name = &attribute.name.local_name;
             // The signature library looks up attributes by local name, and might mistake `x:ID` for `ID`.
             if element.attributes[..position].iter().any(|other| other.name.local_name == *name) {
-                return Err("an element has two attributes with the same name".to_owned());
+                return Err(XmlError::DuplicateAttribute);
             }
             if attribute.name.prefix.is_none() {
                 attributes.push((name.to_string(), attribute.value.to_string()));
@@ -91,11 +109,15 @@ impl Element {
     }
 
     /// Returns the only child with the given name, or an error if there is none or more than one.
-    pub(super) fn one(&self, namespace: &'static str, name: &'static str) -> Result<&Self, String> {
+    pub(super) fn one(
+        &self,
+        namespace: &'static str,
+        name: &'static str,
+    ) -> Result<&Self, XmlError> {
         let mut found = self.all(namespace, name);
         match (found.next(), found.next()) {
             (Some(only), None) => Ok(only),
-            _ => Err(format!("its {} must have exactly one {name}", self.name)),
+            _ => Err(XmlError::NotExactlyOne { parent: self.name.clone(), child: name }),
         }
     }
 
