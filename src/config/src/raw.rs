@@ -1,6 +1,7 @@
 //! Raw configuration values: for each key, the value and origin from the highest-precedence source.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::PathBuf;
 
 use peat_gateway_host::environment::Environment;
@@ -8,7 +9,7 @@ use peat_gateway_host::saved_text::{trim, unquoted};
 use zeroize::Zeroizing;
 
 use super::duration::{self, Unit};
-use super::path;
+use super::path::{self, PathError};
 use super::setting::{Kind, Value};
 
 /// An unparsed value.
@@ -17,6 +18,15 @@ pub(super) enum RawValue {
     Text(Zeroizing<String>),
     /// The path of a file that holds the value (secrets only).
     File(String),
+}
+
+/// Why the file of a secret can't be read. The message includes the cause.
+#[derive(Debug, thiserror::Error)]
+enum FileError {
+    #[error("{path:?} is {error}")]
+    InvalidPath { path: String, error: PathError },
+    #[error("could not read {}: {error}", path.display())]
+    Unreadable { path: PathBuf, error: io::Error },
 }
 
 /// The raw values, and the problems found in them.
@@ -96,10 +106,11 @@ impl<'a> RawConfig<'a> {
         }
     }
 
-    fn read_file(&self, path: &str) -> Result<Zeroizing<String>, String> {
-        let path = path::read(path).map_err(|why| format!("{path:?} is {why}"))?;
+    fn read_file(&self, path: &str) -> Result<Zeroizing<String>, FileError> {
+        let path = path::read(path)
+            .map_err(|error| FileError::InvalidPath { path: path.to_owned(), error })?;
         let text = self.environment.read_file(&path).map(Zeroizing::new);
-        text.map_err(|error| format!("could not read {}: {error}", path.display()))
+        text.map_err(|error| FileError::Unreadable { path, error })
     }
 }
 

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use peat_gateway_cluster::Handle;
+use peat_gateway_host::causes::chain;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{ClusterSettings, SealedSecret};
@@ -24,6 +25,15 @@ use super::{Binding, KeyError, Keyring, SecretKind};
 const ROUND_INTERVAL: Duration = Duration::from_secs(20);
 /// The delay between a change and the next round, so that a burst of changes triggers only one round.
 const CHANGE_PAUSE: Duration = Duration::from_secs(1);
+
+/// Why a round didn't fetch every data key.
+#[derive(Debug, thiserror::Error)]
+enum PrefetchError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Key(#[from] KeyError),
+}
 
 /// A secret that a new leader decrypts immediately.
 struct PrefetchItem {
@@ -58,29 +68,27 @@ pub async fn run(handle: Handle, keyring: Keyring) {
                 tokio::time::sleep(CHANGE_PAUSE).await;
             }
         }
-        if let Err(reason) = round(&handle, &keyring).await {
-            debug!(reason, "failed to prefetch some data keys");
+        if let Err(error) = round(&handle, &keyring).await {
+            debug!(reason = chain(&error), "failed to prefetch some data keys");
         }
     }
 }
 
-async fn round(handle: &Handle, keyring: &Keyring) -> Result<(), String> {
+async fn round(handle: &Handle, keyring: &Keyring) -> Result<(), PrefetchError> {
     keyring.stay_logged_in().await;
     let (settings, needed) = {
         let view = handle.local_view();
-        let settings = query::settings(&view).map_err(|error| error.to_string())?;
-        let Some(settings) = settings else { return Ok(()) };
-        (settings, needed(&view).map_err(|error| error.to_string())?)
+        let Some(settings) = query::settings(&view)? else { return Ok(()) };
+        (settings, needed(&view)?)
     };
     let ClusterSettings { seal_domain, key_check, .. } = settings;
-    let failed = |error: KeyError| error.to_string();
-    keyring.probe(&key_check_binding(seal_domain), &key_check).await.map_err(failed)?;
+    keyring.probe(&key_check_binding(seal_domain), &key_check).await?;
     let mut last = Ok(());
     for PrefetchItem { kind, org, record, version, envelope } in &needed {
         let binding = Binding { seal_domain, org, kind: *kind, record, version: *version };
         // A secret that can't be decrypted doesn't stop the others from being fetched.
         if let Err(error) = keyring.keep_warm(&binding, envelope).await {
-            last = Err(error.to_string());
+            last = Err(error.into());
         }
     }
     last

@@ -2,26 +2,35 @@
 
 use std::path::Path;
 
-use peat_gateway_host::causes::chain;
 use peat_gateway_host::environment::{Environment, Process};
-use peat_gateway_host::pem;
+use peat_gateway_host::pem::{self, FileError, ParseError};
 use peat_gateway_host::saved_text::{trim, unquoted};
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 
 use crate::trust;
 
+/// Why `AWS_CA_BUNDLE` can't be used. The message includes the cause.
+#[derive(Debug, thiserror::Error)]
+pub enum AwsBundleError {
+    /// The file can't be read.
+    #[error("could not read AWS_CA_BUNDLE: {0}")]
+    Unreadable(FileError),
+    /// The file has no certificate, or a corrupt one.
+    #[error("could not read AWS_CA_BUNDLE: {0}")]
+    Invalid(ParseError),
+}
+
 /// Returns the certificates in `AWS_CA_BUNDLE` that can be used as CAs; none if it isn't set.
 ///
 /// # Errors
 /// The file can't be read, or isn't PEM.
-pub fn aws_ca_bundle() -> Result<Vec<CertificateDer<'static>>, String> {
+pub fn aws_ca_bundle() -> Result<Vec<CertificateDer<'static>>, AwsBundleError> {
     let variables = Process.variables();
     let path = variables.get("AWS_CA_BUNDLE").map(|text| unquoted(trim(text)));
     let Some(path) = path.filter(|path| !path.is_empty()) else { return Ok(Vec::new()) };
-    let failed = |cause: String| format!("could not read AWS_CA_BUNDLE: {cause}");
-    let text = pem::read_file(Path::new(path)).map_err(|error| failed(chain(&error)))?;
-    let mut bundle = pem::parse_certificates(&text).map_err(|error| failed(chain(&error)))?;
+    let text = pem::read_file(Path::new(path)).map_err(AwsBundleError::Unreadable)?;
+    let mut bundle = pem::parse_certificates(&text).map_err(AwsBundleError::Invalid)?;
     bundle.retain(|one| RootCertStore::empty().add(one.clone()).is_ok());
     Ok(bundle)
 }
@@ -31,7 +40,7 @@ pub fn aws_ca_bundle() -> Result<Vec<CertificateDer<'static>>, String> {
 ///
 /// # Errors
 /// Same as [`aws_ca_bundle`].
-pub fn aws_authorities() -> Result<Option<Vec<CertificateDer<'static>>>, String> {
+pub fn aws_authorities() -> Result<Option<Vec<CertificateDer<'static>>>, AwsBundleError> {
     let bundle = aws_ca_bundle()?;
     Ok((!bundle.is_empty()).then(|| [bundle, trust::system_certificates()].concat()))
 }

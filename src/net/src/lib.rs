@@ -19,7 +19,7 @@ pub mod trust;
 
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 pub mod internal {
-    pub use super::aws_trust::{aws_authorities, aws_ca_bundle};
+    pub use super::aws_trust::{AwsBundleError, aws_authorities, aws_ca_bundle};
     pub use super::route::proxy_for;
 }
 

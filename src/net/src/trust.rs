@@ -17,7 +17,7 @@ const SYSTEM_STORE_AGE_MAX: Duration = Duration::from_secs(60);
 const SYSTEM_STORE_AGE_AFTER_REJECTION: Duration = Duration::from_secs(2);
 
 /// A verifier for a set of CAs, or the reason that there is none.
-type Authorities = Result<Arc<WebPkiServerVerifier>, String>;
+type Authorities = Result<Arc<WebPkiServerVerifier>, Error>;
 
 /// The system trust store, which all clients share, and when it was read.
 static SYSTEM_STORE: Mutex<Option<(Instant, Authorities)>> = Mutex::new(None);
@@ -73,15 +73,14 @@ struct Verifier {
 
 impl Verifier {
     /// Returns the given CAs, or else a copy of the system trust store that is at most `age_max` old.
-    fn authorities(&self, age_max: Duration) -> Result<Arc<WebPkiServerVerifier>, Error> {
-        let authorities = if self.given.is_some() {
+    fn authorities(&self, age_max: Duration) -> Authorities {
+        if self.given.is_some() {
             self.authorities.get_or_init(|| self.read_authorities()).clone()
         } else {
             let mut store = SYSTEM_STORE.lock().unwrap_or_else(PoisonError::into_inner);
             store.take_if(|(read_at, _)| read_at.elapsed() > age_max);
             store.get_or_insert_with(|| (Instant::now(), self.read_authorities())).1.clone()
-        };
-        authorities.map_err(Error::General)
+        }
     }
 
     fn read_authorities(&self) -> Authorities {
@@ -98,11 +97,11 @@ impl Verifier {
                      bundle that signed the server's certificate"
                 }
             };
-            return Err(why.to_owned());
+            return Err(Error::General(why.to_owned()));
         }
         let verifier =
             WebPkiServerVerifier::builder_with_provider(Arc::new(roots), self.provider.clone());
-        verifier.build().map_err(|error| error.to_string())
+        verifier.build().map_err(|error| Error::General(error.to_string()))
     }
 
     /// Whether the server presented one of the given certificates, and it is within its validity period and

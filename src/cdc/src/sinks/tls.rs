@@ -73,7 +73,7 @@ impl Tls {
     /// Trusts `AWS_CA_BUNDLE` too, unless the sink has CAs of its own.
     pub(super) fn or_aws_authorities(mut self) -> Result<Self, Invalid> {
         if self.ca_bundle.is_none() {
-            self.ca_bundle = aws_authorities().map_err(|why| Invalid::new("", why))?;
+            self.ca_bundle = aws_authorities().map_err(|why| Invalid::new("", why.to_string()))?;
         }
         Ok(self)
     }
