@@ -26,6 +26,17 @@ const NODES_MAX: usize = 5_000_000;
 /// Maximum size of one file in bytes: twice the text that the parser allows in values. A larger file is rejected.
 const FILE_BYTES_MAX: u64 = 128 << 20;
 
+/// Why a file or a directory can't be used. The message includes the cause.
+#[derive(Debug, thiserror::Error)]
+enum FileError {
+    #[error("could not read {}: {error}", path.display())]
+    Unreadable { path: PathBuf, error: io::Error },
+    #[error("{}: more than {DIRECTORY_DEPTH_MAX} directories deep", path.display())]
+    TooDeep { path: PathBuf },
+    #[error("{}:{line}:{column}: {message}", path.display())]
+    Syntax { path: PathBuf, line: u64, column: u64, message: String },
+}
+
 /// The position of a resource in the files.
 #[derive(Clone, Debug)]
 pub(super) struct Source {
@@ -79,7 +90,7 @@ impl Desired {
         for path in paths {
             let found = files.len();
             match collect_files(path, 0, &mut files) {
-                Err(why) => desired.problems.push(why),
+                Err(error) => desired.problems.push(error.to_string()),
                 Ok(()) if files.len() == found => desired
                     .problems
                     .push(format!("{}: the directory has no .yaml or .yml file", path.display())),
@@ -102,14 +113,14 @@ impl Desired {
         };
         let name = file.display();
         let text = bytes.and_then(|bytes| decode(&bytes));
-        let text = text.map_err(|error| format!("could not read {name}: {error}"));
-        match text.and_then(|text| parse(&text).map_err(|why| format!("{name}:{why}"))) {
+        let text = text.map_err(|error| FileError::Unreadable { path: file.to_owned(), error });
+        match text.and_then(|text| parse(file, &text)) {
             // A failed `export` leaves an empty file, which must not pass as "no differences".
             Ok(documents) if documents.is_empty() => {
                 self.problems.push(format!("{name}:1: the file has no configuration"));
             }
             Ok(documents) => documents.into_iter().for_each(|one| self.add_document(file, one)),
-            Err(why) => self.problems.push(why),
+            Err(error) => self.problems.push(error.to_string()),
         }
     }
 
@@ -231,27 +242,24 @@ fn source_of<T>(file: &Path, item: &Spanned<T>) -> Source {
 
 /// Adds a file, or the YAML files under a directory in the order of their names. Hidden entries are skipped, such as
 /// `.git` and the second copy of each file in a mounted ConfigMap.
-fn collect_files(path: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), String> {
+fn collect_files(path: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), FileError> {
     if path == Path::new("-") || !path.is_dir() {
         let is_yaml = |ending| path.extension().is_some_and(|own| own.eq_ignore_ascii_case(ending));
         files.extend((depth == 0 || is_yaml("yaml") || is_yaml("yml")).then(|| path.to_owned()));
         return Ok(());
     }
     if depth == DIRECTORY_DEPTH_MAX {
-        return Err(format!(
-            "{}: more than {DIRECTORY_DEPTH_MAX} directories deep",
-            path.display()
-        ));
+        return Err(FileError::TooDeep { path: path.to_owned() });
     }
     let names: io::Result<BTreeSet<_>> =
         path.read_dir().and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
-    let names = names.map_err(|error| format!("could not read {}: {error}", path.display()))?;
+    let names = names.map_err(|error| FileError::Unreadable { path: path.to_owned(), error })?;
     let mut visible = names.iter().filter(|name| !name.as_encoded_bytes().starts_with(b"."));
     visible.try_for_each(|name| collect_files(&path.join(name), depth + 1, files))
 }
 
-/// Parses the documents of one file. The error begins with the line and the column.
-fn parse(text: &str) -> Result<Vec<Spanned<Lenient<Document>>>, String> {
+/// Parses the documents of one file.
+fn parse(path: &Path, text: &str) -> Result<Vec<Spanned<Lenient<Document>>>, FileError> {
     let options = serde_saphyr::options! {
         // A snippet could show a secret that was pasted into the file.
         with_snippet: false,
@@ -268,6 +276,7 @@ fn parse(text: &str) -> Result<Vec<Spanned<Lenient<Document>>>, String> {
     };
     serde_saphyr::from_multiple_with_options(text, options).map_err(|error| {
         let (line, column) = error.location().map_or((1, 1), |at| (at.line(), at.column()));
-        format!("{line}:{column}: {}", UserMessageFormatter.format_message(&error))
+        let message = UserMessageFormatter.format_message(&error).into_owned();
+        FileError::Syntax { path: path.to_owned(), line, column, message }
     })
 }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 
 use peat_gateway_api_types::Credentials;
-use peat_gateway_config::{Environment as _, Process, read_path};
+use peat_gateway_config::{Environment as _, PathError, Process, read_path};
 use peat_gateway_host::saved_text::trim;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -32,6 +33,23 @@ pub(super) enum SecretRef {
     File(String),
     /// Removes the stored secret.
     Remove,
+}
+
+/// Why a reference yields no secret. The message includes the cause.
+#[derive(Debug, thiserror::Error)]
+enum SecretError {
+    #[error("{0} is not set")]
+    NotSet(SecretRef),
+    #[error("{0} is {1}")]
+    InvalidPath(SecretRef, PathError),
+    #[error("could not read {}: {error}", path.display())]
+    Unreadable { path: PathBuf, error: io::Error },
+    #[error("{} has no value", SecretRef::Remove)]
+    Removed,
+    #[error("{0} is empty")]
+    Empty(SecretRef),
+    #[error("{0} must contain one `Name: value` per line")]
+    InvalidHeaders(SecretRef),
 }
 
 impl<'de> Deserialize<'de> for SecretRef {
@@ -79,22 +97,21 @@ impl SecretRef {
     }
 
     /// Reads the secret. `directory` is the base of a relative path.
-    pub(super) fn read(&self, directory: &Path) -> Result<Zeroizing<String>, String> {
+    fn read(&self, directory: &Path) -> Result<Zeroizing<String>, SecretError> {
         let text = Zeroizing::new(match self {
             Self::Env(name) => {
-                Process.variables().remove(name).ok_or_else(|| format!("{self} is not set"))?
+                Process.variables().remove(name).ok_or_else(|| SecretError::NotSet(self.clone()))?
             }
             Self::File(path) => {
-                let path = read_path(path).map_err(|why| format!("{self} is {why}"))?;
+                let path = read_path(path)
+                    .map_err(|error| SecretError::InvalidPath(self.clone(), error))?;
                 let path = directory.join(path);
-                Process
-                    .read_file(&path)
-                    .map_err(|error| format!("could not read {}: {error}", path.display()))?
+                Process.read_file(&path).map_err(|error| SecretError::Unreadable { path, error })?
             }
-            Self::Remove => return Err(format!("{self} has no value")),
+            Self::Remove => return Err(SecretError::Removed),
         });
         match trim(&text) {
-            "" => Err(format!("{self} is empty")),
+            "" => Err(SecretError::Empty(self.clone())),
             secret => Ok(Zeroizing::new(secret.to_owned())),
         }
     }
@@ -161,8 +178,9 @@ pub(super) fn read_fields(
     for (path, reference) in references {
         let credential = path.strip_prefix(CREDENTIALS_PREFIX);
         let value = reference.read(directory).and_then(|text| match credential {
-            Some("headers") => headers(&text)
-                .ok_or_else(|| format!("{reference} must contain one `Name: value` per line")),
+            Some("headers") => {
+                headers(&text).ok_or_else(|| SecretError::InvalidHeaders((*reference).clone()))
+            }
             _ => Ok(text.as_str().into()),
         });
         let hint = if credential.is_some_and(is_generated) {

@@ -1,7 +1,7 @@
 //! Reads a CSV file as spreadsheets save it, in any of their encodings and with any of their separators.
 
 use std::cmp::Reverse;
-use std::io::Read;
+use std::io::{self, Read};
 
 use peat_gateway_host::saved_text::{decode, trim, unquoted};
 
@@ -12,6 +12,25 @@ const HEADER_ROWS_MAX: usize = 20;
 /// A line that is appended to the text. The parser accepts an unclosed quote, and then puts the rest of the file into
 /// one cell, which shows in this line not being a row of its own.
 const END_MARKER: &str = "\0";
+
+/// Why a file isn't a usable table. The message never quotes a cell, which may be a secret.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TableError {
+    #[error(transparent)]
+    Unreadable(#[from] io::Error),
+    #[error("it is larger than {} MiB; split it", bytes_max >> 20)]
+    TooLarge { bytes_max: u64 },
+    #[error("it is a workbook or an archive; save the sheet as \"CSV UTF-8\"")]
+    Workbook,
+    #[error("it is neither UTF-8 nor UTF-16 with a byte order mark; save it as \"CSV UTF-8\"")]
+    UnknownEncoding,
+    #[error("no header row has a `{column}` column; add one above the first row")]
+    NoHeader { column: &'static str },
+    #[error("line {line} has a quote that is never closed")]
+    UnclosedQuote { line: u64 },
+    #[error("the columns {first:?} and {second:?} mean the same; rename one")]
+    DuplicateColumn { first: String, second: String },
+}
 
 /// The names of a column, in lowercase and without punctuation. Code refers to the column by the first one.
 pub(super) type ColumnNames = &'static [&'static str];
@@ -46,29 +65,25 @@ impl Row {
 type Record = (u64, Vec<String>);
 
 /// Reads a table that has at least the first of `columns`.
-///
-/// # Errors
-/// The file is unreadable, too large or malformed. The message never quotes a cell, which may be a secret.
 pub(super) fn read(
     source: impl Read,
     bytes_max: u64,
     columns: &[ColumnNames],
-) -> Result<Table, String> {
+) -> Result<Table, TableError> {
     let text = read_text(source, bytes_max)? + "\n" + END_MARKER;
-    let (separator, position) = find_header(&text, columns).ok_or_else(|| {
-        format!("no header row has a `{}` column; add one above the first row", columns[0][0])
-    })?;
+    let (separator, position) =
+        find_header(&text, columns).ok_or(TableError::NoHeader { column: columns[0][0] })?;
     let mut records: Vec<Record> = records(&text, separator).skip(position).collect();
     if let Some((line, _)) = records.pop().filter(|(_, cells)| cells != &[END_MARKER]) {
-        return Err(format!("line {line} has a quote that is never closed"));
+        return Err(TableError::UnclosedQuote { line });
     }
     let header = records.remove(0).1;
     let known: Vec<_> = header.iter().map(|heading| column_of(heading, columns)).collect();
     for (index, column) in known.iter().enumerate().filter(|(_, column)| column.is_some()) {
         if let Some(first) = known[..index].iter().position(|earlier| earlier == column) {
-            let first = &header[first];
-            let second = &header[index];
-            return Err(format!("the columns {first:?} and {second:?} mean the same; rename one"));
+            let first = header[first].clone();
+            let second = header[index].clone();
+            return Err(TableError::DuplicateColumn { first, second });
         }
     }
     // Files that were joined repeat their header.
@@ -84,20 +99,20 @@ pub(super) fn read(
 }
 
 /// Returns the file's text, with `\n` as the line ending.
-fn read_text(source: impl Read, bytes_max: u64) -> Result<String, String> {
+fn read_text(source: impl Read, bytes_max: u64) -> Result<String, TableError> {
     let mut bytes = Vec::new();
-    source.take(bytes_max + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    source.take(bytes_max + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > bytes_max {
-        return Err(format!("it is larger than {} MiB; split it", bytes_max >> 20));
+        return Err(TableError::TooLarge { bytes_max });
     }
     if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(b"\xd0\xcf\x11\xe0") {
-        return Err("it is a workbook or an archive; save the sheet as \"CSV UTF-8\"".to_owned());
+        return Err(TableError::Workbook);
     }
     // A legacy code page can't be detected reliably, and a wrong guess would misspell names.
     let text = decode(&bytes)
         .ok()
         .filter(|text| !text.contains('\0'))
-        .ok_or("it is neither UTF-8 nor UTF-16 with a byte order mark; save it as \"CSV UTF-8\"")?;
+        .ok_or(TableError::UnknownEncoding)?;
     // DOS programs end a file with Ctrl-Z.
     Ok(text.trim_end_matches('\u{1a}').replace("\r\n", "\n").replace('\r', "\n"))
 }
@@ -154,7 +169,7 @@ fn clean(cell: &str) -> String {
 mod tests {
     use super::*;
 
-    fn parse(file: &[u8]) -> Result<Table, String> {
+    fn parse(file: &[u8]) -> Result<Table, TableError> {
         read(file, 1 << 20, &[&["name", "nodeid"], &["tier"]])
     }
 
@@ -200,7 +215,7 @@ mod tests {
             (b"PK\x03\x04", "workbook"),
             (&vec![b'a'; (1 << 20) + 1], "larger than 1 MiB"),
         ] {
-            let error = parse(file).unwrap_err();
+            let error = parse(file).unwrap_err().to_string();
             assert!(error.contains(cause), "{cause}: {error}");
         }
     }
