@@ -1,6 +1,5 @@
 //! Keeps a command from dropping stored credentials that it doesn't mention.
 
-use peat_gateway_api_types::internal::REMOVE_CLIENT_SECRET;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{CredentialNames, Credentials};
 use peat_gateway_client::{Client, Error, Request};
@@ -64,16 +63,36 @@ pub(crate) fn is_generated(name: &str) -> bool {
     matches!(name, "signing_secret" | "hash_key")
 }
 
-/// Adds the remedy to the error of a node that doesn't know how to keep or remove a single secret.
-pub(crate) fn explain_earlier_release(mut error: Error) -> Error {
-    // Earlier releases name an unknown field only in their message.
-    if let Error::Problem { detail, .. } = &mut error {
-        let is_unknown = |field: &str| detail.contains(&format!("unknown field `{field}`"));
-        if is_unknown("keep_credentials") || is_unknown(REMOVE_CLIENT_SECRET) {
-            *detail = "the node is an earlier release, which can't keep or remove a single secret; finish its \
-                       upgrade, or provide all credentials"
-                .to_owned();
-        }
+/// Adds the remedy for a node that doesn't know how to keep or remove a single secret. `edits_single_secret` is whether
+/// the request has a field for that, which an earlier release rejects like any unknown field.
+pub(crate) fn explain_earlier_release(mut error: Error, edits_single_secret: bool) -> Error {
+    if let Error::Problem { code, detail, .. } = &mut error
+        && code == "invalid_body"
+        && edits_single_secret
+    {
+        detail.push_str(
+            "; if the node is an earlier release, it can't keep or remove a single secret: finish its upgrade, or \
+             provide all credentials",
+        );
     }
     error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_remedy_for_an_earlier_release_does_not_depend_on_its_wording() {
+        let explained = |code: &str, edits_single_secret| {
+            let error =
+                Error::Problem { status: 422, code: code.to_owned(), detail: "why".to_owned() };
+            explain_earlier_release(error, edits_single_secret).to_string()
+        };
+        assert!(
+            explained("invalid_body", true).starts_with("why; if the node is an earlier release")
+        );
+        assert_eq!(explained("invalid_body", false), "why (invalid_body)");
+        assert_eq!(explained("invalid_credentials", true), "why (invalid_credentials)");
+    }
 }

@@ -152,12 +152,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 };
                 body.keep_credentials = given.to_keep(client, names).await?;
             }
+            let keeps_credentials = body.keep_credentials.is_some();
             let request = match org {
                 Some(org) => requests::set_notifier(org, name, &body),
                 None => requests::set_cluster_notifier(name, &body),
             };
-            let notifier =
-                client.call(request.if_match(revision)).await.map_err(explain_earlier_release)?;
+            let notifier = client
+                .call(request.if_match(revision))
+                .await
+                .map_err(|error| explain_earlier_release(error, keeps_credentials))?;
             let secret =
                 notifier.signing_secret.iter().map(|_| ("NEW SIGNING SECRET", "/signing_secret"));
             context.print_record(

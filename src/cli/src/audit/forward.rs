@@ -4,7 +4,7 @@ use clap::Subcommand;
 use peat_gateway_api_types::{
     CredentialNames, ForwardingAnswer, ForwardingBody, ForwardingPatch, SinkSpec,
 };
-use peat_gateway_client::{Request, requests};
+use peat_gateway_client::{Request, Response, requests};
 use peat_gateway_config::Process;
 use serde_json::{Value, json};
 
@@ -84,7 +84,7 @@ impl Verb {
         let show = || {
             org.map_or_else(requests::get_cluster_audit_forwarding, requests::get_audit_forwarding)
         };
-        let request = match self {
+        let response = match self {
             Verb::Set { destination, checkpoints_only, all_chains } => {
                 let is_complete = destination.has_all_credentials();
                 let sink = spec(*destination, None)?;
@@ -95,10 +95,10 @@ impl Verb {
                     all_chains,
                 };
                 match context.client.call(show()).await?.forwarding {
-                    Some(stored) => replace(context, org, body, is_complete)
-                        .await?
-                        .if_match(Some(stored.revision)),
-                    None => set_request(org, &body),
+                    Some(stored) => {
+                        replace(context, org, body, is_complete, stored.revision).await?
+                    }
+                    None => context.client.send(set_request(org, &body)).await?,
                 }
             }
             Verb::Update { destination, checkpoints_only, all_chains } => {
@@ -121,9 +121,9 @@ impl Verb {
                 patch.credentials = sink.credentials;
                 patch.checkpoints_only = checkpoints_only;
                 patch.all_chains = all_chains;
-                update_request(org, &patch).if_match(Some(stored.revision))
+                update(context, org, &patch, stored.revision).await?
             }
-            Verb::Show => show(),
+            Verb::Show => context.client.send(show()).await?,
             Verb::Delete => {
                 let request = org.map_or_else(
                     requests::end_cluster_audit_forwarding,
@@ -132,22 +132,22 @@ impl Verb {
                 return context.execute(request).await;
             }
         };
-        let response = context.client.send(request).await.map_err(explain_earlier_release)?;
         context.print_record(COLUMNS, response.json())
     }
 }
 
-/// Returns the request that replaces existing settings. It keeps the credentials that `body` omits, unless it
-/// `is_complete`.
+/// Replaces the settings at `revision`. Keeps the credentials that `body` omits, unless it `is_complete`.
 async fn replace(
     context: &Context,
     org: Option<&str>,
     body: ForwardingBody,
     is_complete: bool,
-) -> Result<Request<ForwardingAnswer>, Failure> {
+    revision: u64,
+) -> Result<Response<ForwardingAnswer>, Failure> {
     let given = GivenCredentials { credentials: body.credentials.as_ref(), is_complete };
     let Some(kept) = given.to_keep(&context.client, list_request(org)).await? else {
-        return Ok(set_request(org, &body));
+        let request = set_request(org, &body).if_match(Some(revision));
+        return Ok(context.client.send(request).await?);
     };
     let mut patch = ForwardingPatch::default();
     patch.sink_type = Some(body.sink_type);
@@ -155,20 +155,29 @@ async fn replace(
     patch.keep_credentials = Some(kept);
     patch.checkpoints_only = Some(body.checkpoints_only);
     patch.all_chains = Some(body.all_chains);
-    Ok(update_request(org, &patch))
+    update(context, org, &patch, revision).await
+}
+
+/// Updates the settings at `revision`.
+async fn update(
+    context: &Context,
+    org: Option<&str>,
+    patch: &ForwardingPatch,
+    revision: u64,
+) -> Result<Response<ForwardingAnswer>, Failure> {
+    let request = match org {
+        Some(org) => requests::update_audit_forwarding(org, patch),
+        None => requests::update_cluster_audit_forwarding(patch),
+    };
+    let keeps_credentials = patch.keep_credentials.is_some();
+    let response = context.client.send(request.if_match(Some(revision))).await;
+    response.map_err(|error| explain_earlier_release(error, keeps_credentials).into())
 }
 
 fn set_request(org: Option<&str>, body: &ForwardingBody) -> Request<ForwardingAnswer> {
     match org {
         Some(org) => requests::set_audit_forwarding(org, body),
         None => requests::set_cluster_audit_forwarding(body),
-    }
-}
-
-fn update_request(org: Option<&str>, patch: &ForwardingPatch) -> Request<ForwardingAnswer> {
-    match org {
-        Some(org) => requests::update_audit_forwarding(org, patch),
-        None => requests::update_cluster_audit_forwarding(patch),
     }
 }
 

@@ -16,7 +16,6 @@ use super::plan::{Action, Change, Plan, differences, holds_root_of_trust};
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
 use super::write::{SecretValues, provider_body, sink_body};
 use super::{Confirmations, rejected, warnings};
-use crate::kept_credentials::explain_earlier_release;
 use crate::{Exit, Failure, exit_of};
 
 /// Returns the problems that make the files invalid for this cluster: references to nothing, and IDs that are taken.
@@ -205,7 +204,7 @@ async fn ask_gateway(
         };
         warnings::add(client, change).await.map(|()| problems)
     };
-    match Box::pin(checks).await.map_err(explain_earlier_release) {
+    match Box::pin(checks).await {
         Ok(problems) => Ok(problems),
         Err(error) if exit_of(&error) == Exit::Refused => Ok(vec![error.to_string()]),
         Err(error) => {

@@ -74,7 +74,7 @@ pub(super) async fn write(
     };
     match required.try_recv() {
         Ok(one) => request_approval(client, &one.org_id, one.act).await.map(Written::Pending),
-        Err(_) => result.map(Written::Applied).map_err(explain_earlier_release),
+        Err(_) => result.map(Written::Applied),
     }
 }
 
@@ -250,26 +250,30 @@ impl Writer<'_> {
         let is_listed = stored.is_some_and(|stored| !stored.resource.has_unlisted_credentials());
         // Any other update keeps all credentials.
         let may_drop_one = plan.changes_any() || self.change.touches_destination();
-        if setting.declaration.secrets.has_credentials() && is_listed && may_drop_one {
+        let keeps_credentials =
+            setting.declaration.secrets.has_credentials() && is_listed && may_drop_one;
+        if keeps_credentials {
             fields.insert("keep_credentials".to_owned(), json!(plan.kept_credentials()));
         }
-        self.send(setting.write_request(self.client, org, stored.is_some(), fields).await?).await
+        let request = setting.write_request(self.client, org, stored.is_some(), fields).await?;
+        self.send(request).await.map_err(|error| explain_earlier_release(error, keeps_credentials))
     }
 
     async fn provider(&self, provider: &Provider, secrets: &SecretValues) -> Result<(), Error> {
         let stored = self.change.stored().map(|stored| &stored.resource);
         let id = &provider.idp_id;
         let mut body = provider_body(provider, stored, secrets);
-        if !self.change.secrets.removed.is_empty() {
+        let removes_secret = !self.change.secrets.removed.is_empty();
+        if removes_secret {
             body.settings.insert(REMOVE_CLIENT_SECRET.to_owned(), true.into());
         }
-        self.send(match (self.org, stored) {
+        let request = match (self.org, stored) {
             ("", None) => requests::create_provider_of_platform(&body),
             ("", Some(_)) => requests::update_provider_of_platform(id, &body),
             (org, None) => requests::create_provider(org, &body),
             (org, Some(_)) => requests::update_provider(org, id, &body),
-        })
-        .await
+        };
+        self.send(request).await.map_err(|error| explain_earlier_release(error, removes_secret))
     }
 
     async fn sink(&self, sink: &Sink, secrets: &SecretValues) -> Result<(), Error> {
@@ -284,7 +288,9 @@ impl Writer<'_> {
         };
         let mut patch = sink_patch(self.change, sink);
         patch.credentials = secrets.credentials();
-        self.send(specs::update_sink(self.org, &stored.id, &patch)).await
+        let keeps_credentials = patch.keep_credentials.is_some();
+        let request = specs::update_sink(self.org, &stored.id, &patch);
+        self.send(request).await.map_err(|error| explain_earlier_release(error, keeps_credentials))
     }
 }
 

@@ -36,8 +36,7 @@ pub(super) async fn run(context: &Context, org: &str, update: Update) -> Result<
         let list = requests::get_credential_names(org, &sink);
         patch.keep_credentials = given.to_keep(&context.client, list).await?;
     }
-    let found =
-        preview(&context.client, org, &sink, &patch).await.map_err(explain_earlier_release)?;
+    let found = preview(&context.client, org, &sink, &patch).await?;
     let sentences: Vec<String> =
         found.warnings.iter().map(|warning| format!("the update {warning}")).collect();
     warnings.print_and_confirm(&sentences)?;
@@ -70,6 +69,8 @@ pub(crate) async fn preview(
         .await
     {
         Err(error) if exit_of(&error) == Exit::NotFound => Ok(SinkUpdatePreview::default()),
-        result => result,
+        result => {
+            result.map_err(|error| explain_earlier_release(error, patch.keep_credentials.is_some()))
+        }
     }
 }
