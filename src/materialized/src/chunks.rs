@@ -5,52 +5,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use automerge::{Automerge, Bundle, Change, ChangeHash};
 
-use crate::encoding::{array, field};
 use crate::error::DecodeError;
-use crate::saved::{DOCUMENT_CHUNK, MAGIC, SavedDocument};
-
-const BUNDLE_CHUNK: u8 = 3;
-
-/// One chunk, including its header.
-pub(crate) struct Chunk<'a> {
-    pub(crate) bytes: &'a [u8],
-    checksum: [u8; 4],
-    kind: u8,
-}
-
-impl<'a> Chunk<'a> {
-    /// Splits the first chunk off `rest`.
-    pub(crate) fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
-        let start = *rest;
-        if array(rest)? != MAGIC {
-            return Err(DecodeError::Malformed("the bytes aren't an Automerge chunk"));
-        }
-        let checksum = array(rest)?;
-        let [kind] = array(rest)?;
-        field(rest)?;
-        Ok(Self { bytes: &start[..start.len() - rest.len()], checksum, kind })
-    }
-
-    pub(crate) fn is_document(&self) -> bool {
-        self.kind == DOCUMENT_CHUNK
-    }
-
-    fn changes(&self) -> Result<Vec<Change>, DecodeError> {
-        match self.kind {
-            DOCUMENT_CHUNK => match SavedDocument::read(self.bytes).and_then(|all| all.changes()) {
-                Err(DecodeError::Unsupported(_)) => Ok(load(self.bytes)?.get_changes(&[])),
-                changes => changes,
-            },
-            BUNDLE_CHUNK => guarded("a bundle of changes is invalid", || {
-                Bundle::try_from(self.bytes).ok()?.to_changes().ok()
-            }),
-            _ => guarded("a change is invalid", || {
-                let change = Change::try_from(self.bytes).ok()?;
-                change.hash().0.starts_with(&self.checksum).then(|| vec![change])
-            }),
-        }
-    }
-}
+use crate::framing::{Chunk, ChunkType};
+use crate::saved::SavedDocument;
 
 /// Returns the changes of a stored base or change row, each once and after those of its dependencies that are
 /// among them. The bytes are any number of Automerge chunks, such as a saved document or changes.
@@ -72,10 +29,27 @@ pub(crate) fn decode<'a>(
     let mut changes = Vec::new();
     for mut rest in rows {
         while !rest.is_empty() {
-            changes.append(&mut Chunk::take(&mut rest)?.changes()?);
+            changes.append(&mut decode_chunk(&Chunk::take(&mut rest)?)?);
         }
     }
     Ok(changes)
+}
+
+fn decode_chunk(chunk: &Chunk<'_>) -> Result<Vec<Change>, DecodeError> {
+    let bytes = chunk.bytes;
+    match chunk.kind {
+        ChunkType::Document => match SavedDocument::read(bytes).and_then(|all| all.changes()) {
+            Err(DecodeError::Unsupported(_)) => Ok(load(bytes)?.get_changes(&[])),
+            changes => changes,
+        },
+        ChunkType::Bundle => guarded("a bundle of changes is invalid", || {
+            Bundle::try_from(bytes).ok()?.to_changes().ok()
+        }),
+        _ => guarded("a change is invalid", || {
+            let change = Change::try_from(bytes).ok()?;
+            change.hash().0.starts_with(&chunk.checksum).then(|| vec![change])
+        }),
+    }
 }
 
 /// Returns the changes that Automerge would add to a document, in causal order: those that aren't held, that

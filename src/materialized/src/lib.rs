@@ -18,12 +18,15 @@
 mod apply;
 mod checkpoint;
 mod chunks;
+mod columns;
 mod conflicts;
 mod document;
 mod edits;
 mod encoding;
 mod entry;
 mod error;
+mod framing;
+pub mod internal;
 mod json;
 mod load;
 mod marks;
@@ -34,6 +37,7 @@ mod paths;
 mod saved;
 mod sequence;
 mod state;
+mod untrusted;
 mod validate;
 mod values;
 

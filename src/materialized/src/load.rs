@@ -4,9 +4,10 @@ use std::collections::HashSet;
 
 use automerge::{Automerge, Change, ChangeHash, SaveOptions};
 
-use crate::chunks::{self, Chunk, applicable, guarded};
+use crate::chunks::{self, applicable, guarded};
 use crate::document::Document;
 use crate::error::{ApplyError, DecodeError};
+use crate::framing::Chunk;
 use crate::saved::{MEMORY_BYTES_MAX, SavedDocument, TOO_MUCH_MEMORY};
 use crate::state::State;
 

@@ -2,12 +2,12 @@
 
 use automerge::ChangeHash;
 use bytes::Bytes;
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_mesh::batch::SyncBatch;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::tombstone::Tombstone;
 
 use super::device::Mention;
-use super::document::chunks;
 use super::metrics::Metrics;
 
 /// A device's message about one document.

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use super::columns::{Table, required};
 use super::operations::actor_index;
+use crate::columns::{Table, required};
 use crate::encoding::take;
 use crate::error::DecodeError;
 

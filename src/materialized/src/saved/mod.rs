@@ -4,23 +4,20 @@
 //! actor per change, that takes quadratic time.
 
 mod changes;
-mod columns;
 mod history;
 mod operations;
 mod state;
 
 use automerge::legacy::OpId;
 use automerge::{ActorId, ChangeHash};
-use sha2::{Digest, Sha256};
 
+use crate::columns::{Layout, Table};
 use crate::encoding::{array, field, unsigned};
 use crate::error::DecodeError;
+use crate::framing::Chunk;
 use crate::validate::ACTOR_BYTES_MAX;
-use columns::{Layout, Table};
 use operations::RawId;
 
-pub(crate) const MAGIC: [u8; 4] = [0x85, 0x6f, 0x4a, 0x83];
-pub(crate) const DOCUMENT_CHUNK: u8 = 0;
 /// Maximum size of the columns after decompression. This and the following limits reject the document.
 const INFLATED_BYTES_MAX: u64 = 256 << 20;
 /// Maximum estimated memory of the state or the changes that are built from a saved document.
@@ -53,19 +50,14 @@ impl<'a> SavedDocument<'a> {
     /// [`DecodeError::Unsupported`] unless the bytes are exactly one document chunk in sorted order. Other
     /// errors mean that the chunk is corrupt or too large.
     pub fn read(mut bytes: &'a [u8]) -> Result<Self, DecodeError> {
-        if array(&mut bytes)? != MAGIC {
-            return Err(DecodeError::Malformed("the bytes aren't an Automerge chunk"));
-        }
-        let checksum = array::<4>(&mut bytes)?;
-        let hashed = bytes;
-        let [kind] = array(&mut bytes)?;
-        let mut body = field(&mut bytes)?;
-        if kind != DOCUMENT_CHUNK || !bytes.is_empty() {
+        let chunk = Chunk::take(&mut bytes)?;
+        if !chunk.is_document() || !bytes.is_empty() {
             return Err(DecodeError::Unsupported("it isn't a single document chunk"));
         }
-        if !Sha256::digest(hashed).starts_with(&checksum) {
+        if !chunk.has_valid_checksum() {
             return Err(DecodeError::Malformed("the checksum doesn't match"));
         }
+        let mut body = chunk.body;
         let rest = &mut body;
         let actors = read_actors(rest)?;
         let heads = (0..unsigned(rest)?).map(|_| array(rest).map(ChangeHash));

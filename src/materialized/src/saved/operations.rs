@@ -6,7 +6,10 @@
 use automerge::legacy::{MarkData, OpType};
 use automerge::{ObjType, ScalarValue};
 
-use super::columns::{Booleans, Deltas, Runs, Table, required};
+use crate::columns::{
+    ACTION, ACTION_PUT, Booleans, Deltas, KEY_ACTOR, KEY_COUNTER, KEY_STRING, OBJECT_ACTOR,
+    OBJECT_COUNTER, Runs, Table, required,
+};
 use crate::encoding::{scalar, take, utf8};
 use crate::error::DecodeError;
 
@@ -16,15 +19,9 @@ const ROWS_MAX: u64 = 64 << 20;
 /// Maximum number of successors of one operation, such as the increments of a counter.
 const SUCCESSORS_MAX: u64 = 4 << 20;
 
-const OBJECT_ACTOR: u64 = 0x01;
-const OBJECT_COUNTER: u64 = 0x02;
-const KEY_ACTOR: u64 = 0x11;
-const KEY_COUNTER: u64 = 0x13;
-const KEY_STRING: u64 = 0x15;
 const ID_ACTOR: u64 = 0x21;
 const ID_COUNTER: u64 = 0x23;
 const INSERT: u64 = 0x34;
-const ACTION: u64 = 0x42;
 const VALUE_META: u64 = 0x56;
 const VALUE: u64 = 0x57;
 const SUCCESSOR_COUNT: u64 = 0x80;
@@ -33,7 +30,6 @@ const SUCCESSOR_COUNTER: u64 = 0x83;
 const EXPAND: u64 = 0x94;
 const MARK_NAME: u64 = 0xa5;
 
-const ACTION_PUT: u64 = 1;
 const ACTION_INCREMENT: u64 = 5;
 const ACTION_MARK: u64 = 7;
 const TYPE_COUNTER: u64 = 8;

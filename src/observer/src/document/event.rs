@@ -5,14 +5,13 @@ use std::collections::BTreeSet;
 use automerge::{Change, ChangeHash};
 use peat_gateway_cdc::unwrap::wrapping_of;
 use peat_gateway_materialized::State;
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_mesh::{json, patches, value_wrapper};
 use peat_gateway_state::codec;
 use peat_gateway_state::command::{EventBody, NewEvent};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{Divergence, Images, Wrapping};
 use sha2::{Digest, Sha256};
-
-use super::chunks;
 
 /// An event's overhead in a command, besides its bytes and patches: hashes, actor and framing.
 const EVENT_BYTES_FIXED: usize = 192;

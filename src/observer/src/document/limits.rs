@@ -2,10 +2,10 @@
 
 use std::fmt::Display;
 
+use peat_gateway_materialized::internal::chunks::ChunkError;
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 use thiserror::Error;
 
-use super::chunks::ChunkError;
 use super::event;
 
 /// Maximum size of a change or saved form that can be journaled.

@@ -1,7 +1,6 @@
 //! Per-document logic: validates input from devices, maintains the replica, and builds events.
 
 pub(super) mod aging;
-pub(super) mod chunks;
 pub(super) mod event;
 pub(super) mod graph;
 pub(super) mod images;

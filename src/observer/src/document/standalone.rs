@@ -3,10 +3,9 @@
 use automerge::Automerge;
 use automerge::sync::{Message, State, SyncDoc as _};
 use bytes::Bytes;
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_mesh::json;
 use serde_json::Value;
-
-use super::chunks;
 
 /// What a message reveals.
 pub(crate) enum Reading {

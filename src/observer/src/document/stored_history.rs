@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, HashSet};
 
 use automerge::ChangeHash;
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::Document;
 use peat_gateway_state::space::{ReadError, Reader, Space};
-
-use super::chunks;
 
 /// How many events back the first of [`StoredHistory::earlier_heads`] is.
 const FIRST_DISTANCE_EVENTS: u64 = 16;

@@ -4,11 +4,11 @@ use std::collections::HashSet;
 
 use automerge::{Automerge, Change, ChangeHash};
 use peat_gateway_control::internal::Content;
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_materialized::{Document, LONG_HISTORY_CHANGES, State};
 use peat_gateway_mesh::json;
 
 use super::aging::Aging;
-use super::chunks;
 use super::graph::{self, Node};
 use super::limits::{ApplyError, check_clocks};
 

@@ -3,11 +3,11 @@
 //! A few bytes can describe millions of operations, and a small change can complete a large one, so the size of a frame
 //! proves nothing on its own.
 
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_state::ids::DocumentKey;
 
 use super::Observation;
-use crate::document::chunks;
 use crate::document::replica::Replica;
 use crate::journal::Journal;
 use crate::reply::LinkId;

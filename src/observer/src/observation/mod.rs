@@ -28,6 +28,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Instant, SystemTime};
 
 use peat_gateway_control::completeness::GapReason;
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_mesh::negentropy;
 use peat_gateway_state::command::{EventBody, NewEvent, PEAT_NODE_FROM};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
@@ -36,7 +37,6 @@ use peat_gateway_state::space::ReadError;
 
 use crate::device::timing::SPREAD_TIME;
 use crate::device::{Devices, Effect, Handling, Index, Mention, Pending, Sample};
-use crate::document::chunks;
 use crate::document::replica::Replica;
 use crate::document_message::DocumentMessage;
 use crate::journal::item::Item;

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use peat_gateway_control::completeness::GapReason;
+use peat_gateway_materialized::internal::chunks::ChunkError;
 use peat_gateway_mesh::json::JSON_DEPTH_MAX;
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{DOCUMENT_KEY_BYTES_MAX, DocumentKey};
@@ -10,7 +11,6 @@ use peat_gateway_state::space::ReadError;
 use sha2::{Digest, Sha256};
 
 use super::{Observation, nesting};
-use crate::document::chunks::ChunkError;
 use crate::document::limits::ApplyError;
 use crate::document::replica::Replica;
 use crate::document_message::DocumentMessage;

@@ -8,13 +8,13 @@
 use std::collections::HashSet;
 
 use automerge::{Change, ChangeHash};
+use peat_gateway_materialized::internal::chunks::{self, ChunkError};
 use peat_gateway_materialized::{Document, State};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::space::ReadError;
 
 use super::{Replica, load_automerge};
 use crate::document::aging::Aging;
-use crate::document::chunks::{self, ChunkError};
 use crate::document::graph::{self, Node};
 use crate::document::limits::ApplyError;
 use crate::document::stored::StoredDocument;

@@ -2,10 +2,10 @@
 
 use automerge::{Change, PatchLog};
 use peat_gateway_materialized::State;
+use peat_gateway_materialized::internal::chunks::{ChunkError, check_patches_size};
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 
 use super::Replica;
-use crate::document::chunks::{ChunkError, patches};
 use crate::document::event;
 use crate::document::images::{self, MESSAGE_IMAGE_BYTES_MAX};
 use crate::document::limits::{ApplyError, EVENT_BYTES_MAX, check_clocks, check_event_size};
@@ -91,7 +91,7 @@ impl Replica {
         let before = event::Storage::of(&self.state);
         let patches = match &mut self.state {
             State::Automerge(document) => {
-                patches::check_size(document, change)?;
+                check_patches_size(document, change)?;
                 let mut log = PatchLog::active();
                 document
                     .apply_changes_log_patches([change.clone()], &mut log)

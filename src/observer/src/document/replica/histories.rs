@@ -1,6 +1,7 @@
 //! Merges a version that a device holds into a replica, or replaces one history with another.
 
 use automerge::{Change, ChangeHash};
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_materialized::{LONG_HISTORY_CHANGES, SavedDocument, State};
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::Hash32;
@@ -8,10 +9,10 @@ use peat_gateway_state::ids::Hash32;
 use super::Replica;
 use super::aging::Trimmed;
 use super::held::Held;
+use crate::document::event;
 use crate::document::graph::HistorySuffix;
 use crate::document::limits::{ApplyError, EVENT_BYTES_MAX, check_event_size};
 use crate::document::version::Version;
-use crate::document::{chunks, event};
 
 /// What can be built from a replica and some of a device's changes.
 pub(crate) enum Branch {

@@ -10,12 +10,12 @@ use std::collections::HashSet;
 use automerge::sync::{BloomFilter, Have};
 use automerge::{Automerge, ChangeHash};
 use peat_gateway_control::internal::Content;
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_materialized::{Document, State};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{Deletion, DeletionReason, Divergence};
 
 use super::aging::Aging;
-use super::chunks;
 use super::images::ImageRecorder;
 use super::limits::{ApplyError, clocks_bytes};
 use super::stored::StoredDocument;

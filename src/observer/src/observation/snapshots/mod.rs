@@ -5,13 +5,13 @@ mod deferred;
 use std::time::Instant;
 
 use automerge::ChangeHash;
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
 use super::Observation;
 use super::links::LinkState;
 use super::versions::{Origin, Transport, VersionError, Waited};
-use crate::document::chunks;
 use crate::document::replica::Replica;
 use crate::document::version::Version;
 use crate::document_message::DocumentMessage;

@@ -11,6 +11,7 @@ use automerge::sync::Message;
 use automerge::{Change, ChangeHash};
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_materialized::LONG_HISTORY_CHANGES;
+use peat_gateway_materialized::internal::chunks;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
@@ -19,7 +20,6 @@ use super::rejections::classify;
 use super::versions::{Origin, Transport, VersionError};
 use crate::device::Handling;
 use crate::device::timing::REORDER_WINDOW;
-use crate::document::chunks;
 use crate::document::graph::{self, CausalOrder, HistorySuffix, Node, causal_order};
 use crate::document::limits::ApplyError;
 use crate::document::replica::{Branch, Replica};

@@ -6,7 +6,9 @@ use flate2::write::DeflateEncoder;
 use sha2::{Digest as _, Sha256};
 
 use super::document as saved_document;
+use super::patches::check_patches_size;
 use super::*;
+use crate::framing::MAGIC;
 
 /// A row count that a column can declare but that could never be decoded.
 const ENDLESS: i64 = 1 << 60;
@@ -195,7 +197,7 @@ fn many_chunks_of_one_message_share_its_limits() {
     let one = chunk(1, &change_body(&puts(1 << 20)));
     let mut budget = DecodeBudget::default();
     let taken = (0..100).take_while(|_| {
-        let (chunk, _) = split(&one).unwrap();
+        let chunk = take_chunk(&mut one.as_slice()).unwrap();
         budget.charge_chunk(chunk.kind, chunk.body).is_ok()
     });
     assert_eq!(taken.count(), 16);
@@ -210,7 +212,7 @@ fn deeply_nested_change_exceeds_the_patch_limit() {
     }
     let nested = document.get_changes(&[]).remove(0);
     let empty = Automerge::new();
-    assert!(matches!(patches::check_size(&empty, &nested), Err(ChunkError::TooLarge(_))));
+    assert!(matches!(check_patches_size(&empty, &nested), Err(ChunkError::TooLarge(_))));
 
     // Builds the nesting over many changes. A few operations at the deepest level then exceed the limit.
     let mut document = AutoCommit::new();
@@ -228,7 +230,7 @@ fn deeply_nested_change_exceeds_the_patch_limit() {
     }
     let late = document.get_changes(&before).remove(0);
     let deep = Automerge::load(&{ deep }.save()).unwrap();
-    assert!(matches!(patches::check_size(&deep, &late), Err(ChunkError::TooLarge(_))));
+    assert!(matches!(check_patches_size(&deep, &late), Err(ChunkError::TooLarge(_))));
 }
 
 #[test]
@@ -239,7 +241,7 @@ fn text_of_a_million_characters_fits_in_one_change() {
     let change = document.get_changes(&[]).remove(0);
     let found = changes_of(&change.clone().bytes()).unwrap();
     assert_eq!(found[0].hash(), change.hash());
-    patches::check_size(&Automerge::new(), &found[0]).unwrap();
+    check_patches_size(&Automerge::new(), &found[0]).unwrap();
 }
 
 #[test]
@@ -250,7 +252,7 @@ fn text_is_charged_for_its_path_once_per_insertion() {
     let text = document.put_object(inner, "text", ObjType::Text).unwrap();
     document.splice_text(&text, 0, 0, &"a".repeat(200_000)).unwrap();
     let whole = document.get_changes(&[]).remove(0);
-    patches::check_size(&Automerge::new(), &whole).unwrap();
+    check_patches_size(&Automerge::new(), &whole).unwrap();
 
     // The same characters, each in a place of its own, are as many patches.
     let before = document.get_heads();
@@ -260,7 +262,7 @@ fn text_is_charged_for_its_path_once_per_insertion() {
     }
     let scattered = document.get_changes(&before).remove(0);
     assert!(matches!(
-        patches::check_size(base.document(), &scattered),
+        check_patches_size(base.document(), &scattered),
         Err(ChunkError::TooLarge(_))
     ));
 }
