@@ -1,5 +1,6 @@
 //! Checks the rules for statements and modules that Clippy has no lints for. `.github/CONTRIBUTING.md` explains them.
 
+mod clocks;
 mod imports;
 mod module_graph;
 mod sources;

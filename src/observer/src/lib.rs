@@ -25,6 +25,7 @@ mod journal;
 mod link;
 mod memory;
 mod metrics;
+mod moment;
 mod node_state;
 mod observation;
 mod observer;

@@ -10,6 +10,7 @@ use crate::document_message::{DocumentMessage, split_frame};
 use crate::journal::Journal;
 use crate::link::connection::Arrival;
 use crate::metrics::Metrics;
+use crate::moment::Moment;
 use crate::observation::Observation;
 
 /// Drops snapshots that are superseded by a later snapshot of the same document on the same link.
@@ -39,15 +40,15 @@ pub(crate) fn observe<J: Journal>(
     frames: &mut VecDeque<Arrival>,
     metrics: &Metrics,
 ) -> Result<(), ReadError> {
-    let now = Instant::now();
-    observation.process_deferred(now)?;
+    observation.process_deferred(Moment::now())?;
+    observation.finish_event(Instant::now());
     while observation.output.has_room()
         && let Some(arrival) = frames.pop_front()
     {
         let (link, mut messages, receipt) = match arrival {
             Arrival::Frame { link, frame, .. } if frame.kind == FrameKind::NegentropyResponse => {
                 metrics.frames.inc();
-                observation.take_response(link, &frame.payload, now)?;
+                observation.take_response(link, &frame.payload, Moment::now())?;
                 continue;
             }
             Arrival::Frame { link, frame, is_listed, receipt } => {
@@ -58,7 +59,7 @@ pub(crate) fn observe<J: Journal>(
             }
             Arrival::Partial { link, messages, receipt } => (link, messages, receipt),
             Arrival::Malformed { link, reason } => {
-                observation.take(link, DocumentMessage::Malformed(reason), now)?;
+                observation.take(link, DocumentMessage::Malformed(reason), Moment::now())?;
                 continue;
             }
             Arrival::Connected { .. } | Arrival::Closed { .. } => continue,
@@ -66,7 +67,8 @@ pub(crate) fn observe<J: Journal>(
         while observation.output.has_room()
             && let Some(message) = messages.pop_front()
         {
-            observation.take(link, message, now)?;
+            observation.take(link, message, Moment::now())?;
+            observation.finish_event(Instant::now());
         }
         if !messages.is_empty() {
             frames.push_front(Arrival::Partial { link, messages, receipt });

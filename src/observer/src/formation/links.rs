@@ -15,6 +15,7 @@ use crate::device::{Action, Devices};
 use crate::journal::Journal;
 use crate::link::connection::{CloseReason, LinkHandle};
 use crate::link::peers::ConnectedPeer;
+use crate::moment::Moment;
 use crate::node_state::NodeState;
 use crate::observation::Observation;
 use crate::reply::{LinkId, SyncReply};
@@ -86,13 +87,14 @@ impl Links {
                 open.successor = Some(link);
             }
         }
-        observation.connect(link, PublicKey(*handle.id.as_bytes()));
+        let now = Moment::now();
+        observation.connect(link, PublicKey(*handle.id.as_bytes()), now);
         let sample = handle.sample();
         let mut stats = LinkStats::default();
         // A dial goes unanswered until the device is reachable, which says nothing about the link's loss.
         stats.sent_packets = sample.stats.sent_packets;
         stats.lost_packets = sample.stats.lost_packets;
-        observation.devices.attach(link, handle.traits, sample, Instant::now());
+        observation.devices.attach(link, handle.traits, sample, now.instant);
         handle.outbox.set_pace(observation.devices.pace(link));
         self.roster.send_modify(|roster| drop(roster.insert(link, handle.clone())));
         let open = OpenLink {
@@ -100,7 +102,7 @@ impl Links {
             stats,
             peer_streams: PEER_STREAMS_MAX,
             successor: None,
-            active_at: Instant::now(),
+            active_at: now.instant,
             sent_announcement: None,
         };
         self.open.insert(link, open);
@@ -116,11 +118,12 @@ impl Links {
         self.observer.metrics.links.dec();
         let sample = closed.handle.sample();
         observation.devices.record_traffic(link, (&closed.stats, &sample.stats));
-        if let Some(successor) = observation.disconnect(link, &sample)
+        let now = Moment::now();
+        if let Some(successor) = observation.disconnect(link, &sample, now)
             && let Some(OpenLink { handle, .. }) = self.open.get(&successor)
         {
-            observation.devices.attach(successor, handle.traits, handle.sample(), Instant::now());
-            observation.devices.suspect(successor, Instant::now());
+            observation.devices.attach(successor, handle.traits, handle.sample(), now.instant);
+            observation.devices.suspect(successor, now.instant);
         }
     }
 

@@ -27,6 +27,7 @@ use crate::journal::compaction::Growth;
 use crate::journal::pipeline::{Job, NOTICES_MAX, Notice};
 use crate::journal::proposer::RestartRequired;
 use crate::link::connection::Arrival;
+use crate::moment::Moment;
 use crate::observation::Observation;
 
 /// Maximum number of frames per batch on a blocking thread.
@@ -93,8 +94,13 @@ impl<J: Journal> ObservationTask<J> {
         arrivals: mpsc::Receiver<Arrival>,
     ) -> Box<Self> {
         let proposer = context.proposer.clone();
-        let mut observation =
-            Observation::new(proposer.org, app.clone(), proposer.journal, proposer.metrics);
+        let mut observation = Observation::new(
+            proposer.org,
+            app.clone(),
+            proposer.journal,
+            proposer.metrics,
+            Moment::now(),
+        );
         stored.into_iter().for_each(|(key, summary)| observation.devices.restore(key, summary));
         progress.publish(observation.devices.summarize(0, Instant::now()));
         let (notify, notices) = mpsc::channel(NOTICES_MAX);
@@ -181,7 +187,9 @@ impl<J: Journal> ObservationTask<J> {
                 self.decoder = None;
             }
             let deferred_until = self.observation.deferred_until().filter(|_| has_room);
-            let review_due = self.observation.review_due().filter(|_| has_room);
+            let retention_ms = || self.context.proposer.journal.retention_time();
+            let review_due =
+                self.observation.review_due(Moment::now(), retention_ms).filter(|_| has_room);
             // Notices have priority: they free the capacity that arrivals wait for, and the pipeline blocks
             // if too many are unread.
             tokio::select! {
@@ -229,7 +237,7 @@ impl<J: Journal> ObservationTask<J> {
         self.read_settings()?;
         self.has_reviewed = matches!(work, Work::Review);
         match work {
-            Work::Review => self.observation.review(Instant::now()),
+            Work::Review => self.review(),
             Work::Frames(frames) => self.process(frames),
             Work::Round => {
                 let reminders = self.run_round();
@@ -254,6 +262,13 @@ impl<J: Journal> ObservationTask<J> {
         Ok(())
     }
 
+    fn review(&mut self) -> Result<(), ReadError> {
+        let retention_ms = self.context.proposer.journal.retention_time();
+        self.observation.review(Moment::now(), retention_ms)?;
+        self.observation.finish_event(Instant::now());
+        Ok(())
+    }
+
     fn run_round(&mut self) -> Reminders {
         let reminders = self.links.run_round(&mut self.observation);
         let committed = self.observation.output.committed();
@@ -262,7 +277,9 @@ impl<J: Journal> ObservationTask<J> {
     }
 
     fn remind(&mut self, reminders: Reminders) -> Result<(), ReadError> {
-        reminders.into_iter().try_for_each(|(link, key)| self.observation.remind(link, key))
+        reminders
+            .into_iter()
+            .try_for_each(|(link, key)| self.observation.remind(link, key, Moment::now()))
     }
 
     fn has_new_settings(&self) -> bool {
@@ -287,17 +304,18 @@ impl<J: Journal> ObservationTask<J> {
             }
         }
         self.links.update_paces(devices);
-        self.observation.read_identities()?;
-        self.observation.read_policies()
+        let now = Moment::now();
+        self.observation.read_identities(now)?;
+        self.observation.read_policies(now)
     }
 
     fn handle_notice(&mut self, notice: Notice) {
         match notice {
             Notice::Settled(ticket) => self.observation.committed(ticket),
             Notice::Failed(document, reason) => {
-                self.observation.failed(&document, &reason, Instant::now());
+                self.observation.failed(&document, &reason, Moment::now());
             }
-            Notice::Diverged(document) => self.observation.diverged(&document),
+            Notice::Diverged(document) => self.observation.diverged(&document, Moment::now()),
             Notice::Journaled { document, events, bytes } => {
                 if self.growth.note(&document, events, bytes) {
                     // A full queue drops the request; the document is due again after further

@@ -44,21 +44,27 @@ pub(crate) struct LinkStates {
 }
 
 impl LinkStates {
-    pub(super) fn new(budget: MemoryBudget) -> Self {
+    pub(super) fn new(budget: MemoryBudget, now: Instant) -> Self {
         Self {
             states: HashMap::new(),
             closing: Vec::new(),
             orphan_budget: OrphanBudget::new(budget.clone()),
             budget,
-            trimmed_at: Instant::now(),
+            trimmed_at: now,
         }
     }
 
-    pub(super) fn insert(&mut self, link: LinkId, peer: PublicKey, device: PublicKey) {
+    pub(super) fn insert(
+        &mut self,
+        link: LinkId,
+        peer: PublicKey,
+        device: PublicKey,
+        now: Instant,
+    ) {
         let state = LinkState {
             peer,
             device,
-            connected_at: Instant::now(),
+            connected_at: now,
             is_closed: false,
             exchanges: ExchangeTable::new(&self.budget),
             probes: Probes::default(),
@@ -162,9 +168,10 @@ impl LinkStates {
         document: &DocumentKey,
         exchange: Exchange,
         ticket: u64,
+        now: Instant,
     ) {
         if let Some(state) = self.states.get_mut(&link) {
-            state.exchanges.put(document, exchange, ticket);
+            state.exchanges.put(document, exchange, ticket, now);
         }
     }
 
@@ -217,7 +224,7 @@ impl LinkStates {
             let mut exchange = self.take_exchange(link, document);
             exchange.expect_recheck();
             // An exchange that awaits a report is never dropped, and the report gives it a ticket.
-            self.put_exchange(link, document, exchange, 0);
+            self.put_exchange(link, document, exchange, 0, now);
         }
         due.iter().map(|document| probe(document.as_str())).collect()
     }

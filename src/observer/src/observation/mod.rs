@@ -8,6 +8,8 @@
 //! A reply is built when its message is processed. It is held until everything that the replica contained at
 //! that time is committed, including changes from other links. No reply, including its filter, therefore
 //! acknowledges anything that a quorum doesn't have. (Guarantee 3)
+//!
+//! Nothing here reads a clock: the caller passes a [`Moment`] with each event.
 
 mod light;
 mod links;
@@ -25,7 +27,6 @@ mod sync;
 pub(super) mod versions;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::{Instant, SystemTime};
 
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_materialized::internal::chunks;
@@ -43,6 +44,7 @@ use crate::journal::item::Item;
 use crate::journal::pipeline::pieces;
 use crate::journal::{Journal, spans};
 use crate::metrics::Metrics;
+use crate::moment::Moment;
 use crate::reply::LinkId;
 use links::LinkStates;
 pub(crate) use links::probe;
@@ -78,48 +80,55 @@ pub(crate) struct Observation<J> {
     /// The documents that can't be journaled.
     quarantine: Quarantine,
     metrics: Metrics,
-    /// When processing of the latest message began, if tracing is on.
-    received_at: Option<SystemTime>,
+    /// The time of the current event, which every method that handles one sets first.
+    now: Moment,
 }
 
 impl<J: Journal> Observation<J> {
     /// Creates an empty observation. A document is loaded from the journal when a device first mentions it.
-    pub(crate) fn new(org: OrgId, app: AppId, journal: J, metrics: Metrics) -> Self {
+    pub(crate) fn new(org: OrgId, app: AppId, journal: J, metrics: Metrics, now: Moment) -> Self {
         let budget = &metrics.memory;
         Self {
             store: Store::new(org, app, journal),
             output: Output::new(budget.clone()),
-            links: LinkStates::new(budget.clone()),
+            links: LinkStates::new(budget.clone(), now.instant),
             devices: Devices::new(budget.clone()),
             replicas: Replicas::new(budget.clone()),
-            device_versions: DeviceVersions::new(budget),
-            deferred: DeferredSnapshots::new(budget.clone()),
+            device_versions: DeviceVersions::new(budget, now.instant),
+            deferred: DeferredSnapshots::new(budget.clone(), now.instant),
             undecided: UndecidedVersions::new(budget),
             unconfirmed_deletions: UnconfirmedDeletions::new(),
             stale: StaleDocuments::new(budget),
-            reviews: Reviews::new(budget),
+            reviews: Reviews::new(budget, now.unix_ms),
             relearning: None,
             quarantine: Quarantine::default(),
             metrics,
-            received_at: None,
+            now,
         }
     }
 
     /// Registers a new link to the device with the key `peer`.
-    pub(crate) fn connect(&mut self, link: LinkId, peer: PublicKey) {
+    pub(crate) fn connect(&mut self, link: LinkId, peer: PublicKey, now: Moment) {
+        self.now = now;
         // Its earlier snapshots must not follow newer ones. They stay outstanding, and are fetched again.
         let device = self.devices.identities.holder(peer);
         for closed in self.links.closed_of(device) {
             self.forget_link(closed);
         }
-        self.links.insert(link, peer, device);
+        self.links.insert(link, peer, device, now.instant);
         self.devices.connect(link, peer);
     }
 
     /// Removes a closed link and its pending replies. Returns as [`Devices::disconnect`].
-    pub(crate) fn disconnect(&mut self, link: LinkId, sample: &Sample) -> Option<LinkId> {
+    pub(crate) fn disconnect(
+        &mut self,
+        link: LinkId,
+        sample: &Sample,
+        now: Moment,
+    ) -> Option<LinkId> {
+        self.now = now;
         self.output.forget_link(link);
-        let successor = self.devices.disconnect(link, sample, Instant::now());
+        let successor = self.devices.disconnect(link, sample, self.now.instant);
         let Some(state) = self.links.get_mut(link) else { return successor };
         state.is_closed = true;
         let device = state.device;
@@ -153,38 +162,39 @@ impl<J: Journal> Observation<J> {
         &mut self,
         link: LinkId,
         message: DocumentMessage,
-        now: Instant,
+        now: Moment,
     ) -> Result<(), ReadError> {
+        self.now = now;
         let Ok(Ok(document)) = message.key().map(DocumentKey::parse) else {
             self.reject_frame(link, &message);
             return Ok(());
         };
         let Some(mention) = message.mention() else {
-            return self.take_tombstone(link, &document, message, now);
+            return self.take_tombstone(link, &document, message);
         };
         let Some(handling) = self.devices.classify(link, &document, mention) else { return Ok(()) };
         let ticket = self.output.newest_ticket();
         let Novelty { is_change, is_irregular } =
-            self.take_version(&document, mention, handling, message, now)?;
-        let pending = self.pending(link, &document, now);
+            self.take_version(&document, mention, handling, message)?;
+        let pending = self.pending(link, &document);
         let has_events = self.output.newest_ticket() > ticket;
         let effect = Effect { pending, has_events, is_change, is_irregular };
-        self.devices.record_message(&document, (mention, handling), effect, now);
+        self.devices.record_message(&document, (mention, handling), effect, self.now.instant);
         if let Some(state) =
             self.links.get_mut(link).filter(|_| has_events && handling.source.needs_probe)
         {
-            state.probes.record_change(&document, handling.probe_delay, Instant::now());
+            state.probes.record_change(&document, handling.probe_delay, self.now.instant);
         }
         Ok(())
     }
 
     /// Returns why the version that a link last reported isn't stored; `None` if it is, or isn't needed.
-    fn pending(&self, link: LinkId, document: &DocumentKey, now: Instant) -> Option<Pending> {
+    fn pending(&self, link: LinkId, document: &DocumentKey) -> Option<Pending> {
         let state = self.links.get(link)?;
         let exchange = state.exchanges.get(document).filter(|exchange| exchange.is_incomplete());
-        if let Some(until) = self.quarantine.until(document, now) {
+        if let Some(until) = self.quarantine.until(document, self.now.instant) {
             Some(Pending::Dropped(Some(until)))
-        } else if state.rejected.until(document, now).is_some() {
+        } else if state.rejected.until(document, self.now.instant).is_some() {
             Some(Pending::Dropped(None))
         } else if let Some(exchange) = exchange {
             Some(Pending::Requested(exchange.requested().to_vec()))
@@ -193,7 +203,7 @@ impl<J: Journal> Observation<J> {
         {
             Some(Pending::Deferred)
         } else if state.probes.is_requested(document) {
-            Some(Pending::Dropped(Some(now + SPREAD_TIME)))
+            Some(Pending::Dropped(Some(self.now.instant + SPREAD_TIME)))
         } else {
             self.replicas.uncommitted_ticket(document).map(Pending::Uncommitted)
         }
@@ -206,27 +216,26 @@ impl<J: Journal> Observation<J> {
         mention: Mention,
         handling: Handling,
         message: DocumentMessage,
-        now: Instant,
     ) -> Result<Novelty, ReadError> {
         let link = handling.source.link;
         // The versions of a document that is ignored or on hold aren't compared, so any may be a change.
         let skipped = Ok(Novelty { is_change: true, is_irregular: false });
-        let is_live = self.links.is_live(link, now) && handling.may_be_live;
+        let is_live = self.links.is_live(link, self.now.instant) && handling.may_be_live;
         let Some(state) = self.links.get_mut(link) else { return skipped };
         if handling.probe_delay.is_zero() {
             state.probes.record_present(document);
         }
         let key = state.peer;
         let device = state.device;
-        let is_on_hold = state.rejected.until(document, now).is_some()
-            || self.quarantine.until(document, now).is_some();
+        let is_on_hold = state.rejected.until(document, self.now.instant).is_some()
+            || self.quarantine.until(document, self.now.instant).is_some();
         let is_ignored = self.reviews.is_ignored(document);
         if self.relearn(link, document, &message, is_ignored || is_on_hold) {
             return skipped;
         }
         if is_ignored {
             if let DocumentMessage::Sync { payload, is_listed: false, .. } = &message {
-                self.decline(handling, document, payload, now);
+                self.decline(handling, document, payload);
             }
             return skipped;
         }
@@ -241,7 +250,7 @@ impl<J: Journal> Observation<J> {
         }
         let heads = message.heads();
         let source = MentionSource { device, link, is_live, is_snapshot: mention.is_snapshot };
-        let novelty = self.device_versions.mention(document, &heads, source, now);
+        let novelty = self.device_versions.mention(document, &heads, source, self.now.instant);
         if self.repeats_doubt(link, document, &heads) {
             return Ok(novelty);
         }
@@ -252,20 +261,20 @@ impl<J: Journal> Observation<J> {
                     self.metrics.snapshots_known.inc();
                     return Ok(novelty);
                 }
-                match self.deferred.offer(link, document, payload, now) {
+                match self.deferred.offer(link, document, payload, self.now.instant) {
                     Some(payload) => DocumentMessage::Snapshot { key, payload, is_listed },
                     None => return Ok(novelty),
                 }
             }
             DocumentMessage::Sync { ref payload, is_listed, .. }
-                if self.process_unchanged(handling, document, payload, is_listed, now)? =>
+                if self.process_unchanged(handling, document, payload, is_listed)? =>
             {
                 self.device_versions.record_held(document, device);
                 return Ok(novelty);
             }
             message => message,
         };
-        self.process_message((link, Some(handling)), document, message, now).map(|()| novelty)
+        self.process_message((link, Some(handling)), document, message).map(|()| novelty)
     }
 
     /// Processes a device's response to a reconciliation request.
@@ -276,8 +285,9 @@ impl<J: Journal> Observation<J> {
         &mut self,
         link: LinkId,
         payload: &[u8],
-        now: Instant,
+        now: Moment,
     ) -> Result<(), ReadError> {
+        self.now = now;
         // A response that can't be read is like none, after which the check does without.
         let Ok(response) = negentropy::decode(payload) else { return Ok(()) };
         let load = |index: &mut Index| {
@@ -297,7 +307,7 @@ impl<J: Journal> Observation<J> {
             self.replicas.uncommitted_documents().for_each(|key| _ = index.insert(key));
             Ok(())
         };
-        self.devices.take_response(link, &response, load, now)
+        self.devices.take_response(link, &response, load, self.now.instant)
     }
 
     /// Processes a message with its document's replica. Only a sync message needs its `handling`.
@@ -306,12 +316,11 @@ impl<J: Journal> Observation<J> {
         source: (LinkId, Option<Handling>),
         document: &DocumentKey,
         message: DocumentMessage,
-        now: Instant,
     ) -> Result<(), ReadError> {
         let (link, handling) = source;
         let Some(device) = self.links.device_of(link) else { return Ok(()) };
-        let origin = |transport| Origin { link, device, document, transport, now, waited: None };
-        self.with_replica(link, document, now, |this, replica| match (message, handling) {
+        let origin = |transport| Origin { link, device, document, transport, waited: None };
+        self.with_replica(link, document, |this, replica| match (message, handling) {
             (DocumentMessage::Tombstone { deleted_by, payload, .. }, _) => this
                 .process_tombstone(origin(Transport::Snapshot), replica, &payload, deleted_by)
                 .map(|()| true),
@@ -332,11 +341,9 @@ impl<J: Journal> Observation<J> {
         &mut self,
         link: LinkId,
         document: &DocumentKey,
-        now: Instant,
         work: impl FnOnce(&mut Self, &mut Replica) -> Result<bool, VersionError>,
     ) -> Result<(), ReadError> {
-        self.received_at = peat_gateway_trace::now();
-        let Some(mut replica) = self.replica(document, now)? else { return Ok(()) };
+        let Some(mut replica) = self.replica(document)? else { return Ok(()) };
         self.identify_holders(&mut replica);
         // `apply` keeps the versions that a policy asks for from the events' `before` images.
         let keeps_versions =
@@ -353,28 +360,24 @@ impl<J: Journal> Observation<J> {
         match result {
             Ok(Ok(true)) => {
                 replica.end_message();
-                self.stale.record(document, &replica, now);
+                self.stale.record(document, &replica, self.now.instant);
                 self.replicas.put(document.clone(), replica, self.output.committed());
             }
             Ok(Ok(false)) => {}
             Ok(Err(VersionError::Read(error))) => return Err(error),
             Ok(Err(VersionError::Absorb(error))) => {
-                self.discard_replica(link, document, classify(&error), &error.to_string(), now);
+                self.discard_replica(link, document, classify(&error), &error.to_string());
             }
             Err(_) => {
                 let detail = "Automerge panicked on the input";
-                self.discard_replica(link, document, GapReason::DocumentRejected, detail, now);
+                self.discard_replica(link, document, GapReason::DocumentRejected, detail);
             }
         }
         Ok(())
     }
 
     /// Removes a document's replica from the cache, or loads one. Returns `None` if loading fails.
-    fn replica(
-        &mut self,
-        document: &DocumentKey,
-        now: Instant,
-    ) -> Result<Option<Replica>, ReadError> {
+    fn replica(&mut self, document: &DocumentKey) -> Result<Option<Replica>, ReadError> {
         if let Some(replica) = self.replicas.take(document) {
             return Ok(Some(replica));
         }
@@ -386,7 +389,7 @@ impl<J: Journal> Observation<J> {
         match chunks::catch_panic(|| Replica::load(stored, self.store.aging())) {
             Ok(replica) => Ok(Some(replica)),
             Err(error) => {
-                self.hold(document, &error.to_string(), now);
+                self.hold(document, &error.to_string());
                 Ok(None)
             }
         }
@@ -400,18 +403,20 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Puts a document that can't be journaled on hold, and raises an alarm.
-    pub(crate) fn failed(&mut self, document: &DocumentKey, reason: &str, now: Instant) {
-        self.hold(document, reason, now);
+    pub(crate) fn failed(&mut self, document: &DocumentKey, reason: &str, now: Moment) {
+        self.now = now;
+        self.hold(document, reason);
     }
 
     /// Drops a replica that differs from the committed state, and closes the links that use the
     /// document.
-    pub(crate) fn diverged(&mut self, document: &DocumentKey) {
+    pub(crate) fn diverged(&mut self, document: &DocumentKey, now: Moment) {
+        self.now = now;
         self.replicas.take(document);
         self.links.close_all_with(document);
         self.forget_exchanges(document);
         self.output.pause();
-        self.devices.record_dropped(document, Instant::now());
+        self.devices.record_dropped(document, self.now.instant);
     }
 
     /// Returns the memory of a replica, which must be loaded.
@@ -453,7 +458,7 @@ impl<J: Journal> Observation<J> {
             self.devices.record_stored(document, |hash| replica.knows(hash));
             self.reviews.record_content(document, &events);
         }
-        self.reviews.record_events(document, replica);
+        self.reviews.record_events(document, replica, self.now.unix_ms);
         let too_deep = self.update_gaps(link, document, replica, &events).then_some(true);
         if self.store.journal.version() >= PEAT_NODE_FROM {
             events.iter_mut().for_each(|event| event.too_deep = too_deep)
@@ -485,7 +490,7 @@ impl<J: Journal> Observation<J> {
                 bytes,
                 trace: None,
             };
-            let trace = spans::received(&self.store.org, &item, self.received_at);
+            let trace = spans::received(&self.store.org, &item, self.now.span_start);
             self.output.push(Item { trace, ..item });
         }
     }

@@ -1,7 +1,5 @@
 //! Rejects a document's changes, from one link or from all links, and records the resulting gaps.
 
-use std::time::Instant;
-
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_materialized::internal::chunks::ChunkError;
 use peat_gateway_mesh::json::JSON_DEPTH_MAX;
@@ -31,16 +29,9 @@ impl<J: Journal> Observation<J> {
         link: LinkId,
         document: &DocumentKey,
         error: &ChunkError,
-        now: Instant,
     ) {
         if matches!(error, ChunkError::TooLarge(_)) {
-            self.hold_for_link(
-                link,
-                document,
-                GapReason::DocumentTooLarge,
-                &error.to_string(),
-                now,
-            );
+            self.hold_for_link(link, document, GapReason::DocumentTooLarge, &error.to_string());
         } else {
             self.record_gap(
                 GapReason::DocumentRejected,
@@ -60,9 +51,8 @@ impl<J: Journal> Observation<J> {
         document: &DocumentKey,
         reason: GapReason,
         detail: &str,
-        now: Instant,
     ) {
-        self.hold_for_link(link, document, reason, detail, now);
+        self.hold_for_link(link, document, reason, detail);
         self.output.pause();
         // The rebuilt replica may lack changes that the exchanges consider shared. Pending replies stay valid.
         self.links.forget_exchanges(document);
@@ -75,12 +65,11 @@ impl<J: Journal> Observation<J> {
         document: &DocumentKey,
         reason: GapReason,
         detail: &str,
-        now: Instant,
     ) {
         self.metrics.documents_unanswered.inc();
         self.gaps().record(reason, Some(document.as_str()), self.links.key_of(link), detail);
         let Some(state) = self.links.get_mut(link) else { return };
-        if state.rejected.hold(document, now) {
+        if state.rejected.hold(document, self.now.instant) {
             tracing::error!(
                 org = %self.store.org, app = %self.store.app, %document, link, reason = detail,
                 "rejected a device's changes to a document; they remain in the mesh until this is resolved"
@@ -88,7 +77,7 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    pub(super) fn hold(&mut self, document: &DocumentKey, reason: &str, now: Instant) {
+    pub(super) fn hold(&mut self, document: &DocumentKey, reason: &str) {
         self.replicas.take(document);
         self.forget_exchanges(document);
         self.metrics.documents_unanswered.inc();
@@ -98,13 +87,14 @@ impl<J: Journal> Observation<J> {
         if !gaps.has(GapReason::DocumentQuota, key) && !gaps.has(GapReason::DocumentRejected, key) {
             gaps.record(GapReason::DocumentRejected, Some(key), None, reason);
         }
-        if self.quarantine.hold(document, now) {
+        if self.quarantine.hold(document, self.now.instant) {
             tracing::error!(
                 org = %self.store.org, app = %self.store.app, %document, reason,
                 "document put on hold; its changes remain in the mesh until this is resolved"
             );
         }
         // Devices don't repeat an offer that got no reply.
+        let now = self.now.instant;
         self.devices.record_dropped(document, self.quarantine.until(document, now).unwrap_or(now));
     }
 

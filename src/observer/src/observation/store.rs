@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use automerge::{Change, ChangeHash};
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::CHECKPOINTS_FROM;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::internal::{ErasedDocument, erased_document};
@@ -145,11 +144,13 @@ impl<J: Journal> Store<J> {
     }
 
     /// Returns how long ago a document was deleted; zero if it isn't.
-    pub(super) fn deleted_for(&self, document: &DocumentKey) -> Result<Duration, ReadError> {
+    pub(super) fn deleted_for(
+        &self,
+        document: &DocumentKey,
+        now_ms: u64,
+    ) -> Result<Duration, ReadError> {
         let head = self.head(document)?.filter(|head| head.deleted);
-        Ok(Duration::from_millis(
-            head.map_or(0, |head| unix_ms().saturating_sub(head.last_modified)),
-        ))
+        Ok(Duration::from_millis(head.map_or(0, |head| now_ms.saturating_sub(head.last_modified))))
     }
 
     /// Returns the ID of a tombstone's event, unless that is committed.

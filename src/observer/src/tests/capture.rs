@@ -1,7 +1,6 @@
 //! Replays recorded traffic of real devices, and compares the replies with those of a stock observer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
 
 use automerge::Automerge;
 use automerge::sync::{Message, State, SyncDoc};
@@ -19,6 +18,7 @@ use super::harness::{device, stored_json};
 use crate::document_message::{DocumentMessage, split_frame};
 use crate::journal::Journal;
 use crate::metrics::Metrics;
+use crate::moment::Moment;
 use crate::observation::EXISTENCE_GUARD;
 use crate::observation::Observation;
 
@@ -118,9 +118,14 @@ fn replayed_captures_produce_the_recorded_heads_and_documents() {
         let app = AppId::from_trusted("alpha");
         let journal = FakeJournal::new();
         let metrics = Metrics::register(&Registry::new()).unwrap();
-        let mut observation =
-            Observation::new(org.clone(), app.clone(), journal.clone(), metrics.clone());
-        observation.connect(LINK, device(1));
+        let mut observation = Observation::new(
+            org.clone(),
+            app.clone(),
+            journal.clone(),
+            metrics.clone(),
+            Moment::now(),
+        );
+        observation.connect(LINK, device(1), Moment::now());
         let mut stock = Stock::default();
         let mut ours: BTreeMap<String, Vec<Message>> = BTreeMap::new();
         let mut theirs: BTreeMap<String, Vec<Message>> = BTreeMap::new();
@@ -135,9 +140,9 @@ fn replayed_captures_produce_the_recorded_heads_and_documents() {
             }
             for received in split_frame(frame, false, &metrics) {
                 stock.take(&received);
-                observation.take(LINK, received, Instant::now()).unwrap();
+                observation.take(LINK, received, Moment::now()).unwrap();
                 for (device, document) in observation.postponed_deletions() {
-                    observation.confirm_suspect(device, document, Instant::now()).unwrap();
+                    observation.confirm_suspect(device, document, Moment::now()).unwrap();
                 }
                 commit(&mut observation, &journal, &org);
                 for reply in observation.output.take_replies() {

@@ -1,7 +1,5 @@
 //! Tests with the real pipeline that a device gets a reply only after its changes are committed.
 
-use std::time::Instant;
-
 use automerge::sync::{State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{ActorId, Automerge, ROOT};
@@ -11,6 +9,7 @@ use super::fake_journal::Mode;
 use super::harness::{Harness, LINK, WAIT_TIMEOUT, app, device, key, written};
 use crate::document_message::DocumentMessage;
 use crate::journal::pipeline::{ITEM_EVENTS_MAX, Notice, QUEUE_ITEMS_MAX};
+use crate::moment::Moment;
 
 #[tokio::test]
 async fn no_reply_is_sent_while_the_commit_is_pending() {
@@ -32,7 +31,7 @@ async fn no_reply_is_sent_while_the_commit_is_pending() {
 async fn reply_waits_for_changes_from_other_links_to_commit() {
     let mut harness = Harness::new();
     let mut document = written(2);
-    harness.observation.connect(2, device(2));
+    harness.observation.connect(2, device(2), Moment::now());
     harness.push("docs:a", &document);
     harness.journal.set_mode(Mode::Blocks);
     harness.submit().await;
@@ -41,7 +40,7 @@ async fn reply_waits_for_changes_from_other_links_to_commit() {
     let announcement = document.generate_sync_message(&mut State::new()).unwrap();
     let payload = announcement.encode().into();
     let message = DocumentMessage::Sync { key: "docs:a".into(), payload, is_listed: false };
-    harness.observation.take(2, message, Instant::now()).unwrap();
+    harness.observation.take(2, message, Moment::now()).unwrap();
     assert!(harness.replied_documents().is_empty());
     harness.journal.set_mode(Mode::Commits);
     harness.settled().await;
@@ -134,7 +133,7 @@ async fn change_over_the_limit_puts_its_document_on_hold() {
 async fn a_replica_that_diverged_is_rebuilt_and_its_links_close() {
     let mut harness = Harness::new();
     harness.push("docs:a", &written(2));
-    harness.observation.diverged(&key("docs:a"));
+    harness.observation.diverged(&key("docs:a"), Moment::now());
     assert_eq!(harness.observation.links.take_closing(), [LINK]);
     assert!(
         harness.replied_documents().is_empty() && !harness.observation.output.has_pending_replies()
@@ -150,7 +149,7 @@ async fn malformed_frames_are_counted_and_eventually_close_the_link() {
             payload: vec![1, 2, 3].into(),
             is_listed: false,
         };
-        harness.observation.take(LINK, message, Instant::now()).unwrap();
+        harness.observation.take(LINK, message, Moment::now()).unwrap();
     }
     assert!(harness.observation.links.take_closing().is_empty());
     let message = DocumentMessage::Snapshot {
@@ -158,7 +157,7 @@ async fn malformed_frames_are_counted_and_eventually_close_the_link() {
         payload: vec![4].into(),
         is_listed: false,
     };
-    harness.observation.take(LINK, message, Instant::now()).unwrap();
+    harness.observation.take(LINK, message, Moment::now()).unwrap();
     assert_eq!(harness.observation.links.take_closing(), [LINK]);
     assert_eq!(harness.proposer.metrics.frames_malformed.get(), 101);
 }
@@ -173,8 +172,8 @@ async fn deleted_history_ignores_late_changes_and_its_tombstone_is_journaled_onc
     };
     let mut document = written(2);
     harness.push("docs:a", &document);
-    harness.observation.take(LINK, tombstone(), Instant::now()).unwrap();
-    harness.observation.take(LINK, tombstone(), Instant::now()).unwrap();
+    harness.observation.take(LINK, tombstone(), Moment::now()).unwrap();
+    harness.observation.take(LINK, tombstone(), Moment::now()).unwrap();
     document.empty_commit(automerge::transaction::CommitOptions::default());
     harness.push("docs:a", &document);
     harness.submit().await;
@@ -182,7 +181,7 @@ async fn deleted_history_ignores_late_changes_and_its_tombstone_is_journaled_onc
     let stored = harness.journal.stored.lock().unwrap();
     assert_eq!(stored.events.len(), 3, "two changes and one tombstone");
     drop(stored);
-    harness.observation.take(LINK, tombstone(), Instant::now()).unwrap();
+    harness.observation.take(LINK, tombstone(), Moment::now()).unwrap();
     assert!(!harness.observation.output.has_items());
 }
 

@@ -9,6 +9,7 @@ use automerge::{Automerge, AutomergeError, ROOT};
 use super::harness::{Harness, LINK, device, everything, key, written};
 use crate::device::Pace;
 use crate::document_message::DocumentMessage;
+use crate::moment::Moment;
 
 /// Returns a new leader whose journal has the document as `docs:a`.
 async fn after_failover(document: &Automerge) -> Harness {
@@ -22,7 +23,7 @@ async fn after_failover(document: &Automerge) -> Harness {
 fn list(harness: &mut Harness, document: &Automerge) {
     let payload = document.generate_sync_message(&mut State::new()).unwrap().encode().into();
     let entry = DocumentMessage::Sync { key: "docs:a".into(), payload, is_listed: true };
-    harness.observation.take(LINK, entry, Instant::now()).unwrap();
+    harness.observation.take(LINK, entry, Moment::now()).unwrap();
 }
 
 fn edited(document: &Automerge) -> Automerge {
@@ -51,7 +52,7 @@ async fn list_completes_a_request_that_another_device_fulfilled_before_an_evicti
     let newer = edited(&document);
     harness.proposer.metrics.memory.set_limit(0);
     list(&mut harness, &newer);
-    harness.observation.connect(2, device(2));
+    harness.observation.connect(2, device(2), Moment::now());
     for key in ["docs:a", "docs:b"] {
         harness.send_message(2, key, everything(&newer));
         harness.submit().await;
@@ -102,7 +103,7 @@ async fn unchanged_document_gets_the_same_replies_without_being_loaded() {
         let [expected, replies] = [&mut loaded, &mut evicted].map(|harness| {
             let payload = message.clone().encode().into();
             let report = DocumentMessage::Sync { key: "docs:a".into(), payload, is_listed: false };
-            harness.observation.take(LINK, report, now).unwrap();
+            harness.observation.take(LINK, report, Moment::at(now)).unwrap();
             harness.observation.output.take_replies()
         });
         assert_eq!(replies, expected, "step {step}");

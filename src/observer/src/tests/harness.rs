@@ -1,6 +1,6 @@
 //! The fixture for tests of the observation.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use automerge::sync::{Message, State, SyncDoc};
 use automerge::transaction::Transactable;
@@ -21,6 +21,7 @@ use crate::document_message::DocumentMessage;
 use crate::journal::pipeline::{self, Job, Notice};
 use crate::journal::proposer::{Proposer, RestartRequired};
 use crate::metrics::Metrics;
+use crate::moment::Moment;
 use crate::observation::Observation;
 use crate::reply::LinkId;
 
@@ -65,8 +66,9 @@ impl Harness {
     /// Starts with an existing journal, as a new leader does.
     pub(super) fn over(journal: FakeJournal) -> Self {
         let metrics = Metrics::register(&Registry::new()).unwrap();
-        let mut observation = Observation::new(org(), app(), journal.clone(), metrics.clone());
-        observation.connect(LINK, device(1));
+        let mut observation =
+            Observation::new(org(), app(), journal.clone(), metrics.clone(), Moment::now());
+        observation.connect(LINK, device(1), Moment::now());
         let proposer = Proposer { org: org(), journal: journal.clone(), metrics };
         let (jobs, queue) = mpsc::channel(64);
         let (notices, notices_in) = mpsc::channel(pipeline::NOTICES_MAX);
@@ -87,7 +89,7 @@ impl Harness {
             payload: message.encode().into(),
             is_listed: false,
         };
-        self.observation.take(link, received, Instant::now()).unwrap();
+        self.observation.take(link, received, Moment::now()).unwrap();
     }
 
     /// Submits the observation's pending items to the pipeline.
@@ -111,9 +113,9 @@ impl Harness {
                     return seen;
                 }
                 Notice::Failed(document, reason) => {
-                    self.observation.failed(document, reason, Instant::now());
+                    self.observation.failed(document, reason, Moment::now());
                 }
-                Notice::Diverged(document) => self.observation.diverged(document),
+                Notice::Diverged(document) => self.observation.diverged(document, Moment::now()),
                 Notice::Journaled { .. } => {}
             }
             seen.push(notice);

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
 
 use automerge::transaction::Transactable;
 use automerge::{ActorId, AutoCommit, Automerge, ObjType, ROOT};
@@ -13,6 +12,7 @@ use super::harness::{Harness, LINK, app, device, everything, key, written};
 use crate::document_message::DocumentMessage;
 use crate::formation::observe;
 use crate::link::connection::{Arrival, Receipt};
+use crate::moment::Moment;
 
 /// Builds a document whose second change has patches too large for the journal, because each has a long key.
 fn oversized() -> (Automerge, Automerge) {
@@ -44,7 +44,7 @@ async fn change_with_oversized_patches_is_rejected_and_other_devices_keep_syncin
     assert!(!harness.observation.output.has_items(), "the document is on hold for this link");
 
     // Another device lacks the oversized change, and adds a small change.
-    harness.observation.connect(2, device(2));
+    harness.observation.connect(2, device(2), Moment::now());
     let mut other = before.with_actor(ActorId::random());
     other.transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "n", 1)).unwrap();
     harness.send_message(2, "docs:a", everything(&other));
@@ -63,7 +63,7 @@ async fn document_on_hold_can_be_deleted() {
         deleted_by: "node-a".into(),
         payload: b"tombstone".as_slice().into(),
     };
-    harness.observation.take(LINK, tombstone, Instant::now()).unwrap();
+    harness.observation.take(LINK, tombstone, Moment::now()).unwrap();
     harness.submit().await;
     harness.settled().await;
     harness.settled().await;

@@ -1,6 +1,6 @@
 //! Tests for snapshots: which are loaded, what is journaled, and how deleted documents are handled.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use automerge::transaction::Transactable;
 use automerge::{ActorId, Automerge, AutomergeError, ROOT};
@@ -12,6 +12,7 @@ use super::harness::{Harness, LINK, app, key, org, written};
 use crate::device::Sample;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal as _;
+use crate::moment::Moment;
 
 const KEY: &str = "platforms:unit-1";
 
@@ -24,7 +25,7 @@ fn change(document: &mut Automerge, value: i64) {
 fn send_snapshot(harness: &mut Harness, payload: Vec<u8>) {
     let message =
         DocumentMessage::Snapshot { key: KEY.into(), payload: payload.into(), is_listed: false };
-    harness.observation.take(LINK, message, Instant::now()).unwrap();
+    harness.observation.take(LINK, message, Moment::now()).unwrap();
 }
 
 async fn journal(harness: &mut Harness) {
@@ -94,7 +95,7 @@ async fn deleted_document_that_a_device_still_has_is_restored() {
         deleted_by: "node-b".into(),
         payload: b"tombstone".as_slice().into(),
     };
-    harness.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
+    harness.observation.take(LINK, tombstone.clone(), Moment::now()).unwrap();
     journal(&mut harness).await;
     let deleted_at =
         |harness: &Harness, time: u64| harness.journal.set_modified_at(&key(KEY), time);
@@ -115,7 +116,7 @@ async fn deleted_document_that_a_device_still_has_is_restored() {
     // Devices resend their documents and tombstones indefinitely.
     let events = harness.journal.stored.lock().unwrap().events.len();
     send_snapshot(&mut harness, document.save());
-    harness.observation.take(LINK, tombstone, Instant::now()).unwrap();
+    harness.observation.take(LINK, tombstone, Moment::now()).unwrap();
     assert!(!harness.observation.output.has_items() && !is_deleted(&harness));
     assert_eq!(harness.journal.stored.lock().unwrap().events.len(), events);
 }
@@ -149,10 +150,10 @@ async fn known_tombstone_does_not_load_a_replica() {
     let payload = b"tombstone".as_slice().into();
     let tombstone =
         DocumentMessage::Tombstone { key: KEY.into(), deleted_by: "node-b".into(), payload };
-    harness.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
+    harness.observation.take(LINK, tombstone.clone(), Moment::now()).unwrap();
     journal(&mut harness).await;
     let mut next = Harness::over(harness.journal.clone());
-    next.observation.take(LINK, tombstone, Instant::now()).unwrap();
+    next.observation.take(LINK, tombstone, Moment::now()).unwrap();
     assert_eq!(next.observation.replica_json(&key(KEY)), None);
 }
 
@@ -167,17 +168,18 @@ async fn deferred_snapshots_are_outstanding_and_are_stored_after_a_disconnect() 
         let key = key.clone();
         let payload = document.save().into();
         let message = DocumentMessage::Snapshot { key, payload, is_listed: true };
-        harness.observation.take(LINK, message, now).unwrap();
+        harness.observation.take(LINK, message, Moment::at(now)).unwrap();
+        harness.observation.finish_event(now + Duration::from_millis(10));
     }
     assert!(harness.observation.deferred_until().is_some());
-    harness.observation.disconnect(LINK, &Sample::default());
+    harness.observation.disconnect(LINK, &Sample::default(), Moment::now());
     let outstanding = |harness: &mut Harness| {
         let committed = harness.observation.output.committed();
         harness.observation.devices.summarize(committed, now)[0].1.outstanding
     };
     assert_eq!(outstanding(&mut harness), 5);
     while let Some(due) = harness.observation.deferred_until() {
-        harness.observation.process_deferred(due).unwrap();
+        harness.observation.process_deferred(Moment::at(due)).unwrap();
     }
     harness.submit().await;
     while harness.observation.output.committed() < harness.observation.output.newest_ticket() {

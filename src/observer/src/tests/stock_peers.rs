@@ -23,6 +23,7 @@ use crate::document::aging::Aging;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::metrics::Metrics;
+use crate::moment::Moment;
 use crate::observation::EXISTENCE_GUARD;
 use crate::observation::{Observation, UNKNOWN_CHANGE};
 use crate::reply::SyncReply;
@@ -98,7 +99,13 @@ impl World {
         let mut world = Self {
             random: SplitMix64::seed_from_u64(seed),
             document: DocumentKey::from_trusted("docs:one"),
-            observation: Observation::new(org(), app.clone(), journal.clone(), metrics.clone()),
+            observation: Observation::new(
+                org(),
+                app.clone(),
+                journal.clone(),
+                metrics.clone(),
+                Moment::now(),
+            ),
             app,
             journal,
             metrics,
@@ -158,9 +165,9 @@ impl World {
     }
 
     fn reconnect(&mut self, node: usize) {
-        self.observation.disconnect(self.nodes[node].link, &Sample::default());
+        self.observation.disconnect(self.nodes[node].link, &Sample::default(), Moment::now());
         self.links += 1;
-        self.observation.connect(self.links, device(node as u8));
+        self.observation.connect(self.links, device(node as u8), Moment::now());
         self.nodes[node].link = self.links;
         self.nodes[node].state = Node::fresh_state(self.nodes[node].kind);
         self.send_next(node);
@@ -169,8 +176,13 @@ impl World {
     /// Simulates a new leader, which knows only the committed changes.
     fn failover(&mut self) {
         let aging = self.observation.store.aging;
-        self.observation =
-            Observation::new(org(), self.app.clone(), self.journal.clone(), self.metrics.clone());
+        self.observation = Observation::new(
+            org(),
+            self.app.clone(),
+            self.journal.clone(),
+            self.metrics.clone(),
+            Moment::now(),
+        );
         self.observation.store.aging = aging;
         for node in 0..self.nodes.len() {
             self.nodes[node].sent.clear();
@@ -215,7 +227,11 @@ impl World {
                 let payload = Bytes::from(message.encode());
                 let key = self.document.to_string();
                 self.observation
-                    .take(link, DocumentMessage::Sync { key, payload, is_listed: false }, self.now)
+                    .take(
+                        link,
+                        DocumentMessage::Sync { key, payload, is_listed: false },
+                        Moment::at(self.now),
+                    )
                     .unwrap();
             }
         } else if let Some((node, link, message)) = self.to_node.pop_front()
@@ -445,9 +461,9 @@ fn a_history_that_comes_back_after_a_snapshot_replaced_it_replaces_the_snapshot(
         payload: rebased.save().into(),
         is_listed: false,
     };
-    world.observation.take(world.links, snapshot(), world.now).unwrap();
+    world.observation.take(world.links, snapshot(), Moment::at(world.now)).unwrap();
     world.commit();
-    world.observation.take(world.links, snapshot(), world.now).unwrap();
+    world.observation.take(world.links, snapshot(), Moment::at(world.now)).unwrap();
     assert!(!world.observation.output.has_items(), "a snapshot is journaled once");
     assert_eq!(world.observation.replica_json(&world.document).unwrap(), r#"{"only":"latest"}"#);
     world.edit(0);
@@ -471,7 +487,7 @@ fn requests_without_progress_stop_and_resume_after_a_delay() {
             payload: payload.clone(),
             is_listed: false,
         };
-        world.observation.take(link, message, world.now).unwrap();
+        world.observation.take(link, message, Moment::at(world.now)).unwrap();
         replies += world.observation.output.take_replies().len();
         replies
     };

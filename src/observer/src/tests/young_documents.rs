@@ -10,6 +10,7 @@ use super::harness::{Harness, LINK, app, device, everything, key, org, stored_js
 use crate::document::aging::Aging;
 use crate::document::replica::Replica;
 use crate::journal::Journal as _;
+use crate::moment::Moment;
 use crate::observation::versions::Transport;
 
 /// The share of a GiB that each of 50,000 documents gets, less a connection's sync state.
@@ -53,7 +54,7 @@ async fn a_document_with_a_reused_actor_id_is_the_same_after_it_is_loaded_again(
     restored.put(ROOT, "found", 3).unwrap();
     let mut harness = Harness::new();
     // The branches are merged only if they come from different devices.
-    harness.observation.connect(LINK + 1, device(2));
+    harness.observation.connect(LINK + 1, device(2), Moment::now());
     for (link, document) in [(LINK, &mut original), (LINK + 1, &mut restored)] {
         harness.send_message(link, "cells:a", everything(document.document()));
         harness.submit().await;
@@ -68,7 +69,7 @@ async fn a_relayed_copy_is_confirmed_only_once_the_original_is_committed() {
     let mut harness = Harness::new();
     let document = written(3);
     let relay = LINK + 1;
-    harness.observation.connect(relay, device(2));
+    harness.observation.connect(relay, device(2), Moment::now());
     harness.push("cells:a", &document);
     harness.send_message(
         relay,

@@ -16,7 +16,6 @@ mod uptime;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{DocumentKey, Hash32};
 use peat_gateway_state::internal::{RecordUptime, UPTIME_FROM, Uptime, restore_state, uptime};
 use peat_gateway_state::query;
@@ -28,6 +27,7 @@ use super::versions::{TOMBSTONE_CONTENT, VersionError};
 use crate::document::event;
 use crate::document::replica::Replica;
 use crate::journal::Journal;
+use crate::moment::Moment;
 use crate::reply::GATEWAY;
 pub(super) use queue::Reviews;
 
@@ -47,7 +47,8 @@ impl<J: Journal> Observation<J> {
     ///
     /// # Errors
     /// The committed state can't be read.
-    pub(crate) fn read_policies(&mut self) -> Result<(), ReadError> {
+    pub(crate) fn read_policies(&mut self, now: Moment) -> Result<(), ReadError> {
+        self.now = now;
         let requests = query::document_requests(
             &*self.store.journal.view(),
             &self.store.org,
@@ -56,7 +57,7 @@ impl<J: Journal> Observation<J> {
         self.reviews.set_requests(requests);
         // Before any further message, whose events the state would take for ones from before the erasure.
         for document in self.reviews.erasures() {
-            self.erase(&document, Instant::now())?;
+            self.erase(&document)?;
         }
         let view = self.store.journal.view();
         let org = &self.store.org;
@@ -69,14 +70,14 @@ impl<J: Journal> Observation<J> {
             self.devices.check_all();
         }
         self.devices.track_held(self.reviews.any_policy(|policy| policy.expire_unheld));
-        let now = unix_ms();
+        let now_ms = self.now.unix_ms;
         let mut updated_at = 0;
         if self.reviews.any_policy(|_| true)
             || query::document_totals(&*view, org, app)?.diverged > 0
         {
             self.store.scan(|document, head| {
                 updated_at = updated_at.max(if head.deleted { 0 } else { head.last_modified });
-                self.reviews.add(&document, &head, now);
+                self.reviews.add(&document, &head, now_ms);
             })?;
         }
         // Without a record, the formation is known to have been observed until its latest update.
@@ -84,56 +85,60 @@ impl<J: Journal> Observation<J> {
             .unwrap_or_else(|| Uptime { until: updated_at, outages: Vec::new() });
         let restored_at = restore_state(&*view)?.lost.last().map_or(0, |(_, end)| *end);
         let shortest_ms = self.reviews.shortest_lifetime_ms();
-        self.reviews.uptime.configure(shortest_ms, stored, restored_at);
+        self.reviews.uptime.configure(shortest_ms, stored, restored_at, now_ms);
         for document in self.replicas.uncommitted_documents() {
             self.reviews.add(
                 document,
-                &Document { last_modified: now, ..Document::default() },
-                now,
+                &Document { last_modified: now_ms, ..Document::default() },
+                now_ms,
             );
         }
         Ok(())
     }
 
-    /// Returns when [`Observation::review`] has work; `None` if it has none.
-    pub(crate) fn review_due(&self) -> Option<Instant> {
-        let delay = self.reviews.due().map(|time| match time.checked_sub(unix_ms()) {
+    /// Returns when [`Observation::review`] has work; `None` if it has none. `retention_ms` is called only if work seems
+    /// overdue, because it reads the committed state.
+    pub(crate) fn review_due(
+        &self,
+        now: Moment,
+        retention_ms: impl Fn() -> u64,
+    ) -> Option<Instant> {
+        let delay = self.reviews.due().map(|time| match time.checked_sub(now.unix_ms) {
             Some(ms) => Duration::from_millis(ms).min(SLEEP_MAX),
             // Only a jump of the clock has made it due.
-            None if time > self.store.journal.retention_time() => SLEEP_MAX,
+            None if time > retention_ms() => SLEEP_MAX,
             None => Duration::ZERO,
         });
         let delay = if self.devices.has_vanished() { Some(Duration::ZERO) } else { delay };
         delay
-            .map(|delay| Instant::now() + delay)
+            .map(|delay| now.instant + delay)
             .into_iter()
             .chain(self.undecided.due())
             .chain(self.stale.due())
             .min()
     }
 
-    /// Does a bounded part of the work that is due.
+    /// Does a bounded part of the work that is due. `retention_ms` is the current [`Journal::retention_time`].
     ///
     /// # Errors
     /// As [`Observation::take`].
-    pub(crate) fn review(&mut self, now: Instant) -> Result<(), ReadError> {
-        let now_ms = self.store.journal.retention_time()
-            + now.saturating_duration_since(Instant::now()).as_millis() as u64;
-        self.reviews.uptime.observe(now_ms);
-        if !self.reviews.watched.is_empty() && now_ms >= self.reviews.next_survey {
-            self.survey(now_ms);
+    pub(crate) fn review(&mut self, now: Moment, retention_ms: u64) -> Result<(), ReadError> {
+        self.now = now;
+        self.reviews.uptime.observe(retention_ms);
+        if !self.reviews.watched.is_empty() && retention_ms >= self.reviews.next_survey {
+            self.survey(retention_ms);
         }
         for _ in 0..REVIEWS_MAX {
             if !self.output.has_room() {
                 break;
             } else if let Some((device, document)) = self.devices.take_vanished() {
                 self.confirm_suspect(device, document, now)?;
-            } else if !self.decide_doubt(now)? {
-                let Some(document) = self.reviews.take_due(now_ms) else { break };
-                self.review_document(&document, now, now_ms)?;
+            } else if !self.decide_doubt()? {
+                let Some(document) = self.reviews.take_due(retention_ms) else { break };
+                self.review_document(&document, retention_ms)?;
             }
         }
-        self.report_stale(now);
+        self.report_stale();
         Ok(())
     }
 
@@ -169,12 +174,7 @@ impl<J: Journal> Observation<J> {
         unheld.iter().for_each(|document| self.reviews.schedule(document, 0));
     }
 
-    fn review_document(
-        &mut self,
-        document: &DocumentKey,
-        now: Instant,
-        now_ms: u64,
-    ) -> Result<(), ReadError> {
+    fn review_document(&mut self, document: &DocumentKey, now_ms: u64) -> Result<(), ReadError> {
         let request = self.reviews.request(document).cloned();
         let is_ignored = self.reviews.is_ignored(document);
         let is_busy = self.replicas.uncommitted_ticket(document).is_some();
@@ -219,13 +219,13 @@ impl<J: Journal> Observation<J> {
             self.reviews.finish_request(document);
             return Ok(());
         }
-        self.with_replica(GATEWAY, document, now, |this, replica| {
+        self.with_replica(GATEWAY, document, |this, replica| {
             match (reason, request) {
                 (Some(reason), _) if !replica.is_deleted() => {
                     this.remove(document, replica, reason)
                 }
                 (_, Some(DocumentAction::Resolve(heads))) => {
-                    this.resolve(document, replica, heads, now)?
+                    this.resolve(document, replica, heads)?
                 }
                 _ => this.drop_absent_holders(document, replica, since)?,
             }
@@ -237,12 +237,12 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Deletes a document, even one that can't be loaded or is already deleted.
-    fn erase(&mut self, document: &DocumentKey, now: Instant) -> Result<(), ReadError> {
-        let mut replica = self.replica(document, now)?.unwrap_or_default();
+    fn erase(&mut self, document: &DocumentKey) -> Result<(), ReadError> {
+        let mut replica = self.replica(document)?.unwrap_or_default();
         replica.record_images(false);
         self.remove(document, &mut replica, DeletionReason::Erased);
         self.reviews.finish_request(document);
-        self.stale.record(document, &replica, now);
+        self.stale.record(document, &replica, self.now.instant);
         self.replicas.put(document.clone(), replica, self.output.committed());
         Ok(())
     }
@@ -253,7 +253,6 @@ impl<J: Journal> Observation<J> {
         document: &DocumentKey,
         replica: &mut Replica,
         heads: Option<Vec<Hash32>>,
-        now: Instant,
     ) -> Result<(), VersionError> {
         let chosen = replica
             .versions
@@ -264,15 +263,14 @@ impl<J: Journal> Observation<J> {
         match chosen {
             Some(chosen) if chosen.content.as_deref() != Some(TOMBSTONE_CONTENT) => {
                 // The state has only its content, so its history has to come from a device.
-                chosen
-                    .holders
-                    .iter()
-                    .for_each(|holder| self.links.recheck_device(holder, document, now));
+                chosen.holders.iter().for_each(|holder| {
+                    self.links.recheck_device(holder, document, self.now.instant)
+                });
                 return Ok(());
             }
             Some(tombstone) => {
                 let hash = tombstone.heads.first().copied().unwrap_or_default();
-                let deletion = Deletion::by_tombstone(hash, unix_ms());
+                let deletion = Deletion::by_tombstone(hash, self.now.unix_ms);
                 self.delete(
                     GATEWAY,
                     document,

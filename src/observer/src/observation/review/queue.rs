@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use peat_gateway_control::internal::DELETED;
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{DocumentKey, Hash32};
 use peat_gateway_state::record::{
@@ -53,7 +52,7 @@ pub(crate) struct Reviews {
 }
 
 impl Reviews {
-    pub(crate) fn new(budget: &MemoryBudget) -> Self {
+    pub(crate) fn new(budget: &MemoryBudget, now: u64) -> Self {
         let (policies, requests, times, ordered, watched, maybe_marked, surveyed_at, next_survey) =
             Default::default();
         let charge = budget.charge(Usage::SyncState, 0);
@@ -66,7 +65,7 @@ impl Reviews {
             maybe_marked,
             surveyed_at,
             next_survey,
-            uptime: UptimeTracker::default(),
+            uptime: UptimeTracker::new(now),
             charge,
         }
     }
@@ -108,7 +107,7 @@ impl Reviews {
     }
 
     /// Updates the schedule for a document's new events.
-    pub(crate) fn record_events(&mut self, document: &DocumentKey, replica: &Replica) {
+    pub(crate) fn record_events(&mut self, document: &DocumentKey, replica: &Replica, now: u64) {
         let policy = self.policy(document).filter(|_| !replica.is_deleted());
         let expiry = policy.and_then(|one| one.expire_after_ms);
         let is_watched = policy.is_some_and(|one| one.expire_unheld);
@@ -121,10 +120,10 @@ impl Reviews {
             self.watched.insert(document.clone(), position_of(document));
         }
         if let Some(after_ms) = expiry {
-            self.schedule(document, unix_ms().saturating_add(after_ms));
+            self.schedule(document, now.saturating_add(after_ms));
         }
         if replica.is_diverged() {
-            self.schedule_diverged(document, unix_ms());
+            self.schedule_diverged(document, now);
         }
     }
 

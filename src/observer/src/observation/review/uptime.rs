@@ -1,6 +1,5 @@
 //! Tracks when a formation is observed, because only that time counts toward an expiry or an absence. (ADR 0062)
 
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::internal::Uptime;
 
 use crate::device::RECONNECT_TIME;
@@ -24,20 +23,24 @@ pub(super) struct UptimeTracker {
     recorded_until: Option<u64>,
 }
 
-impl Default for UptimeTracker {
-    fn default() -> Self {
+impl UptimeTracker {
+    pub(super) fn new(now: u64) -> Self {
         Self {
             uptime: Uptime::default(),
-            started_at: unix_ms(),
+            started_at: now,
             record_interval_ms: None,
             recorded_until: None,
         }
     }
-}
 
-impl UptimeTracker {
     /// Adapts to the shortest time that the policies count. If they didn't count any, it continues from `stored`.
-    pub(super) fn configure(&mut self, shortest_ms: Option<u64>, stored: Uptime, restored_at: u64) {
+    pub(super) fn configure(
+        &mut self,
+        shortest_ms: Option<u64>,
+        stored: Uptime,
+        restored_at: u64,
+        now: u64,
+    ) {
         if shortest_ms.is_none() {
             self.uptime = Uptime::default();
         } else if self.record_interval_ms.is_none() {
@@ -47,7 +50,7 @@ impl UptimeTracker {
             if from < self.started_at {
                 self.uptime.record_outage(from, self.started_at);
             }
-            self.uptime.until = unix_ms();
+            self.uptime.until = now;
             self.recorded_until = None;
         }
         self.record_interval_ms =

@@ -16,7 +16,7 @@ use crate::reply::LinkId;
 
 /// Minimum size of a snapshot that may be deferred. Smaller ones are decoded immediately. With released
 /// peat-mesh versions, a document reaches this size after about 200 changes.
-pub(crate) const LARGE_BYTES: usize = 8 << 10;
+const LARGE_BYTES: usize = 8 << 10;
 /// The delay after decoding a large snapshot, as a multiple of the decoding time.
 const DELAY_FACTOR: u32 = 3;
 /// Maximum total size of deferred snapshots. Any further one is decoded immediately, blocking its link. The same
@@ -30,14 +30,16 @@ pub(crate) struct DeferredSnapshots {
     budget: MemoryBudget,
     charge: Charge,
     deferred_until: Instant,
+    /// Whether the current event has decoded a large snapshot.
+    has_decoded: bool,
 }
 
 impl DeferredSnapshots {
-    pub(crate) fn new(budget: MemoryBudget) -> Self {
+    pub(crate) fn new(budget: MemoryBudget, now: Instant) -> Self {
         let waiting = HashMap::new();
         let order = VecDeque::new();
         let charge = budget.charge(Usage::Buffers, 0);
-        Self { waiting, order, budget, charge, deferred_until: Instant::now() }
+        Self { waiting, order, budget, charge, deferred_until: now, has_decoded: false }
     }
 
     /// Returns the snapshot if it should be read now; otherwise defers it, replacing an older one.
@@ -67,9 +69,16 @@ impl DeferredSnapshots {
         None
     }
 
-    /// Records how long decoding a large snapshot took.
-    pub(crate) fn record_decode_time(&mut self, took: Duration, now: Instant) {
-        self.deferred_until = now + took * DELAY_FACTOR;
+    /// Records that the current event has decoded a snapshot of this size.
+    pub(crate) fn record_decoded(&mut self, bytes: usize) {
+        self.has_decoded |= bytes >= LARGE_BYTES;
+    }
+
+    /// Delays the next large snapshot if the event that has just finished has decoded one.
+    pub(crate) fn finish_event(&mut self, took: Duration, now: Instant) {
+        if std::mem::take(&mut self.has_decoded) {
+            self.deferred_until = now + took * DELAY_FACTOR;
+        }
     }
 
     /// Returns when the next snapshot may be decoded, or `None` if none is deferred.
@@ -109,7 +118,7 @@ mod tests {
     use super::*;
 
     fn empty() -> DeferredSnapshots {
-        DeferredSnapshots::new(MemoryBudget::of_bytes(MemoryBudget::DEFAULT_BYTES))
+        DeferredSnapshots::new(MemoryBudget::of_bytes(MemoryBudget::DEFAULT_BYTES), Instant::now())
     }
 
     fn state(fill: u8) -> Bytes {
@@ -122,7 +131,11 @@ mod tests {
         let now = Instant::now() + Duration::from_secs(1);
         let key = |name: &str| DocumentKey::from_trusted(format!("platforms:{name}"));
         assert!(deferred.offer(1, &key("a"), state(1), now).is_some(), "nothing was read before");
-        deferred.record_decode_time(Duration::from_millis(10), now);
+        deferred.record_decoded(LARGE_BYTES);
+        deferred.finish_event(Duration::from_millis(10), now);
+        // An event without a large snapshot delays nothing, however long it takes.
+        deferred.record_decoded(LARGE_BYTES - 1);
+        deferred.finish_event(Duration::from_secs(9), now);
         assert_eq!(deferred.due(), None);
         for fill in 2..5 {
             assert!(deferred.offer(1, &key("a"), state(fill), now).is_none());
@@ -139,7 +152,8 @@ mod tests {
     fn snapshot_over_the_buffer_limit_is_decoded_immediately() {
         let mut deferred = empty();
         let now = Instant::now();
-        deferred.record_decode_time(Duration::from_secs(9), now);
+        deferred.record_decoded(LARGE_BYTES);
+        deferred.finish_event(Duration::from_secs(9), now);
         let large = Bytes::from(vec![0; WAITING_BYTES_MAX]);
         let key = DocumentKey::from_trusted("platforms:a".to_owned());
         assert!(deferred.offer(1, &key, large.clone(), now).is_none());

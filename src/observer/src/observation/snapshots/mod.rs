@@ -16,9 +16,9 @@ use crate::document::replica::Replica;
 use crate::document::version::Version;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
+use crate::moment::Moment;
 use crate::reply::LinkId;
 pub(super) use deferred::DeferredSnapshots;
-use deferred::LARGE_BYTES;
 
 impl<J: Journal> Observation<J> {
     /// Returns when the next deferred snapshot may be read; `None` if there is none.
@@ -26,24 +26,32 @@ impl<J: Journal> Observation<J> {
         self.deferred.due()
     }
 
+    /// Records when the current event finished, which limits the share of the time that large snapshots get. Call it
+    /// after each message, deferred snapshot and review.
+    pub(crate) fn finish_event(&mut self, finished_at: Instant) {
+        let took = finished_at.saturating_duration_since(self.now.instant);
+        self.deferred.finish_event(took, finished_at);
+    }
+
     /// Processes the next deferred snapshot, if one is due.
     ///
     /// # Errors
     /// As [`Observation::take`].
-    pub(crate) fn process_deferred(&mut self, now: Instant) -> Result<(), ReadError> {
-        if self.deferred.due().is_some_and(|due| due <= now)
+    pub(crate) fn process_deferred(&mut self, now: Moment) -> Result<(), ReadError> {
+        self.now = now;
+        if self.deferred.due().is_some_and(|due| due <= self.now.instant)
             && let Some((link, document, payload)) = self.deferred.take()
         {
             let delay = self.devices.probe_delay(link, &document, payload.len());
             let key = document.as_str().to_owned();
             let message = DocumentMessage::Snapshot { key, payload, is_listed: false };
             let ticket = self.output.newest_ticket();
-            self.process_message((link, None), &document, message, now)?;
-            let pending = self.pending(link, &document, now);
+            self.process_message((link, None), &document, message)?;
+            let pending = self.pending(link, &document);
             let Some(state) = self.links.get_mut(link) else { return Ok(()) };
-            self.devices.record_pending((state.peer, link), &document, pending, now);
+            self.devices.record_pending((state.peer, link), &document, pending, self.now.instant);
             if let Some(delay) = delay.filter(|_| self.output.newest_ticket() > ticket) {
-                state.probes.record_change(&document, delay, Instant::now());
+                state.probes.record_change(&document, delay, self.now.instant);
             }
             self.release_if_closed(link);
         }
@@ -51,27 +59,21 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Decides on the next version that has waited long enough for more evidence. Returns whether there was one.
-    pub(super) fn decide_doubt(&mut self, now: Instant) -> Result<bool, ReadError> {
-        let Some((link, document, version)) = self.undecided.take_due(now) else {
+    pub(super) fn decide_doubt(&mut self) -> Result<bool, ReadError> {
+        let Some((link, document, version)) = self.undecided.take_due(self.now.instant) else {
             return Ok(false);
         };
         let Some(&LinkState { peer, device, .. }) = self.links.get(link) else { return Ok(true) };
         let waited = Some(Waited { is_live: version.is_live, is_outdated: version.is_outdated });
-        let origin = Origin {
-            link,
-            device,
-            document: &document,
-            transport: Transport::Snapshot,
-            now,
-            waited,
-        };
+        let origin =
+            Origin { link, device, document: &document, transport: Transport::Snapshot, waited };
         if !self.reviews.is_ignored(&document) {
-            self.with_replica(link, &document, now, |this, replica| {
+            self.with_replica(link, &document, |this, replica| {
                 this.process_snapshot(origin, replica, &version.saved).map(|()| true)
             })?;
         }
-        let pending = self.pending(link, &document, now);
-        self.devices.record_pending((peer, link), &document, pending, now);
+        let pending = self.pending(link, &document);
+        self.devices.record_pending((peer, link), &document, pending, self.now.instant);
         self.release_if_closed(link);
         Ok(true)
     }
@@ -115,21 +117,8 @@ impl<J: Journal> Observation<J> {
         replica: &mut Replica,
         payload: &[u8],
     ) -> Result<(), VersionError> {
-        let started = Instant::now();
-        let processed = self.read_snapshot(origin, replica, payload);
-        if payload.len() >= LARGE_BYTES {
-            self.deferred.record_decode_time(started.elapsed(), Instant::now());
-        }
-        processed
-    }
-
-    fn read_snapshot(
-        &mut self,
-        origin: Origin<'_>,
-        replica: &mut Replica,
-        payload: &[u8],
-    ) -> Result<(), VersionError> {
-        let Origin { link, document, now, .. } = origin;
+        self.deferred.record_decoded(payload.len());
+        let Origin { link, document, .. } = origin;
         let announced = chunks::heads(payload);
         if let Some(heads) = &announced {
             if replica.is_partial() {
@@ -147,7 +136,7 @@ impl<J: Journal> Observation<J> {
         let version = match Version::read(payload, self.store.aging()) {
             Ok(version) => version,
             Err(error) => {
-                self.reject_message(link, document, &error, now);
+                self.reject_message(link, document, &error);
                 return Ok(());
             }
         };

@@ -5,8 +5,6 @@ mod orphan_budget;
 mod search;
 mod table;
 
-use std::time::Instant;
-
 use automerge::sync::Message;
 use automerge::{Change, ChangeHash};
 use peat_gateway_control::completeness::GapReason;
@@ -24,6 +22,7 @@ use crate::document::graph::{self, CausalOrder, HistorySuffix, Node, causal_orde
 use crate::document::limits::ApplyError;
 use crate::document::replica::{Branch, Replica};
 use crate::journal::Journal;
+use crate::moment::Moment;
 use crate::reply::{LinkId, SyncReply, Urgency};
 use exchange::Announcement;
 pub(super) use exchange::Exchange;
@@ -41,8 +40,14 @@ impl<J: Journal> Observation<J> {
     ///
     /// # Errors
     /// The committed state can't be read. The formation must restart.
-    pub(crate) fn remind(&mut self, link: LinkId, document: DocumentKey) -> Result<(), ReadError> {
-        let Some(mut replica) = self.replica(&document, Instant::now())? else { return Ok(()) };
+    pub(crate) fn remind(
+        &mut self,
+        link: LinkId,
+        document: DocumentKey,
+        now: Moment,
+    ) -> Result<(), ReadError> {
+        self.now = now;
+        let Some(mut replica) = self.replica(&document)? else { return Ok(()) };
         if replica.is_deleted() && self.links.tombstone(link, &document).is_some() {
             self.record_gap(GapReason::DocumentRejected, link, Some(document.as_str()), WITHHELD);
         }
@@ -67,7 +72,6 @@ impl<J: Journal> Observation<J> {
         document: &DocumentKey,
         payload: &[u8],
         is_listed: bool,
-        now: Instant,
     ) -> Result<bool, ReadError> {
         let link = handling.source.link;
         let Some(heads) = chunks::announced_heads(payload) else { return Ok(false) };
@@ -91,35 +95,23 @@ impl<J: Journal> Observation<J> {
         if exchange.is_some_and(|exchange| !exchange.can_confirm_unchanged(&announcement)) {
             return Ok(false);
         }
-        self.confirm(handling, document, &announcement, now);
+        self.confirm(handling, document, &announcement);
         Ok(true)
     }
 
     /// Tells a device that the gateway wants no changes of a document. Without any reply, it would count a failure.
-    pub(super) fn decline(
-        &mut self,
-        handling: Handling,
-        document: &DocumentKey,
-        payload: &[u8],
-        now: Instant,
-    ) {
+    pub(super) fn decline(&mut self, handling: Handling, document: &DocumentKey, payload: &[u8]) {
         if let Ok(message) = chunks::catch_panic(|| Message::decode(payload)) {
-            self.confirm(handling, document, &announcement(message, false, handling), now);
+            self.confirm(handling, document, &announcement(message, false, handling));
         }
     }
 
     /// Replies that the gateway has what a device has announced.
-    fn confirm(
-        &mut self,
-        handling: Handling,
-        document: &DocumentKey,
-        announcement: &Announcement,
-        now: Instant,
-    ) {
+    fn confirm(&mut self, handling: Handling, document: &DocumentKey, announcement: &Announcement) {
         let link = handling.source.link;
         let mut exchange = self.links.take_exchange(link, document);
         let urgency = if exchange.is_rechecked() { urgency(handling) } else { Urgency::Optional };
-        if let Some(reply) = exchange.confirm_unchanged(announcement, now) {
+        if let Some(reply) = exchange.confirm_unchanged(announcement, self.now.instant) {
             let payload = reply.encode().into();
             let reply = SyncReply { link, document: document.clone(), payload, urgency };
             self.output.reply_when_committed(
@@ -139,7 +131,7 @@ impl<J: Journal> Observation<J> {
         is_listed: bool,
         handling: Handling,
     ) -> Result<bool, VersionError> {
-        let Origin { link, document, now, .. } = origin;
+        let Origin { link, document, .. } = origin;
         let Ok(mut message) = chunks::catch_panic(|| Message::decode(payload)) else {
             self.malformed(link);
             return Ok(true);
@@ -147,7 +139,7 @@ impl<J: Journal> Observation<J> {
         let mut changes = match chunks::changes_of(&message) {
             Ok(changes) => changes,
             Err(error) => {
-                self.reject_message(link, document, &error, now);
+                self.reject_message(link, document, &error);
                 return Ok(true);
             }
         };
@@ -204,7 +196,7 @@ impl<J: Journal> Observation<J> {
                 return Ok(replica.newest_ticket > self.output.committed());
             }
             Some(error @ (ApplyError::TooLarge(_) | ApplyError::DecodeLimit(_))) => {
-                self.hold_for_link(link, document, classify(&error), &error.to_string(), now);
+                self.hold_for_link(link, document, classify(&error), &error.to_string());
                 self.put_exchange(link, document, exchange);
                 return Ok(true);
             }
@@ -229,9 +221,11 @@ impl<J: Journal> Observation<J> {
             is_receiving: handling.is_receiving,
             round_trip: handling.round_trip,
         };
-        exchange.advance_search(&announcement, now, || self.store.earlier_heads(document))?;
+        exchange.advance_search(&announcement, self.now.instant, || {
+            self.store.earlier_heads(document)
+        })?;
         let is_rechecked = exchange.is_rechecked();
-        let reply = exchange.reply(replica, &announcement, now);
+        let reply = exchange.reply(replica, &announcement, self.now.instant);
         let is_urgent = is_rechecked || announcement.carried_changes || exchange.is_incomplete();
         // An announcement that was overtaken by the tombstone refers to changes that will never arrive.
         if !has_tombstone
@@ -284,7 +278,8 @@ impl<J: Journal> Observation<J> {
     }
 
     fn put_exchange(&mut self, link: LinkId, document: &DocumentKey, exchange: Exchange) {
-        self.links.put_exchange(link, document, exchange, self.output.newest_ticket());
+        let ticket = self.output.newest_ticket();
+        self.links.put_exchange(link, document, exchange, ticket, self.now.instant);
     }
 }
 

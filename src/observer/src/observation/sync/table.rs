@@ -58,13 +58,19 @@ impl ExchangeTable {
     }
 
     /// Stores an exchange that was taken or is new. `ticket` is the formation's newest.
-    pub(crate) fn put(&mut self, document: &DocumentKey, exchange: Exchange, ticket: u64) {
+    pub(crate) fn put(
+        &mut self,
+        document: &DocumentKey,
+        exchange: Exchange,
+        ticket: u64,
+        now: Instant,
+    ) {
         if self.entries.len() >= EXCHANGES_MAX {
             self.entries = HashMap::new();
             self.charge.set(0);
         }
         self.charge.add(entry_bytes(document));
-        let entry = Entry { exchange, used_at: Instant::now(), ticket };
+        let entry = Entry { exchange, used_at: now, ticket };
         self.entries.insert(document.clone(), Box::new(entry));
     }
 
@@ -103,13 +109,13 @@ mod tests {
         let start = Instant::now();
         let mut probed = new();
         probed.expect_recheck();
-        exchanges.put(&keys[0], new(), 1);
-        exchanges.put(&keys[1], new(), 2);
-        exchanges.put(&keys[2], probed, 1);
+        exchanges.put(&keys[0], new(), 1, start);
+        exchanges.put(&keys[1], new(), 2, start);
+        exchanges.put(&keys[2], probed, 1, start);
 
         exchanges.drop_settled(1, start);
         assert_eq!(kept(&exchanges), [true; 3]);
-        exchanges.drop_settled(1, Instant::now() + RETENTION_MIN);
+        exchanges.drop_settled(1, start + RETENTION_MIN);
         assert_eq!(kept(&exchanges), [false, true, true]);
         assert_eq!(budget.used(Usage::SyncState), entry_bytes(&keys[1]) + entry_bytes(&keys[2]));
     }

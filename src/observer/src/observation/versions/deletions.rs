@@ -2,10 +2,9 @@
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::tombstone::Tombstone;
 use peat_gateway_state::command::{NewEvent, POLICIES_FROM};
 use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
@@ -21,6 +20,7 @@ use crate::document::rule::{Decision, Position, Report, Role, Writer, decide};
 use crate::document::version::Version;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
+use crate::moment::Moment;
 use crate::observation::Observation;
 use crate::reply::{GATEWAY, LinkId};
 
@@ -49,7 +49,6 @@ impl<J: Journal> Observation<J> {
         link: LinkId,
         document: &DocumentKey,
         message: DocumentMessage,
-        now: Instant,
     ) -> Result<(), ReadError> {
         let Some(state) = self.links.get_mut(link) else { return Ok(()) };
         let DocumentMessage::Tombstone { payload, deleted_by, .. } = &message else {
@@ -68,7 +67,7 @@ impl<J: Journal> Observation<J> {
             return Ok(());
         }
         let head = self.store.head(document)?;
-        let deleted_at = deleted_at(payload);
+        let deleted_at = deleted_at(payload, self.now);
         let is_uncommitted = self.replicas.uncommitted_ticket(document).is_some();
         if head.is_none() && !is_uncommitted && self.store.may_have_forgotten(deleted_at)? {
             return Ok(());
@@ -88,7 +87,7 @@ impl<J: Journal> Observation<J> {
             || is_uncommitted
             || head.as_ref().is_some_and(|head| head.divergence.is_some())
         {
-            self.process_message((link, None), document, message, now)?;
+            self.process_message((link, None), document, message)?;
             pending = self.replicas.uncommitted_ticket(document).map(Pending::Uncommitted);
         } else if holder(self).is_some_and(|holder| holder != device) {
             // The device may have announced a version of the live document that is yet to arrive.
@@ -102,9 +101,9 @@ impl<J: Journal> Observation<J> {
             self.unconfirmed_deletions.entry((key, document.clone())).or_insert(deletion);
         }
         if self.unconfirmed_deletions.contains_key(&(key, document.clone())) {
-            pending = Some(Pending::Dropped(Some(now + REORDER_WINDOW)));
+            pending = Some(Pending::Dropped(Some(self.now.instant + REORDER_WINDOW)));
         }
-        self.devices.record_pending((key, link), document, pending, now);
+        self.devices.record_pending((key, link), document, pending, self.now.instant);
         Ok(())
     }
 
@@ -118,7 +117,7 @@ impl<J: Journal> Observation<J> {
     ) -> Result<(), VersionError> {
         let Origin { link, device, document, .. } = origin;
         let hash = event::tombstone_hash(payload);
-        let deleted_at = deleted_at(payload);
+        let deleted_at = deleted_at(payload, self.now);
         // A deletion by the gateway or by a later tombstone keeps out more old copies than this one would.
         let is_covered =
             replica.deletion().filter(|_| replica.is_deleted()).is_some_and(|deletion| {
@@ -141,7 +140,7 @@ impl<J: Journal> Observation<J> {
         let arrived_at = if replica.newest_ticket <= self.output.committed() {
             self.store.head(document)?.map_or(0, |head| head.last_modified)
         } else {
-            unix_ms()
+            self.now.unix_ms
         };
         let has_content = !replica.is_deleted() && !replica.is_new();
         if has_content && deleted_at < arrived_at && self.store.journal.version() >= POLICIES_FROM {
@@ -173,7 +172,7 @@ impl<J: Journal> Observation<J> {
             }
         }
         replica.record_event(id);
-        let is_live = self.links.is_live(link, origin.now)
+        let is_live = self.links.is_live(link, self.now.instant)
             || self.device_versions.is_live_on(document, device, link);
         self.learn_deleter(origin, replica, is_live);
         self.delete(
@@ -192,10 +191,10 @@ impl<J: Journal> Observation<J> {
     fn postpone(&mut self, origin: Origin<'_>, payload: &[u8], deleted_by: &str) -> bool {
         let Origin { link, document, waited, .. } = origin;
         let Some(state) = self.links.get(link) else { return false };
-        let connected_at =
-            unix_ms().saturating_sub(state.connected_at.elapsed().as_millis() as u64);
+        let connected_for = self.now.instant.saturating_duration_since(state.connected_at);
+        let connected_at = self.now.unix_ms.saturating_sub(connected_for.as_millis() as u64);
         let is_postponed = waited.is_none()
-            && deleted_at(payload) < connected_at
+            && deleted_at(payload, self.now) < connected_at
             && self.unconfirmed_deletions.len() < UNCONFIRMED_DELETIONS_MAX;
         if is_postponed {
             let payload = Bytes::copy_from_slice(payload);
@@ -212,7 +211,7 @@ impl<J: Journal> Observation<J> {
         if self.evidence(origin, replica).role != Role::Relay {
             self.learn_writer(origin, replica, is_live);
         } else if let Some(holder) = replica.versions.holders.first() {
-            self.device_versions.assume_writer(origin.document, *holder);
+            self.device_versions.assume_writer(origin.document, *holder, self.now.instant);
         }
     }
 
@@ -221,8 +220,9 @@ impl<J: Journal> Observation<J> {
         &mut self,
         key: PublicKey,
         document: DocumentKey,
-        now: Instant,
+        now: Moment,
     ) -> Result<(), ReadError> {
+        self.now = now;
         let Some(UnconfirmedDeletion { payload, deleted_by, is_postponed }) =
             self.unconfirmed_deletions.remove(&(key, document.clone()))
         else {
@@ -231,13 +231,13 @@ impl<J: Journal> Observation<J> {
         let device = self.devices.identities.holder(key);
         let link = self.links.link_of(&device).unwrap_or(GATEWAY);
         let mut deletion =
-            Deletion::by_tombstone(event::tombstone_hash(&payload), deleted_at(&payload));
-        self.with_replica(link, &document, now, |this, replica| {
+            Deletion::by_tombstone(event::tombstone_hash(&payload), deleted_at(&payload, now));
+        self.with_replica(link, &document, |this, replica| {
             if is_postponed {
                 let transport = Transport::Snapshot;
                 let document = &document;
                 let waited = Some(Waited { is_live: false, is_outdated: false });
-                let origin = Origin { link, device, document, transport, now, waited };
+                let origin = Origin { link, device, document, transport, waited };
                 return this
                     .process_tombstone(origin, replica, &payload, deleted_by)
                     .map(|()| true);
@@ -399,7 +399,7 @@ impl<J: Journal> Observation<J> {
         replica: &Replica,
         version: &Version,
     ) -> Result<bool, ReadError> {
-        let Origin { link, document, now, .. } = origin;
+        let Origin { link, document, .. } = origin;
         if self.store.journal.version() < EXTENSIONS_VERSION {
             return Ok(false);
         }
@@ -417,7 +417,7 @@ impl<J: Journal> Observation<J> {
             return Ok(true);
         }
         // A device that has the tombstone ignores the probe, so the document stays outstanding until it is listed.
-        self.links.recheck(link, document, now);
+        self.links.recheck(link, document, self.now.instant);
         Ok(false)
     }
 
@@ -428,14 +428,14 @@ impl<J: Journal> Observation<J> {
         replica: &Replica,
     ) -> Result<Duration, ReadError> {
         if replica.newest_ticket <= self.output.committed() {
-            self.store.deleted_for(document)
+            self.store.deleted_for(document, self.now.unix_ms)
         } else {
             Ok(Duration::ZERO)
         }
     }
 }
 
-/// Returns a tombstone's Unix time in ms, by the clock of the deleting device.
-fn deleted_at(payload: &[u8]) -> u64 {
-    Tombstone::decode(payload).map_or_else(|_| unix_ms(), |tombstone| tombstone.deleted_at_ms)
+/// Returns a tombstone's Unix time in ms, by the clock of the deleting device; `now` if it can't be decoded.
+fn deleted_at(payload: &[u8], now: Moment) -> u64 {
+    Tombstone::decode(payload).map_or(now.unix_ms, |tombstone| tombstone.deleted_at_ms)
 }

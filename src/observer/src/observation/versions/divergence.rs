@@ -140,7 +140,7 @@ impl<J: Journal> Observation<J> {
         self.enqueue(link, document, replica, vec![event]);
         next.holders.truncate(if next.alternatives.is_empty() { 1 } else { HOLDERS_MAX });
         replica.versions = next;
-        self.reviews.record_events(document, replica);
+        self.reviews.record_events(document, replica, self.now.unix_ms);
         Ok(())
     }
 

@@ -1,7 +1,5 @@
 //! Carries what is known about a device's documents over to its next key. (ADR 0072)
 
-use std::time::Instant;
-
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::internal::all_former_keys;
 use peat_gateway_state::space::ReadError;
@@ -10,6 +8,7 @@ use crate::device::Identities;
 use crate::document::replica::Replica;
 use crate::document::rule::Position;
 use crate::journal::Journal;
+use crate::moment::Moment;
 use crate::observation::Observation;
 
 impl<J: Journal> Observation<J> {
@@ -17,7 +16,8 @@ impl<J: Journal> Observation<J> {
     ///
     /// # Errors
     /// The committed state can't be read.
-    pub(crate) fn read_identities(&mut self) -> Result<(), ReadError> {
+    pub(crate) fn read_identities(&mut self, now: Moment) -> Result<(), ReadError> {
+        self.now = now;
         let view = self.store.journal.view();
         let former = all_former_keys(&*view, &self.store.org, &self.store.app)?;
         let identities = Identities::new(&former);
@@ -31,7 +31,7 @@ impl<J: Journal> Observation<J> {
         for document in self.stale.diverged() {
             for device in self.device_versions.at(document, Position::Alternative) {
                 if successors.contains(&device) {
-                    self.links.recheck_device(&device, document, Instant::now());
+                    self.links.recheck_device(&device, document, self.now.instant);
                 }
             }
         }

@@ -17,8 +17,6 @@ mod stale;
 mod undecided;
 mod unrelated;
 
-use std::time::Instant;
-
 use automerge::{Change, ChangeHash};
 use peat_gateway_state::command::DIVERGENCE_FROM;
 use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
@@ -50,7 +48,6 @@ pub(super) struct Origin<'d> {
     pub device: PublicKey,
     pub document: &'d DocumentKey,
     pub transport: Transport,
-    pub now: Instant,
     /// Set if the report has waited for more evidence.
     pub waited: Option<Waited>,
 }
@@ -341,7 +338,7 @@ impl<J: Journal> Observation<J> {
     fn learn_writer(&mut self, origin: Origin<'_>, replica: &Replica, is_live: bool) {
         let Origin { device, document, .. } = origin;
         if let Some(holder) = replica.versions.holders.first() {
-            self.device_versions.assume_writer(document, *holder);
+            self.device_versions.assume_writer(document, *holder, self.now.instant);
         }
         let gap = if is_live {
             Gap::None
@@ -357,7 +354,7 @@ impl<J: Journal> Observation<J> {
                 && !self.links.is_connected(&writer)
                 && !self.devices.identities.succeeds(device, writer)
         });
-        self.device_versions.record_write(document, device, gap, is_stand_in);
+        self.device_versions.record_write(document, device, gap, is_stand_in, self.now.instant);
     }
 
     fn evidence(&mut self, origin: Origin<'_>, replica: &Replica) -> device_versions::Evidence {
@@ -365,6 +362,7 @@ impl<J: Journal> Observation<J> {
             origin.document,
             origin.device,
             replica.versions.holders.first().copied(),
+            self.now.instant,
         )
     }
 
@@ -395,11 +393,15 @@ impl<J: Journal> Observation<J> {
 
     /// Whether the device has reported these heads twice. If not, it is probed again.
     fn is_confirmed(&mut self, origin: Origin<'_>, heads: &[ChangeHash]) -> bool {
-        let Origin { link, device, document, now, .. } = origin;
-        let is_confirmed =
-            self.device_versions.confirms(document, device, event::snapshot_hash(heads), now);
+        let Origin { link, device, document, .. } = origin;
+        let is_confirmed = self.device_versions.confirms(
+            document,
+            device,
+            event::snapshot_hash(heads),
+            self.now.instant,
+        );
         if !is_confirmed {
-            self.links.recheck(link, document, now);
+            self.links.recheck(link, document, self.now.instant);
         }
         is_confirmed
     }

@@ -69,8 +69,8 @@ impl StaleDocuments {
 
 impl<J: Journal> Observation<J> {
     /// Updates the formation's gaps for stale documents, if that is due.
-    pub(in crate::observation) fn report_stale(&mut self, now: Instant) {
-        if self.stale.due.is_none_or(|due| now < due) {
+    pub(in crate::observation) fn report_stale(&mut self) {
+        if self.stale.due.is_none_or(|due| self.now.instant < due) {
             return;
         }
         let mut connected = HashSet::new();
@@ -88,13 +88,14 @@ impl<J: Journal> Observation<J> {
             let is_held = holders.iter().any(|one| checking.contains(one))
                 || holder(Position::Current).is_some();
             let dissenter = holder(Position::Alternative).filter(|_| !is_held);
-            *stale_since = dissenter.map(|_| stale_since.unwrap_or(now));
-            if stale_since.is_some_and(|since| now >= since + DECISION_DELAY) {
+            *stale_since = dissenter.map(|_| stale_since.unwrap_or(self.now.instant));
+            if stale_since.is_some_and(|since| self.now.instant >= since + DECISION_DELAY) {
                 stale.extend(dissenter.map(|device| (document.as_str(), device, *is_erased)));
             }
         }
         self.metrics.gaps.of(&self.store.org, &self.store.app).record_stale(stale);
-        self.stale.due = (!self.stale.diverged.is_empty()).then(|| now + 2 * REORDER_WINDOW);
+        self.stale.due =
+            (!self.stale.diverged.is_empty()).then(|| self.now.instant + 2 * REORDER_WINDOW);
         self.stale.charge.set(self.stale.diverged.len() * ENTRY_BYTES);
     }
 }

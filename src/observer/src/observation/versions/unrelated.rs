@@ -104,7 +104,7 @@ impl<J: Journal> Observation<J> {
         if is_new {
             self.device_versions.record_lead(document, device, event::snapshot_hash(&heads));
             if !self.is_live(origin) {
-                self.device_versions.record_gap(document);
+                self.device_versions.record_gap(document, self.now.instant);
             }
         }
         Ok(is_new)
@@ -162,7 +162,7 @@ impl<J: Journal> Observation<J> {
         report: Report,
         decision: Decision,
     ) -> bool {
-        let Origin { link, device, document, now, .. } = origin;
+        let Origin { link, device, document, .. } = origin;
         // A device that syncs change by change would resend a version that isn't acknowledged.
         let may_wait = origin.transport == Transport::Snapshot && origin.waited.is_none();
         // An absent writer brings no evidence, and its newest version mustn't be held back.
@@ -170,7 +170,7 @@ impl<J: Journal> Observation<J> {
             || (decision == Decision::ReplaceAndDiverge && report.writer != Writer::Absent);
         let may_be_lagging = if report.is_reset {
             // A relay that catches up passes on the versions that the gateway missed, which looks the same at first.
-            self.device_versions.reset_for(document, device, now) < DECISION_DELAY
+            self.device_versions.reset_for(document, device, self.now.instant) < DECISION_DELAY
         } else {
             report.is_relayed()
         };
@@ -183,7 +183,7 @@ impl<J: Journal> Observation<J> {
             link,
             document,
             UndecidedVersion { heads, saved, is_live: report.is_live, is_outdated: false },
-            now,
+            self.now.instant,
         ) {
             return false;
         }
@@ -192,7 +192,7 @@ impl<J: Journal> Observation<J> {
             && !replica.is_deleted()
             && let Some(writer) = self.evidence(origin, replica).writer
         {
-            self.links.recheck_device(&writer, document, now);
+            self.links.recheck_device(&writer, document, self.now.instant);
         }
         true
     }
@@ -295,12 +295,12 @@ impl<J: Journal> Observation<J> {
 
     /// Makes the relays whose waiting version has become current its holders.
     fn confirm_doubts(&mut self, origin: Origin<'_>, replica: &Replica, is_live_write: bool) {
-        let Origin { document, now, .. } = origin;
+        let Origin { document, .. } = origin;
         self.links.cancel_recheck(origin.link, document);
         for link in self.undecided.record_current(document, &replica.heads(), is_live_write) {
             let Some(&LinkState { peer, device, .. }) = self.links.get(link) else { continue };
             self.device_versions.record_held(document, device);
-            self.devices.record_pending((peer, link), document, None, now);
+            self.devices.record_pending((peer, link), document, None, self.now.instant);
             self.release_if_closed(link);
         }
     }
@@ -315,7 +315,7 @@ impl<J: Journal> Observation<J> {
         let Origin { link, device, document, .. } = origin;
         self.reviews.finish_request(document);
         self.device_versions.supersede(document);
-        self.device_versions.record_write(document, device, Gap::None, false);
+        self.device_versions.record_write(document, device, Gap::None, false, self.now.instant);
         let event = replica.replace(version, event::unique_hash())?;
         self.enqueue(link, document, replica, vec![event]);
         self.device_versions.settle(document, device, Position::Current);

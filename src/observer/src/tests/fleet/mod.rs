@@ -29,6 +29,7 @@ use crate::gaps::{Gaps, Guard};
 use crate::journal::proposer::Proposer;
 use crate::journal::{Journal, compaction, retention};
 use crate::metrics::Metrics;
+use crate::moment::Moment;
 use crate::observation::Observation;
 use crate::observation::versions::{DECISION_DELAY, Transport};
 use crate::reply::LinkId;
@@ -77,10 +78,10 @@ fn proposer(journal: &FakeJournal) -> Proposer<FakeJournal> {
 fn observe(journal: &FakeJournal, aging: Aging) -> (Observation<FakeJournal>, (Gaps, Guard)) {
     let metrics = proposer(journal).metrics;
     let gaps = (metrics.gaps.clone(), metrics.gaps.track(&org(), &app()));
-    let mut observation = Observation::new(org(), app(), journal.clone(), metrics);
+    let mut observation = Observation::new(org(), app(), journal.clone(), metrics, Moment::now());
     observation.store.aging = aging;
-    observation.read_identities().unwrap();
-    observation.read_policies().unwrap();
+    observation.read_identities(Moment::now()).unwrap();
+    observation.read_policies(Moment::now()).unwrap();
     (observation, gaps)
 }
 
@@ -104,7 +105,7 @@ impl Fleet {
     pub(super) fn connect(&mut self, at: usize) {
         self.disconnect(at);
         self.counter += 1;
-        self.observation.connect(self.counter, device(self.devices[at].key));
+        self.observation.connect(self.counter, device(self.devices[at].key), Moment::now());
         self.devices[at].link = Some(self.counter);
         if let Some(tombstone) = &self.devices[at].tombstone {
             self.report_tombstone(at, tombstone.encode().unwrap());
@@ -119,7 +120,9 @@ impl Fleet {
             let is_asked = |one: &Device| device(one.key) == key && one.link.is_some();
             match self.devices.iter().position(is_asked) {
                 Some(at) if self.devices[at].document.is_some() => self.report(at, true),
-                Some(_) => self.observation.confirm_suspect(key, document, self.now).unwrap(),
+                Some(_) => {
+                    self.observation.confirm_suspect(key, document, Moment::at(self.now)).unwrap()
+                }
                 None => {}
             }
             self.commit();
@@ -157,7 +160,7 @@ impl Fleet {
 
     pub(super) fn disconnect(&mut self, at: usize) {
         if let Some(link) = self.devices[at].link.take() {
-            self.observation.disconnect(link, &Sample::default());
+            self.observation.disconnect(link, &Sample::default(), Moment::now());
         }
     }
 
@@ -263,15 +266,17 @@ impl Fleet {
 
     fn operate(&mut self, command: Extension) {
         assert_eq!(self.journal.apply(command.into()), Outcome::Done);
-        self.observation.read_identities().unwrap();
-        self.observation.read_policies().unwrap();
+        self.observation.read_identities(Moment::now()).unwrap();
+        self.observation.read_policies(Moment::now()).unwrap();
         self.pass(Duration::ZERO);
     }
 
     /// Lets time pass, without any probe.
     pub(super) fn pass(&mut self, time: Duration) {
         self.now += time;
-        self.observation.review(self.now).unwrap();
+        let lead = self.now.saturating_duration_since(Instant::now());
+        let retention_ms = self.journal.retention_time() + lead.as_millis() as u64;
+        self.observation.review(Moment::at(self.now), retention_ms).unwrap();
         self.commit();
     }
 
@@ -380,9 +385,9 @@ impl Fleet {
 
     /// Passes a message to the observer, commits its events, and returns its responses.
     fn deliver(&mut self, link: LinkId, received: DocumentMessage) -> VecDeque<Bytes> {
-        self.observation.take(link, received, self.now).unwrap();
+        self.observation.take(link, received, Moment::at(self.now)).unwrap();
         while let Some(due) = self.observation.deferred_until() {
-            self.observation.process_deferred(due.max(self.now)).unwrap();
+            self.observation.process_deferred(Moment::at(due.max(self.now))).unwrap();
         }
         self.commit()
     }

@@ -30,6 +30,7 @@ use crate::device::{DeviceSummary, Pace, Sample};
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal as _;
 use crate::journal::admission_status::AdmissionStatus;
+use crate::moment::Moment;
 use crate::reply::LinkId;
 use crate::tests::harness::{app, org};
 
@@ -160,7 +161,7 @@ impl World {
         let link = self.site.next_number();
         let key = self.devices[at].key;
         self.model.check_admitted(key, &secret)?;
-        self.site.observation.as_mut().unwrap().connect(link, public_key(key));
+        self.site.observation.as_mut().unwrap().connect(link, public_key(key), Moment::now());
         self.devices[at].link = Some(link);
         self.report_revocations(at);
         Doc::ALL.into_iter().for_each(|doc| self.report(at, doc, true));
@@ -171,7 +172,7 @@ impl World {
         if let Some(link) = self.devices[at].link.take()
             && let Some(observation) = &mut self.site.observation
         {
-            observation.disconnect(link, &Sample::default());
+            observation.disconnect(link, &Sample::default(), Moment::now());
             // Without packets, the observation knows only when the link opened.
             let key = public_key(self.devices[at].key);
             let summary = DeviceSummary { heard_at: unix_ms(), ..Default::default() };
@@ -318,9 +319,9 @@ impl World {
     fn deliver(&mut self, link: LinkId, message: DocumentMessage) -> VecDeque<(String, Bytes)> {
         let now = self.site.now();
         let observation = self.site.observation.as_mut().unwrap();
-        observation.take(link, message, now).unwrap();
+        observation.take(link, message, Moment::at(now)).unwrap();
         while let Some(due) = observation.deferred_until() {
-            observation.process_deferred(due.max(now)).unwrap();
+            observation.process_deferred(Moment::at(due.max(now))).unwrap();
         }
         self.commit()
     }
@@ -357,7 +358,7 @@ impl World {
         self.model.pass(ms, self.site.observation.is_some());
         let now = self.site.now();
         let Some(observation) = &mut self.site.observation else { return Ok(()) };
-        observation.review(now).unwrap();
+        observation.review(Moment::at(now), unix_ms()).unwrap();
         if let Some(command) = observation.take_uptime() {
             self.site.lead(Extension::RecordUptime(command));
         }

@@ -15,6 +15,7 @@ use super::model::{LIFETIME_MS, Verdict, require};
 use super::site::call;
 use super::steps::{DEVICES, Doc, Policies, Step};
 use crate::journal::Journal as _;
+use crate::moment::Moment;
 use crate::tests::harness::{app, key, org};
 
 /// The formation, as the service names it.
@@ -31,7 +32,7 @@ impl World {
     pub(super) async fn take(&mut self, step: Step) -> Verdict {
         Box::pin(self.act(step)).await?;
         if let Some(observation) = &mut self.site.observation {
-            observation.read_policies().unwrap();
+            observation.read_policies(Moment::now()).unwrap();
         }
         self.enforce_membership().await?;
         self.tick(STEP_MS)?;

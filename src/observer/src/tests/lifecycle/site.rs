@@ -27,6 +27,7 @@ use crate::device::DeviceSummary;
 use crate::journal::Journal;
 use crate::journal::admission_status::{self, AdmissionStatus};
 use crate::metrics::Metrics;
+use crate::moment::Moment;
 use crate::observation::Observation;
 use crate::tests::harness::{app, key, org, stored_json};
 
@@ -50,6 +51,8 @@ pub(super) struct Site {
     pub counter: u64,
     applied: Vec<Command>,
     clock: VirtualClock,
+    /// How far the virtual time has advanced.
+    skew_ms: AtomicU64,
 }
 
 /// Returns the call of a platform administrator.
@@ -76,7 +79,8 @@ impl Site {
         Self {
             recovery_log: RecoveryLog::new(&service, Some(destination.path().join("backups"))),
             service,
-            journal: SiteJournal { cluster, skew_ms: Arc::default() },
+            journal: SiteJournal { cluster },
+            skew_ms: AtomicU64::default(),
             observation: None,
             relearned: None,
             summaries: BTreeMap::new(),
@@ -107,24 +111,25 @@ impl Site {
             return;
         }
         let metrics = Metrics::register(&Registry::new()).unwrap();
-        let mut observation = Observation::new(org(), app(), self.journal.clone(), metrics);
+        let mut observation =
+            Observation::new(org(), app(), self.journal.clone(), metrics, Moment::now());
         for (key, summary) in &self.summaries {
             observation.devices.restore(*key, summary.clone());
         }
         self.relearned = Some(observation.watch_revocations());
-        observation.read_policies().unwrap();
+        observation.read_policies(Moment::now()).unwrap();
         self.observation = Some(observation);
         self.running_since = unix_ms();
     }
 
     pub(super) fn advance(&self, ms: u64) {
         self.clock.advance(ms);
-        self.journal.skew_ms.fetch_add(ms, Ordering::Relaxed);
+        self.skew_ms.fetch_add(ms, Ordering::Relaxed);
     }
 
     /// Returns the virtual counterpart of [`Instant::now`].
     pub(super) fn now(&self) -> Instant {
-        Instant::now() + Duration::from_millis(self.journal.skew_ms.load(Ordering::Relaxed))
+        Instant::now() + Duration::from_millis(self.skew_ms.load(Ordering::Relaxed))
     }
 
     pub(super) fn next_number(&mut self) -> u64 {
@@ -178,8 +183,6 @@ impl Site {
 #[derive(Clone)]
 pub(super) struct SiteJournal {
     pub cluster: Arc<Memory>,
-    /// How far the virtual time has advanced.
-    skew_ms: Arc<AtomicU64>,
 }
 
 impl Journal for SiteJournal {
@@ -195,9 +198,8 @@ impl Journal for SiteJournal {
         VERSION
     }
 
-    /// A review adds how far its `now` is ahead of the real one.
     fn retention_time(&self) -> u64 {
-        unix_ms() - self.skew_ms.load(Ordering::Relaxed)
+        unix_ms()
     }
 
     fn join_group_commit(&self) -> tokio::time::Instant {

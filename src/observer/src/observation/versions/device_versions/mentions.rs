@@ -39,7 +39,7 @@ impl DeviceVersions {
         now: Instant,
     ) -> Novelty {
         let MentionSource { device, link, is_live, is_snapshot } = source;
-        let now = now.saturating_duration_since(self.started).as_secs() as u32 + 1;
+        let now = self.seconds(now) + 1;
         let bits = |head: &ChangeHash| u32::from_le_bytes(std::array::from_fn(|at| head.0[at]));
         let latest = heads.iter().fold(0, |all, head| all ^ bits(head));
         let holding = self.of(document, device);

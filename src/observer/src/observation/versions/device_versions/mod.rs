@@ -109,7 +109,7 @@ pub(crate) struct DeviceVersions {
 }
 
 impl DeviceVersions {
-    pub(crate) fn new(budget: &MemoryBudget) -> Self {
+    pub(crate) fn new(budget: &MemoryBudget, now: Instant) -> Self {
         Self {
             hasher: RandomState::new(),
             documents: HashMap::new(),
@@ -118,7 +118,7 @@ impl DeviceVersions {
             unconfirmed: HashMap::new(),
             resets: HashMap::new(),
             mentions: 0,
-            started: Instant::now(),
+            started: now,
             charge: budget.charge(Usage::SyncState, 0),
         }
     }
@@ -199,8 +199,8 @@ impl DeviceVersions {
     }
 
     /// Records that a document has changed while the gateway wasn't watching.
-    pub(crate) fn record_gap(&mut self, document: &DocumentKey) {
-        let now = self.seconds();
+    pub(crate) fn record_gap(&mut self, document: &DocumentKey, now: Instant) {
+        let now = self.seconds(now);
         let fingerprint = self.fingerprint(document);
         if let Some(learned) =
             self.documents.get_mut(&fingerprint).and_then(|one| one.writer.as_mut())
@@ -249,8 +249,9 @@ impl DeviceVersions {
         device: PublicKey,
         gap: Gap,
         is_stand_in: bool,
+        now: Instant,
     ) {
-        let now = self.seconds();
+        let now = self.seconds(now);
         let fingerprint = self.fingerprint(document);
         let holding = self.of(document, device);
         let device = holding.device;
@@ -284,6 +285,7 @@ impl DeviceVersions {
         document: &DocumentKey,
         device: PublicKey,
         holder: Option<PublicKey>,
+        now: Instant,
     ) -> Evidence {
         let holding = self.of(document, device);
         let has_copied = holding.has_copied;
@@ -294,7 +296,7 @@ impl DeviceVersions {
             Some(learned) => (
                 Some(self.devices[learned.device as usize]),
                 learned.versions >= WRITER_VERSIONS_MIN,
-                learned.gap_since(self.seconds()),
+                learned.gap_since(self.seconds(now)),
             ),
             None => (holder, true, Gap::Certain),
         };
@@ -307,9 +309,14 @@ impl DeviceVersions {
     }
 
     /// Makes the recorded holder the writer, unless this leader has learned better. Call it before a new version.
-    pub(crate) fn assume_writer(&mut self, document: &DocumentKey, holder: PublicKey) {
+    pub(crate) fn assume_writer(
+        &mut self,
+        document: &DocumentKey,
+        holder: PublicKey,
+        now: Instant,
+    ) {
         let device = self.of(document, holder).device;
-        let gap_at = self.seconds();
+        let gap_at = self.seconds(now);
         if let Some(tracked) = self.documents.get_mut(&self.fingerprint(document)) {
             tracked.writer.get_or_insert(Learned {
                 device,
@@ -420,8 +427,8 @@ impl DeviceVersions {
         })
     }
 
-    fn seconds(&self) -> u32 {
-        self.started.elapsed().as_secs() as u32
+    fn seconds(&self, now: Instant) -> u32 {
+        now.saturating_duration_since(self.started).as_secs() as u32
     }
 
     fn fingerprint(&self, document: &DocumentKey) -> Fingerprint {
@@ -438,7 +445,7 @@ impl Learned {
     }
 
     fn gap_since(&self, now: u32) -> Gap {
-        if now - self.gap_at > GAP_SECONDS { Gap::None } else { self.gap }
+        if now.saturating_sub(self.gap_at) > GAP_SECONDS { Gap::None } else { self.gap }
     }
 }
 
@@ -453,7 +460,8 @@ mod tests {
 
     #[test]
     fn limit_drops_only_the_documents_that_were_mentioned_longest_ago() {
-        let mut device_versions = DeviceVersions::new(&MemoryBudget::of_bytes(1 << 30));
+        let mut device_versions =
+            DeviceVersions::new(&MemoryBudget::of_bytes(1 << 30), Instant::now());
         let device = PublicKey([1; 32]);
         let key = |number: usize| DocumentKey::from_trusted(format!("tracks:{number}"));
         let count = 2 * HOLDINGS_BYTES_MAX / (DOCUMENT_BYTES + HOLDING_BYTES);
