@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
+use peat_gateway_host::causes::chain;
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::Formation;
@@ -58,6 +59,7 @@ impl<J: Journal> Organization<J> {
                     if shutdown.is_cancelled() {
                         return;
                     }
+                    let error = format!("failed to journal a batch: {}", chain(&error));
                     tracing::warn!(
                         org = %self.proposer.org, %error,
                         "outcome of a batch is unknown; closing all connections and restarting"
@@ -109,7 +111,7 @@ impl<J: Journal> Organization<J> {
                 Some(ended) = tasks.join_next() => match ended {
                     Ok(Ok(())) => {}
                     Ok(Err(failure)) => break Err(failure),
-                    Err(error) => break Err(RestartRequired(error.to_string())),
+                    Err(error) => break Err(error.into()),
                 },
             }
         };

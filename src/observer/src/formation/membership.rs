@@ -71,13 +71,13 @@ impl Membership {
             let links = triggers.next(delay).await;
             match self.check_access(&links).await {
                 Ok(valid_for) => delay = Some(valid_for.min(RECHECK_INTERVAL)),
-                Err(error) => return RestartRequired(error),
+                Err(error) => return error,
             }
         }
     }
 
     /// Checks that every connected device is still admitted. Returns the time until the next certificate expires.
-    async fn check_access(&self, links: &Roster) -> Result<Duration, String> {
+    async fn check_access(&self, links: &Roster) -> Result<Duration, RestartRequired> {
         let keys = Vec::from_iter(links.values().map(|open| open.id).collect::<BTreeSet<_>>());
         let checked_at = unix_ms();
         let mut certified = Vec::new();

@@ -177,7 +177,7 @@ pub(crate) async fn run<J: Journal>(
     let revocations = observing.watch_revocations();
     let mut observing = AbortOnDropHandle::new(tokio::spawn(observing.run()));
     let outcome = tokio::select! {
-        joined = &mut observing => joined.unwrap_or_else(|error| Err(RestartRequired(error.to_string()))),
+        joined = &mut observing => joined.unwrap_or_else(|error| Err(error.into())),
         failure = membership.enforce(announcing, revocations) => {
             links_shutdown.cancel();
             // The observation must stop before its peers are cleared. Only the first failure is reported.

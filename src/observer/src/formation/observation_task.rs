@@ -147,7 +147,7 @@ impl<J: Journal> ObservationTask<J> {
                     let started = Instant::now();
                     let processed = self.process(frames);
                     INLINE_BUDGET.charge(started, started.elapsed());
-                    processed.map_err(|error| RestartRequired(error.to_string()))?;
+                    processed?;
                 }
                 work => self = work_queue::run(move || self.work(work).map(|()| self)).await?,
             }

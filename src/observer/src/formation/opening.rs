@@ -8,18 +8,19 @@ use peat_gateway_control::completeness::GapReason;
 use peat_gateway_control::formations::Formations;
 use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::endpoint::{BindError, MeshEndpoint};
-use peat_gateway_mesh::formation_key::FormationKey;
+use peat_gateway_mesh::formation_key::{FormationKey, FormationKeyError};
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::identity::{self, SecretKey};
 use peat_gateway_mesh::previous_secret::PreviousSecret;
-use peat_gateway_state::query;
 use peat_gateway_state::record::Formation;
+use peat_gateway_state::{ReadError, query};
 use tokio::time::sleep;
 use zeroize::Zeroizing;
 
 use super::context::FormationContext;
-use crate::journal::Journal;
+use crate::journal::{GenesisError, Journal};
 use crate::link::credentials::Credentials;
+use crate::link::shared_port::SharedPortError;
 use crate::node_state::NodeState;
 
 /// Initial backoff before retrying a formation that failed to open. Doubles with each attempt.
@@ -60,7 +61,8 @@ pub(super) async fn open_with_retries<J: Journal>(
                 gaps.opened();
                 return Some(opened);
             }
-            Err(reason) => {
+            Err(error) => {
+                let reason = chain(&error);
                 gaps.record(GapReason::FormationUnavailable, None, None, &reason);
                 if last_reason.as_ref() != Some(&reason) {
                     tracing::error!(%org, %app, reason, "failed to open formation; retrying");
@@ -73,24 +75,40 @@ pub(super) async fn open_with_retries<J: Journal>(
     }
 }
 
+/// Why a formation failed to open.
+#[derive(Debug, thiserror::Error)]
+enum OpenError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Genesis(#[from] GenesisError),
+    #[error(transparent)]
+    PreviousGenesis(#[from] peat_gateway_control::Error),
+    #[error(transparent)]
+    Key(#[from] FormationKeyError),
+    #[error(transparent)]
+    Bind(#[from] BindError),
+    #[error(transparent)]
+    SharedPort(#[from] SharedPortError),
+}
+
 async fn open<J: Journal>(
     context: &FormationContext<J>,
     formation: &Formation,
-) -> Result<Opened, String> {
+) -> Result<Opened, OpenError> {
     let org = &context.proposer.org;
     let app = &formation.app_id;
     let NodeState { ports, formations, rejections, node_name, .. } = &context.observer;
     let secrets = |genesis: Genesis| {
         let key = FormationKey::from_secret(genesis.mesh_name(), &genesis.formation_secret());
-        Ok::<_, String>((key.map_err(|error| error.to_string())?, genesis.shared_key()))
+        key.map(|key| (key, genesis.shared_key()))
     };
     // A rotation after this read restarts the formation.
-    let rotation = query::rotation(&*context.proposer.journal.view(), org, app)
-        .map_err(|error| chain(&error))?;
+    let rotation = query::rotation(&*context.proposer.journal.view(), org, app)?;
     let (key, secret) = secrets(context.proposer.journal.genesis(org, app).await?)?;
     let before = match rotation.secret_generation {
         0 => None,
-        _ => formations.previous_genesis(org, app).await.map_err(|error| chain(&error))?,
+        _ => formations.previous_genesis(org, app).await?,
     };
     let mut previous = None;
     let mut previous_secret = None;
@@ -103,14 +121,14 @@ async fn open<J: Journal>(
         } else {
             let bound =
                 PreviousSecret::with_own_id(identity, key, formations.mesh_addresses().bind.ip());
-            Some(bound.await.map_err(|error| chain(&error))?)
+            Some(bound.await?)
         };
     }
     let endpoint = if formation.uses_shared_port() {
         ports.shared().join(formations, rejections, &formation.mesh_id).await?
     } else {
         let identity = identity::endpoint_secret(secret.as_slice(), node_name);
-        let endpoint = bind(context, formation, &identity).await.map_err(|error| chain(&error))?;
+        let endpoint = bind(context, formation, &identity).await?;
         if let Some(address) = endpoint.local_addrs().first() {
             ports.note(org, app, address.port());
             formations.bound_ports().record(formation, address.port()).await;

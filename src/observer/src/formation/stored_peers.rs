@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
+use peat_gateway_host::causes::chain;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_state::command::{
@@ -20,7 +21,7 @@ use super::progress::Summaries;
 use crate::device::DeviceSummary;
 use crate::journal::Journal;
 use crate::journal::admission_status::AdmissionStatus;
-use crate::journal::proposer::Proposer;
+use crate::journal::proposer::{Proposer, RestartRequired};
 use crate::link::access::Access;
 use crate::link::credentials::Credentials;
 use crate::link::peers::{ConnectedPeer, Peers};
@@ -87,7 +88,7 @@ impl<J: Journal> PeerWriter<J> {
                 () = self.summaries.changed() => false,
             };
             if let Err(error) = self.write(&mut written, is_periodic).await {
-                tracing::debug!(error, app = %self.app, "failed to persist peers");
+                tracing::debug!(error = chain(&error), app = %self.app, "failed to persist peers");
             }
             // The first change is written immediately, so that a device is listed by the time its events arrive.
             if !is_periodic {
@@ -100,7 +101,7 @@ impl<J: Journal> PeerWriter<J> {
         &self,
         written: &mut BTreeMap<PublicKey, Written>,
         is_periodic: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), RestartRequired> {
         let absent = (written.iter().filter(|(key, one)| !self.is_awaited(key, &one.peer)))
             .map(|(key, one)| (*key, Peer { link: None, ..one.peer.clone() }));
         let mut peers: BTreeMap<PublicKey, Peer> = absent.collect();
@@ -152,7 +153,7 @@ impl<J: Journal> PeerWriter<J> {
     }
 
     /// Returns the records of the connected devices.
-    async fn connected(&self) -> Result<BTreeMap<PublicKey, Peer>, String> {
+    async fn connected(&self) -> Result<BTreeMap<PublicKey, Peer>, RestartRequired> {
         let journal = &self.proposer.journal;
         let connected = self.peers.connected(&self.proposer.org, &self.app);
         let ids = connected.iter().filter_map(|peer| peer.peer_id.parse().ok()).collect();
@@ -180,20 +181,20 @@ impl<J: Journal> PeerWriter<J> {
         Ok(connected.into_iter().filter_map(record).collect())
     }
 
-    async fn propose(&self, devices: &[(PublicKey, Written)]) -> Result<(), String> {
+    async fn propose(&self, devices: &[(PublicKey, Written)]) -> Result<(), RestartRequired> {
         let Proposer { journal, org, .. } = &self.proposer;
         let peers = devices.iter().map(|(_, one)| one.peer.clone()).collect();
         let fence = journal.fence();
         let org_id = org.clone();
         let app_id = self.app.clone();
         let command = Command::RememberPeers(RecordPeers { fence, org_id, app_id, peers });
-        self.proposer.propose(&command).await.map_err(|error| error.to_string())?;
+        self.proposer.propose(&command).await?;
         let reports: Vec<_> =
             devices.iter().filter_map(|(key, one)| Some((*key, one.report.clone()?))).collect();
         if journal.version() >= LINKS_FROM && !reports.is_empty() {
             let command = ReportLinks::new(fence, (org.clone(), self.app.clone()), reports);
             let command = Extension::ReportLinks(command).into();
-            self.proposer.propose(&command).await.map_err(|error| error.to_string())?;
+            self.proposer.propose(&command).await?;
         }
         Ok(())
     }

@@ -32,10 +32,8 @@ static QUEUE: LazyLock<WorkQueue> =
 pub(super) async fn run<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, RestartRequired> {
-    let result = QUEUE.run(work).await;
-    result
-        .ok_or_else(|| RestartRequired("panicked while processing documents".to_owned()))?
-        .map_err(|error| RestartRequired(error.to_string()))
+    let result = QUEUE.run(work).await.ok_or(RestartRequired::WorkerPanicked)?;
+    Ok(result?)
 }
 
 type Job = Box<dyn FnOnce() + Send>;

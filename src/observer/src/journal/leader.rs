@@ -13,8 +13,8 @@ use peat_gateway_state::space::{ReadError, Reader};
 use peat_gateway_state::{Actor, Command, Outcome, query};
 use tokio::time::Instant;
 
-use super::Journal;
 use super::admission_status::{self, AdmissionStatus};
+use super::{GenesisError, Journal};
 
 /// Maximum number of revoked keys per formation that are announced to devices. Each is a document in the
 /// mesh. The gateway itself enforces all of them.
@@ -127,17 +127,17 @@ impl Journal for LeaderJournal {
         Ok(Some((newest, is_needed)))
     }
 
-    async fn genesis(&self, org: &OrgId, app: &AppId) -> Result<Genesis, String> {
+    async fn genesis(&self, org: &OrgId, app: &AppId) -> Result<Genesis, GenesisError> {
         let (settings, formation, encrypted) = {
             let view = self.work.handle.local_view();
-            let settings = query::settings(&view).map_err(|error| error.to_string())?;
-            let formation = query::formation(&view, org, app).map_err(|error| error.to_string())?;
-            let encrypted = query::genesis(&view, org, app).map_err(|error| error.to_string())?;
+            let settings = query::settings(&view)?;
+            let formation = query::formation(&view, org, app)?;
+            let encrypted = query::genesis(&view, org, app)?;
             (settings, formation, encrypted)
         };
-        let settings = settings.ok_or("the cluster has no settings yet")?;
-        let formation = formation.ok_or("the formation was deleted")?;
-        let encrypted = encrypted.ok_or("the formation has no genesis")?;
+        let settings = settings.ok_or(GenesisError::NoSettings)?;
+        let formation = formation.ok_or(GenesisError::FormationDeleted)?;
+        let encrypted = encrypted.ok_or(GenesisError::Missing)?;
         let binding = Binding {
             seal_domain: settings.seal_domain,
             org: org.as_str(),
@@ -148,6 +148,6 @@ impl Journal for LeaderJournal {
         let keyring = &self.work.keyring;
         let decrypted =
             keyring.open_genesis(&binding, &encrypted.envelope, &formation.mesh_id).await;
-        decrypted.map_err(|error| error.to_string())
+        Ok(decrypted?)
     }
 }

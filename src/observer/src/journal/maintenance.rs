@@ -1,8 +1,8 @@
 //! The steps that compaction and retention share: read a document in the background, and propose a rewrite of it.
 
-use std::fmt::Display;
 use std::time::Duration;
 
+use peat_gateway_host::causes::chain;
 use peat_gateway_materialized::DecodeError;
 use peat_gateway_state::command::{STAGED_BYTES_MAX, SavedForm};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
@@ -45,6 +45,8 @@ impl Target {
     }
 }
 
+type Cause = Box<dyn std::error::Error + Send + Sync>;
+
 /// Why a document was left as it is. Every step is atomic, so it can be attempted again.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum MaintenanceError {
@@ -52,39 +54,34 @@ pub(super) enum MaintenanceError {
     #[error("the document or the retention setting changed in the meantime")]
     Stale,
     /// The cluster couldn't be read or written.
-    #[error("{0}")]
-    Interrupted(String),
+    #[error(transparent)]
+    Interrupted(#[from] RestartRequired),
     /// Something is wrong with this document, and a retry will probably fail too.
-    #[error("{0}")]
-    Failed(String),
+    #[error(transparent)]
+    Failed(Cause),
 }
 
 impl MaintenanceError {
     /// Returns a failure that is specific to the document.
-    pub(super) fn failed(reason: impl Display) -> Self {
-        Self::Failed(reason.to_string())
+    pub(super) fn failed(cause: impl Into<Cause>) -> Self {
+        Self::Failed(cause.into())
     }
 
     /// Logs the error. `action` completes "failed to".
     pub(super) fn log(&self, Target { org, app, document }: &Target, action: &str) {
+        let reason = chain(self);
         match self {
             Self::Stale => {
-                tracing::debug!(%org, %app, %document, reason = %self, "failed to {action}")
+                tracing::debug!(%org, %app, %document, %reason, "failed to {action}")
             }
-            _ => tracing::warn!(%org, %app, %document, reason = %self, "failed to {action}"),
+            _ => tracing::warn!(%org, %app, %document, %reason, "failed to {action}"),
         }
     }
 }
 
 impl From<ReadError> for MaintenanceError {
     fn from(error: ReadError) -> Self {
-        Self::Interrupted(error.to_string())
-    }
-}
-
-impl From<RestartRequired> for MaintenanceError {
-    fn from(error: RestartRequired) -> Self {
-        Self::Interrupted(error.0)
+        Self::Interrupted(error.into())
     }
 }
 
@@ -98,7 +95,7 @@ impl From<Rejection> for MaintenanceError {
     fn from(rejection: Rejection) -> Self {
         match rejection.kind {
             RejectionKind::Conflict | RejectionKind::NotFound => Self::Stale,
-            _ => Self::Failed(rejection.detail),
+            _ => Self::failed(rejection.detail),
         }
     }
 }
@@ -122,7 +119,7 @@ pub(super) async fn saved_form<J: Journal>(
     saved: Vec<u8>,
 ) -> Result<SavedForm, MaintenanceError> {
     if saved.len() > STAGED_BYTES_MAX {
-        return Err(MaintenanceError::Failed(format!(
+        return Err(MaintenanceError::failed(format!(
             "the result has {} bytes, over the limit of {STAGED_BYTES_MAX}; keeping the document's changes",
             saved.len()
         )));

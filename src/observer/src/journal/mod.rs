@@ -13,6 +13,7 @@ pub(crate) mod spans;
 use std::future::Future;
 
 use peat_gateway_cluster::ProposeError;
+use peat_gateway_keys::KeyError;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
@@ -120,10 +121,25 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         known: Option<u64>,
     ) -> Result<Option<(u64, bool)>, ReadError>;
 
-    /// Decrypts a formation's genesis. The error is a message for the log.
+    /// Decrypts a formation's genesis.
     fn genesis(
         &self,
         org: &OrgId,
         app: &AppId,
-    ) -> impl Future<Output = Result<Genesis, String>> + Send;
+    ) -> impl Future<Output = Result<Genesis, GenesisError>> + Send;
+}
+
+/// Why a formation's genesis is unavailable.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum GenesisError {
+    #[error("the cluster has no settings yet")]
+    NoSettings,
+    #[error("the formation was deleted")]
+    FormationDeleted,
+    #[error("the formation has no genesis")]
+    Missing,
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Decrypt(#[from] KeyError),
 }

@@ -259,7 +259,7 @@ impl<J: Journal> Pipeline<J> {
                 metrics.changes_journalled.inc_by((count as u64).saturating_sub(known));
                 Ok(Ok(()))
             }
-            other => Err(RestartRequired(format!("unexpected outcome for a batch: {other:?}"))),
+            other => Err(RestartRequired::UnexpectedOutcome(Box::new(other))),
         }
     }
 

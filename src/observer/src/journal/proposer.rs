@@ -12,6 +12,7 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::space::ReadError;
 use peat_gateway_state::{Command, Outcome, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};
+use tokio::task::JoinError;
 
 use super::Journal;
 use crate::metrics::Metrics;
@@ -30,9 +31,23 @@ const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
 /// The outcome of a proposal is unknown, the committed state can't be read, or this node lost leadership.
 ///
 /// All of the organization's tasks must be stopped and restarted from the committed state.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("failed to journal a batch: {0}")]
-pub(crate) struct RestartRequired(pub String);
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RestartRequired {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Propose(#[from] ProposeError),
+    /// Another node has become the leader.
+    #[error("{}", .0.detail)]
+    Fenced(Box<Rejection>),
+    #[error("unexpected outcome for a batch: {0:?}")]
+    UnexpectedOutcome(Box<Outcome>),
+    /// A task panicked or was canceled.
+    #[error(transparent)]
+    Task(#[from] JoinError),
+    #[error("panicked while processing documents")]
+    WorkerPanicked,
+}
 
 /// Runs work that reads the disk or documents on a blocking thread, so that it doesn't stall other tasks.
 ///
@@ -41,10 +56,7 @@ pub(crate) struct RestartRequired(pub String);
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
 ) -> Result<T, RestartRequired> {
-    spawn_blocking(work)
-        .await
-        .map_err(|error| RestartRequired(error.to_string()))?
-        .map_err(|error| RestartRequired(error.to_string()))
+    Ok(spawn_blocking(work).await??)
 }
 
 /// Proposes the observer's commands for one organization, with retries.
@@ -115,7 +127,7 @@ impl<J: Journal> Proposer<J> {
         loop {
             match self.journal.propose(command.clone()).await {
                 Ok(Outcome::Refused(rejection)) if rejection.kind == RejectionKind::Fenced => {
-                    return Err(RestartRequired(rejection.detail));
+                    return Err(RestartRequired::Fenced(Box::new(rejection)));
                 }
                 Ok(Outcome::Refused(rejection))
                     if can_split && rejection.code == code::JOURNAL_FULL =>
@@ -130,7 +142,7 @@ impl<J: Journal> Proposer<J> {
                 Ok(outcome) => return Ok(outcome),
                 Err(ProposeError::NoSpace(_)) => report_stall("the cluster is out of disk space"),
                 Err(ProposeError::Unavailable(_) | ProposeError::Overloaded) => {}
-                Err(error) => return Err(RestartRequired(error.to_string())),
+                Err(error) => return Err(error.into()),
             }
             self.metrics.journal_waits.inc();
             let delay = delays.next().unwrap_or(RETRY_DELAY_MAX);

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use peat_gateway_control::enrollment::Enrollment;
 use peat_gateway_control::rejections::RejectionLog;
 use peat_gateway_control::{Caller, Kind};
+use peat_gateway_host::causes::chain;
 use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::identity::EndpointId;
@@ -27,6 +28,7 @@ use super::peer_errors::FormationPeerErrors;
 use super::probation::{FirstContact, Probation};
 use crate::journal::Journal;
 use crate::journal::admission_status::AdmissionStatus;
+use crate::journal::proposer::{RestartRequired, blocking};
 
 type CheckFn = dyn Fn(PublicKey, bool) -> Result<AdmissionStatus, ReadError> + Send + Sync;
 
@@ -84,12 +86,10 @@ impl Access {
         &self,
         peers: Vec<EndpointId>,
         after: u64,
-    ) -> Result<Option<u64>, String> {
+    ) -> Result<Option<u64>, RestartRequired> {
         let expiry = self.expiry.clone();
         let read = move || peers.iter().map(|peer| expiry(PublicKey(*peer.as_bytes()))).collect();
-        let times: Result<Vec<_>, ReadError> =
-            spawn_blocking(read).await.map_err(|error| error.to_string())?;
-        let times = times.map_err(|error| error.to_string())?;
+        let times: Vec<_> = blocking(read).await?;
         Ok(times.into_iter().flatten().filter(|at| *at > after).min())
     }
 
@@ -239,6 +239,7 @@ impl Access {
                 admission_statuses.first().map(|(_, admission_status)| *admission_status)
             }
             Err(error) => {
+                let error = chain(&error);
                 tracing::error!(%peer, error, "failed to read the device's admission status; denying access");
                 None
             }
@@ -253,7 +254,7 @@ impl Access {
         &self,
         peers: Vec<EndpointId>,
         are_connected: bool,
-    ) -> Result<Vec<(EndpointId, AdmissionStatus)>, String> {
+    ) -> Result<Vec<(EndpointId, AdmissionStatus)>, RestartRequired> {
         let check = self.check.clone();
         let statuses = tokio::task::spawn_blocking(move || {
             let statuses = peers
@@ -261,8 +262,7 @@ impl Access {
                 .map(|peer| Ok((peer, check(PublicKey(*peer.as_bytes()), are_connected)?)));
             statuses.collect::<Result<Vec<_>, ReadError>>()
         });
-        let statuses = statuses.await.map_err(|error| error.to_string())?;
-        statuses.map_err(|error| error.to_string())
+        Ok(statuses.await??)
     }
 
     /// Reports a rejected device in this gateway's health status and in the audit log.

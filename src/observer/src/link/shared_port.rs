@@ -12,9 +12,8 @@ use futures_util::future::BoxFuture;
 use peat_gateway_control::Caller;
 use peat_gateway_control::formations::Formations;
 use peat_gateway_control::rejections::RejectionLog;
-use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::admission::Enroll;
-use peat_gateway_mesh::endpoint::MeshEndpoint;
+use peat_gateway_mesh::endpoint::{BindError, MeshEndpoint};
 use peat_gateway_mesh::enrollment::{
     EnrollmentError, EnrollmentRequest, EnrollmentResponse, ExplainedResponse,
 };
@@ -33,6 +32,19 @@ const BIND_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The audit log's target for rejected connections that belong to no formation.
 const AUDIT_TARGET: &str = "mesh shared port";
 
+/// Why a formation can't use the shared port.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SharedPortError {
+    #[error(
+        "the formation uses the shared port, but the leader has none; set PEAT_MESH_SHARED_PORT on every node"
+    )]
+    NotConfigured,
+    #[error(transparent)]
+    Identity(#[from] peat_gateway_control::Error),
+    #[error(transparent)]
+    Bind(#[from] BindError),
+}
+
 /// This node's endpoint on the shared port, while any formation uses it. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SharedPort(Arc<Mutex<Weak<SharedEndpoint>>>);
@@ -47,12 +59,12 @@ impl SharedPort {
         formations: &Arc<Formations>,
         rejections: &RejectionLog,
         mesh_id: &str,
-    ) -> Result<MeshEndpoint, String> {
-        let address = formations.shared_port().map(|shared| shared.bind).ok_or(
-            "the formation uses the shared port, but the leader has none; set PEAT_MESH_SHARED_PORT on every node",
-        )?;
-        let identity = formations.shared_port_identity().await;
-        let identity = identity.map_err(|error| chain(&error))?;
+    ) -> Result<MeshEndpoint, SharedPortError> {
+        let address = formations
+            .shared_port()
+            .map(|shared| shared.bind)
+            .ok_or(SharedPortError::NotConfigured)?;
+        let identity = formations.shared_port_identity().await?;
         let started = Instant::now();
         loop {
             // The lock is held while binding, so that formations don't compete for the port.
@@ -69,7 +81,7 @@ impl SharedPort {
                     *current = Arc::downgrade(&shared);
                     return Ok(shared.join(mesh_id).expect("no formation has left a new endpoint"));
                 }
-                Err(error) if started.elapsed() >= PORT_WAIT_TIMEOUT => return Err(chain(&error)),
+                Err(error) if started.elapsed() >= PORT_WAIT_TIMEOUT => return Err(error.into()),
                 Err(_) => drop(current),
             }
             sleep(BIND_RETRY_DELAY).await;

@@ -26,8 +26,8 @@ use tokio::sync::watch;
 use zeroize::Zeroizing;
 
 use super::harness::{app, org};
-use crate::journal::Journal;
 use crate::journal::admission_status::AdmissionStatus;
+use crate::journal::{GenesisError, Journal};
 
 /// The formation secret of every formation.
 pub(super) const SECRET: [u8; 32] = [7; 32];
@@ -340,7 +340,7 @@ impl Journal for FakeJournal {
         Ok(self.stored.lock().unwrap().peers.clone())
     }
 
-    async fn genesis(&self, _: &OrgId, app: &AppId) -> Result<Genesis, String> {
+    async fn genesis(&self, _: &OrgId, app: &AppId) -> Result<Genesis, GenesisError> {
         let genesis = Genesis::create(app.as_str(), Policy::Open, 0, Zeroizing::new([0; 32]));
         Ok(genesis.unwrap().with_shared_key(SECRET.to_vec().into()).unwrap())
     }

@@ -25,6 +25,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway_cluster::Changes;
+use peat_gateway_host::causes::chain;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::CHECKPOINTS_FROM;
 use peat_gateway_state::ids::OrgId;
@@ -77,7 +78,7 @@ pub(crate) async fn run<J: Journal>(
                 if journal.version() >= CHECKPOINTS_FROM
                     && let Err(error) = schedule.refresh(&journal, changes).await
                 {
-                    tracing::error!(error = error.0, "failed to read organizations; retrying");
+                    tracing::error!(error = chain(&error), "failed to read organizations; retrying");
                 }
             }
             Some((org, knowledge, result)) = passes.next() => schedule.finish(&org, knowledge, result),
@@ -214,7 +215,7 @@ impl Schedule {
         let is_changed = known.handled.is_some_and(|handled| handled.retention != retention);
         let outlook = result.unwrap_or_else(|error| {
             if !matches!(error, MaintenanceError::Stale) {
-                tracing::warn!(%org, %error, "failed to measure or trim history; retrying");
+                tracing::warn!(%org, error = %chain(&error), "failed to measure or trim history; retrying");
             }
             known.handled = None;
             Outlook::default()

@@ -24,8 +24,8 @@ use tokio::sync::mpsc;
 
 use super::steps::Doc;
 use crate::device::DeviceSummary;
-use crate::journal::Journal;
 use crate::journal::admission_status::{self, AdmissionStatus};
+use crate::journal::{GenesisError, Journal};
 use crate::metrics::Metrics;
 use crate::moment::Moment;
 use crate::observation::Observation;
@@ -258,7 +258,7 @@ impl Journal for SiteJournal {
         Ok(Some((0, true)))
     }
 
-    async fn genesis(&self, _: &OrgId, _: &AppId) -> Result<Genesis, String> {
-        Err("the site opens no endpoint".to_owned())
+    async fn genesis(&self, _: &OrgId, _: &AppId) -> Result<Genesis, GenesisError> {
+        Err(GenesisError::Missing)
     }
 }
