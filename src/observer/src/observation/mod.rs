@@ -251,7 +251,7 @@ impl<J: Journal> Observation<J> {
         let heads = message.heads();
         let source = MentionSource { device, link, is_live, is_snapshot: mention.is_snapshot };
         let novelty = self.device_versions.mention(document, &heads, source, self.now.instant);
-        if self.repeats_doubt(link, document, &heads) {
+        if self.repeats_undecided(link, document, &heads) {
             return Ok(novelty);
         }
         let message = match message {

@@ -133,7 +133,7 @@ impl<J: Journal> Observation<J> {
                 break;
             } else if let Some((device, document)) = self.devices.take_vanished() {
                 self.confirm_suspect(device, document, now)?;
-            } else if !self.decide_doubt()? {
+            } else if !self.decide_due_version()? {
                 let Some(document) = self.reviews.take_due(retention_ms) else { break };
                 self.review_document(&document, retention_ms)?;
             }

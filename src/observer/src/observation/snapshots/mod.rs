@@ -59,7 +59,7 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Decides on the next version that has waited long enough for more evidence. Returns whether there was one.
-    pub(super) fn decide_doubt(&mut self) -> Result<bool, ReadError> {
+    pub(super) fn decide_due_version(&mut self) -> Result<bool, ReadError> {
         let Some((link, document, version)) = self.undecided.take_due(self.now.instant) else {
             return Ok(false);
         };
@@ -79,7 +79,7 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Whether these sorted heads repeat the version of a link that is waiting. Any other version ends that wait.
-    pub(super) fn repeats_doubt(
+    pub(super) fn repeats_undecided(
         &mut self,
         link: LinkId,
         document: &DocumentKey,

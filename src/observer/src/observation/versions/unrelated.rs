@@ -241,7 +241,7 @@ impl<J: Journal> Observation<J> {
         }
         self.replace(origin, replica, version)?;
         self.device_versions.settle(document, device, Position::Current);
-        self.confirm_doubts(origin, replica, report.is_live && report.role == Role::Writer);
+        self.confirm_undecided(origin, replica, report.is_live && report.role == Role::Writer);
         next.holders.insert(0, device);
         self.record_versions(link, document, replica, next, Vec::new())
     }
@@ -294,7 +294,7 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Makes the relays whose waiting version has become current its holders.
-    fn confirm_doubts(&mut self, origin: Origin<'_>, replica: &Replica, is_live_write: bool) {
+    fn confirm_undecided(&mut self, origin: Origin<'_>, replica: &Replica, is_live_write: bool) {
         let Origin { document, .. } = origin;
         self.links.cancel_recheck(origin.link, document);
         for link in self.undecided.record_current(document, &replica.heads(), is_live_write) {
