@@ -16,13 +16,18 @@ pub fn restore_state(reader: &dyn Reader) -> Result<RestoreState, ReadError> {
 /// Returns how many events a cursor hasn't acknowledged, without the sequences that the latest restore has skipped.
 pub fn cursor_lag(reader: &dyn Reader, org: &OrgId, cursor: &Cursor) -> Result<u64, ReadError> {
     let last = super::journal_bounds(reader, org)?.last;
-    let Some(head) = super::restored_head(reader, org)?.filter(|head| cursor.highest() <= *head)
-    else {
-        return Ok(cursor.lag(last));
-    };
+    let Some(head) = super::restored_head(reader, org)? else { return Ok(cursor.lag(last)) };
     let mut continued = [restore_state(reader)?.floor, head.saturating_add(RAISE)].into_iter();
     let gap_end = continued.find(|sequence| (head..=last).contains(sequence)).unwrap_or(head);
-    Ok(cursor.lag(last).saturating_sub(gap_end - head))
+    Ok(cursor.lag(last).saturating_sub(unacknowledged(cursor, head, gap_end)))
+}
+
+/// Counts the sequences after `after`, up to and including `through`, that a cursor hasn't acknowledged.
+fn unacknowledged(cursor: &Cursor, after: u64, through: u64) -> u64 {
+    let after = after.max(cursor.acknowledged);
+    let overlap =
+        |&(first, last): &(u64, u64)| last.min(through).saturating_sub(after.max(first - 1));
+    through.saturating_sub(after) - cursor.ahead.iter().map(overlap).sum::<u64>()
 }
 
 /// Whether a restored cluster waits for its release.

@@ -297,6 +297,17 @@ fn two_restores_of_one_backup_share_no_sequence_and_the_gap_is_no_lag() {
         ));
         let event =
             query::journal_events(&new.rows, &org("acme"), 3, 1, 1 << 20).unwrap().remove(0);
+        let lag = |acknowledged, ahead: &[(u64, u64)]| {
+            let cursor = Cursor { acknowledged, ahead: ahead.to_vec(), ..Cursor::default() };
+            cursor_lag(&new.rows, &org("acme"), &cursor).unwrap()
+        };
+        // Three events precede the gap, and one follows it.
+        let newest = event.sequence;
+        assert_eq!(lag(1, &[]), 3);
+        assert_eq!(lag(1, &[(newest, newest)]), 2);
+        assert_eq!(lag(1, &[(3, newest - 1)]), 2);
+        assert_eq!(lag(3, &[]), 1);
+        assert_eq!(lag(newest, &[]), 0);
         let next = (
             event.sequence,
             event.event.document_sequence,
