@@ -151,7 +151,15 @@ impl AppId {
     /// # Errors
     /// Returns the rule that the value violates.
     pub fn parse(text: &str) -> Result<Self, InvalidId> {
-        check_name(text).map_err(|error| InvalidId::new("app_id", error))?;
+        Self::parse_field("app_id", text)
+    }
+
+    /// Like [`AppId::parse`], for another field whose values follow the same rules.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn parse_field(field: &str, text: &str) -> Result<Self, InvalidId> {
+        check_name(text).map_err(|error| InvalidId::new(field, error))?;
         Ok(Self(text.to_owned()))
     }
 }

@@ -31,8 +31,8 @@ impl Kind for FileSink {
     }
 
     fn check(&self, _: &NodeSettings) -> Result<(), Invalid> {
-        AppId::parse(&self.name)
-            .map_err(|invalid| Invalid::new("name", invalid.0.replacen("app_id", "name", 1)))?;
+        AppId::parse_field("name", &self.name)
+            .map_err(|invalid| Invalid::new("name", invalid.0))?;
         check_range("rotate_bytes", self.rotate_bytes, 4 << 10..=1 << 40)?;
         check_range("rotate_ms", self.rotate_ms, 1_000..=366 * 86_400_000)
     }
