@@ -13,3 +13,25 @@ pub enum Error {
     #[error("{0}")]
     Misconfigured(String),
 }
+
+/// A provider's setting that can't be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{setting} {why}")]
+pub struct InvalidSetting {
+    /// The setting's name in the API.
+    pub setting: &'static str,
+    /// What is wrong, as the rest of a sentence that starts with the name.
+    pub why: String,
+}
+
+impl InvalidSetting {
+    pub(crate) fn new(setting: &'static str, why: impl Into<String>) -> Self {
+        Self { setting, why: why.into() }
+    }
+}
+
+impl From<InvalidSetting> for Error {
+    fn from(invalid: InvalidSetting) -> Self {
+        Self::Misconfigured(invalid.to_string())
+    }
+}

@@ -9,6 +9,7 @@ mod compat;
 mod error;
 mod failure;
 mod fetch;
+pub mod internal;
 pub mod oidc;
 pub mod probe;
 pub mod saml;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use peat_gateway_api_types::invisible_chars::has_invisible;
 pub use peat_gateway_api_types::{ProviderKind, UsedFor};
 use peat_gateway_config::Secret;
+use peat_gateway_identity::internal::InvalidSetting;
 use peat_gateway_identity::oidc;
 pub use peat_gateway_service::internal::{Definition, Protocol};
 use peat_gateway_state::record::Provider;
@@ -135,6 +136,10 @@ fn typed<T: DeserializeOwned>(settings: Value) -> Result<T, Error> {
 /// Builds the error for an invalid field. `why` completes a sentence that starts with the field's name.
 pub(super) fn invalid(field: &str, why: &str) -> Error {
     Error::field("invalid_provider", &format!("/{field}"), format!("{field} {why}"))
+}
+
+pub(super) fn invalid_setting(InvalidSetting { setting, why }: InvalidSetting) -> Error {
+    invalid(setting, &why)
 }
 
 /// Returns the name of the claim or attribute that lists a user's groups.

@@ -17,6 +17,7 @@ use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::Provider;
 use zeroize::Zeroizing;
 
+use super::definition::invalid_setting;
 #[cfg(feature = "saml")]
 use super::saml;
 use super::{Proof, Protocol, ProviderResponse, Providers};
@@ -40,7 +41,7 @@ impl CredentialVerifier {
         secret: Option<Zeroizing<String>>,
     ) -> Result<Self, Error> {
         let fetcher = providers.settings.fetcher(name, protocol)?;
-        let built = match protocol {
+        match protocol {
             #[cfg(feature = "oidc")]
             Protocol::Oidc(settings) => {
                 Ok(Self::Oidc(oidc::Checker::new(settings.clone(), secret, fetcher).into()))
@@ -51,15 +52,17 @@ impl CredentialVerifier {
                 saml::Verifier::new(providers, name, settings, keys, fetcher)
                     .map(|saml| Self::Saml(saml.into()))
             }
-            Protocol::Certificate(settings) => certificate::Checker::new(settings, fetcher)
-                .map(|verifier| Self::Certificate(verifier.into())),
+            Protocol::Certificate(settings) => {
+                certificate::Checker::from_settings(settings, fetcher)
+                    .map(|verifier| Self::Certificate(verifier.into()))
+                    .map_err(invalid_setting)
+            }
             #[cfg(not(all(feature = "oidc", feature = "saml")))]
             other => {
                 let why = peat_gateway_host::internal::missing_feature(other.kind().name());
-                return Err(super::definition::invalid("kind", &why));
+                Err(super::definition::invalid("kind", &why))
             }
-        };
-        built.map_err(|error| Error::new(Kind::Invalid, "invalid_provider", error.to_string()))
+        }
     }
 
     /// Verifies a credential that was presented directly, outside a sign-in flow.

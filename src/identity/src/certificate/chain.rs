@@ -9,7 +9,8 @@ use super::Settings;
 use super::error::CertificateError;
 use super::path::{PathSearch, check_extensions};
 use super::x509::{ParsedCertificate, read_certificates};
-use crate::{Error, Finding};
+use crate::Finding;
+use crate::error::InvalidSetting;
 
 /// Maximum number of certificates that a client may present. A longer chain is rejected.
 const PRESENTED_MAX: usize = 8;
@@ -22,11 +23,11 @@ pub(super) struct TrustStore {
 }
 
 impl TrustStore {
-    pub(super) fn new(settings: &Settings) -> Result<Self, Error> {
+    pub(super) fn new(settings: &Settings) -> Result<Self, InvalidSetting> {
         let authorities = read_certificates("authorities_pem", &settings.authorities_pem)?;
         if authorities.is_empty() {
-            let why = "authorities_pem is empty: provide at least one CA certificate";
-            return Err(Error::Misconfigured(why.to_owned()));
+            let why = "is empty: provide at least one CA certificate";
+            return Err(InvalidSetting::new("authorities_pem", why));
         }
         let mut purposes = identifiers("purposes", &settings.purposes)?;
         purposes.push(ID_KP_CLIENT_AUTH);
@@ -99,15 +100,17 @@ impl TrustStore {
     }
 }
 
-fn identifiers(setting: &str, texts: &[String]) -> Result<Vec<ObjectIdentifier>, Error> {
+fn identifiers(
+    setting: &'static str,
+    texts: &[String],
+) -> Result<Vec<ObjectIdentifier>, InvalidSetting> {
     let read = |text: &String| {
         // The parser overflows on a number that doesn't fit in 32 bits.
         let fits = text.trim().split('.').all(|arc| arc.parse::<u32>().is_ok());
         let identifier = fits.then(|| ObjectIdentifier::new(text.trim()).ok()).flatten();
         identifier.ok_or_else(|| {
-            Error::Misconfigured(format!(
-                "{setting} contains {text:?}: expected an OID such as 1.3.6.1.5.5.7.3.2"
-            ))
+            let why = format!("contains {text:?}: expected an OID such as 1.3.6.1.5.5.7.3.2");
+            InvalidSetting::new(setting, why)
         })
     };
     texts.iter().map(read).collect()

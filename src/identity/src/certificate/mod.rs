@@ -38,6 +38,7 @@ use tokio::sync::mpsc;
 
 use self::chain::TrustStore;
 use self::revocation::Sources;
+use crate::error::InvalidSetting;
 use crate::{Error, Fetcher, Finding, Identity};
 
 /// A check warns about a certificate in the settings that expires within this time.
@@ -57,6 +58,17 @@ impl Checker {
     /// # Errors
     /// [`Error::Misconfigured`], which names the invalid setting.
     pub fn new(settings: &Settings, fetcher: Fetcher) -> Result<Self, Error> {
+        Ok(Self::from_settings(settings, fetcher)?)
+    }
+
+    /// Like [`Checker::new`], with the name of an invalid setting as a field.
+    ///
+    /// # Errors
+    /// A setting is invalid.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn from_settings(settings: &Settings, fetcher: Fetcher) -> Result<Self, InvalidSetting> {
         let trust = TrustStore::new(settings)?;
         let sources = Sources::new(settings, trust.issuers(), fetcher)?;
         Ok(Self { settings: settings.clone(), trust: trust.into(), sources })

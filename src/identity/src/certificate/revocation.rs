@@ -22,6 +22,7 @@ use super::source_error::SourceError;
 use super::store::{CrlStore, Downloader, ImportedCrl, Ledger, PERMANENT, SourceState};
 use super::x509::{ParsedCertificate, read_certificates, read_pem};
 use super::{Revocation, Settings, fetch, ocsp, rejected};
+use crate::error::InvalidSetting;
 use crate::{Error, Fetcher};
 
 /// How long an OCSP response is cached before the responder is queried again.
@@ -115,18 +116,17 @@ impl Sources {
         settings: &Settings,
         issuers: Vec<ParsedCertificate>,
         fetcher: Fetcher,
-    ) -> Result<Self, Error> {
+    ) -> Result<Self, InvalidSetting> {
         if settings.crl_urls.len() > CONFIGURED_URLS_MAX {
-            let why = format!("crl_urls may have at most {CONFIGURED_URLS_MAX} URLs");
-            return Err(Error::Misconfigured(why));
+            let why = format!("may have at most {CONFIGURED_URLS_MAX} URLs");
+            return Err(InvalidSetting::new("crl_urls", why));
         }
         for (setting, urls) in
             [("ocsp_url", settings.ocsp_url.as_slice()), ("crl_urls", &settings.crl_urls)]
         {
             if !urls.iter().all(|url| fetch::is_plain_url(url)) {
-                let why =
-                    format!("{setting} is invalid: expected an http(s) URL without a password");
-                return Err(Error::Misconfigured(why));
+                let why = "is invalid: expected an http(s) URL without a password";
+                return Err(InvalidSetting::new(setting, why));
             }
         }
         // The size of the settings limits the size of these indexes.
@@ -138,7 +138,7 @@ impl Sources {
             parser.finish(&head, &issuers, blob, None).map(Arc::new)
         };
         let invalid =
-            |why: &dyn Display| Error::Misconfigured(format!("crls_pem is invalid: {why}"));
+            |why: &dyn Display| InvalidSetting::new("crls_pem", format!("is invalid: {why}"));
         let lists: Vec<CertificateRevocationListDer<'static>> =
             read_pem(&settings.crls_pem, "X509 CRL").map_err(|why| invalid(&why))?;
         let inline_lists =

@@ -16,7 +16,7 @@ use x509_cert::ext::pkix::{CertificatePolicies, ExtendedKeyUsage, KeyUsage, KeyU
 use x509_cert::{Certificate, TbsCertificate};
 
 use super::error::{CertificateError, PemError};
-use crate::Error;
+use crate::error::InvalidSetting;
 
 /// Maximum length of a URL in a certificate. A longer one is ignored.
 const URL_BYTES_MAX: usize = 2048;
@@ -159,14 +159,19 @@ pub(super) fn read_pem<T: PemObject>(text: &str, label: &'static str) -> Result<
 }
 
 /// Parses the certificates in a setting.
-pub(super) fn read_certificates(setting: &str, pem: &str) -> Result<Vec<ParsedCertificate>, Error> {
+pub(super) fn read_certificates(
+    setting: &'static str,
+    pem: &str,
+) -> Result<Vec<ParsedCertificate>, InvalidSetting> {
     // Settings are stored in plaintext and returned to callers with read access.
     if pem.contains("PRIVATE KEY") {
-        let why = format!("{setting} contains a private key: provide only certificates");
-        return Err(Error::Misconfigured(why));
+        return Err(InvalidSetting::new(
+            setting,
+            "contains a private key: provide only certificates",
+        ));
     }
     let invalid =
-        |why: &dyn Display| Error::Misconfigured(format!("{setting} can't be parsed: {why}"));
+        |why: &dyn Display| InvalidSetting::new(setting, format!("can't be parsed: {why}"));
     let all: Vec<CertificateDer<'static>> =
         read_pem(pem, "CERTIFICATE").map_err(|why| invalid(&why))?;
     all.iter().map(|der| ParsedCertificate::new(der).map_err(|why| invalid(&why))).collect()

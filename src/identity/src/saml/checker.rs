@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 use super::keys::{self, Key};
 use super::xml::{BYTES_MAX, METADATA, POST_BINDING, PROTOCOL, SIGNATURE, timestamp};
 use super::{Encryption, Metadata, Settings, encryption};
+use crate::error::InvalidSetting;
 use crate::oidc::parse_secure_url;
 use crate::{Error, Fetcher};
 
@@ -29,29 +30,43 @@ impl Checker {
     /// # Errors
     /// [`Error::Misconfigured`] if the metadata or another setting is invalid.
     pub fn new(settings: &Settings, entity_id: &str, acs_url: &str) -> Result<Self, Error> {
-        keys::check_names(&settings.key_names).map_err(Error::Misconfigured)?;
+        Ok(Self::from_settings(settings, entity_id, acs_url)?)
+    }
+
+    /// Like [`Checker::new`], with the name of an invalid setting as a field.
+    ///
+    /// # Errors
+    /// A setting is invalid.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn from_settings(
+        settings: &Settings,
+        entity_id: &str,
+        acs_url: &str,
+    ) -> Result<Self, InvalidSetting> {
+        keys::check_names(&settings.key_names)?;
         // Nothing but TLS authenticates the fetched keys.
         if let Some(Err(why)) = settings.metadata_url.as_deref().map(parse_secure_url) {
-            return Err(Error::Misconfigured(format!("metadata_url {why}")));
+            return Err(InvalidSetting::new("metadata_url", why.to_string()));
         }
         if settings.ca_pem.is_some() && settings.metadata_url.is_none() {
-            return Err(Error::Misconfigured("ca_pem applies only with metadata_url".to_owned()));
+            return Err(InvalidSetting::new("ca_pem", "applies only with metadata_url"));
         }
         let format = settings.name_id_format.as_deref();
         if format.is_some_and(|format| reqwest::Url::parse(format).is_err()) {
-            let why = "name_id_format must be a URI, such as urn:oasis:names:tc:SAML:2.0:nameid-format:persistent";
-            return Err(Error::Misconfigured(why.to_owned()));
+            let why = "must be a URI, such as urn:oasis:names:tc:SAML:2.0:nameid-format:persistent";
+            return Err(InvalidSetting::new("name_id_format", why));
         }
         let provider = match (settings.metadata_xml.trim(), &settings.metadata_url) {
             ("", Some(_)) => None,
             ("", None) => {
-                let why = "a SAML provider needs metadata_url or metadata_xml";
-                return Err(Error::Misconfigured(why.to_owned()));
+                let why = "or metadata_xml is required for a SAML provider";
+                return Err(InvalidSetting::new("metadata_url", why));
             }
             (xml, _) => Some(Metadata::parse(xml).map_err(|why| {
-                Error::Misconfigured(format!(
-                    "metadata_xml isn't the metadata of a SAML identity provider: {why}"
-                ))
+                let why = format!("isn't the metadata of a SAML identity provider: {why}");
+                InvalidSetting::new("metadata_xml", why)
             })?),
         };
         Ok(Self {

@@ -22,6 +22,7 @@ use zeroize::{ZeroizeOnDrop, Zeroizing};
 
 use super::metadata::expiration_ms;
 use crate::Error;
+use crate::error::InvalidSetting;
 
 const KEY_BITS: u32 = 3072;
 /// Providers pin the certificate and most of them can't refetch it, so it must not expire unnoticed.
@@ -73,7 +74,7 @@ pub fn update_keys(
     serde_json::to_string(&keys).map(Zeroizing::new).map_err(|_| unreadable())
 }
 
-pub(super) fn check_names(names: &[String]) -> Result<(), String> {
+pub(super) fn check_names(names: &[String]) -> Result<(), InvalidSetting> {
     let is_valid = |(position, name): (usize, &String)| {
         (1..=NAME_BYTES_MAX).contains(&name.len())
             && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
@@ -82,10 +83,11 @@ pub(super) fn check_names(names: &[String]) -> Result<(), String> {
     if (1..=KEYS_MAX).contains(&names.len()) && names.iter().enumerate().all(is_valid) {
         return Ok(());
     }
-    Err(format!(
-        "key_names must have 1 to {KEYS_MAX} different names, each of at most {NAME_BYTES_MAX} letters, digits, \
+    let why = format!(
+        "must have 1 to {KEYS_MAX} different names, each of at most {NAME_BYTES_MAX} letters, digits, \
          dots, hyphens or underscores"
-    ))
+    );
+    Err(InvalidSetting::new("key_names", why))
 }
 
 /// Loads the named keys from a secret, in that order.

@@ -8,11 +8,8 @@
     values = $bindable(),
     problem,
   }: { fields: FieldSpec[]; values: Values; problem?: Problem } = $props();
-  // An error identifies its field with a JSON pointer, except that about a SAML or certificate provider's setting.
   const errorOf = ({ name }: FieldSpec) =>
-    problem?.fields.find(({ pointer }) => pointer.replace(/\/\d+$/, '').endsWith(`/${name}`))?.detail ??
-    // eslint-disable-next-line no-restricted-syntax -- Only the start of that message names the setting.
-    (problem?.message.startsWith(`${name} `) ? problem.message : undefined);
+    problem?.fields.find(({ pointer }) => pointer.replace(/\/\d+$/, '').endsWith(`/${name}`))?.detail;
   const advanced = $derived(fields.filter((field) => field.advanced));
   let open = $state(false);
   $effect(() => {

@@ -19,10 +19,11 @@ use zeroize::Zeroizing;
 
 pub(super) use self::refresh::RecentFetches;
 use self::refresh::Trigger;
+use super::definition::invalid_setting;
 use super::{Definition, Protocol, Providers, StoredProvider};
-use crate::Error;
 use crate::cpu_pool::{CpuPool, ThreadCache};
 use crate::store::Store;
+use crate::{Error, Kind};
 
 /// The rejection of an unauthenticated ciphertext is delayed to a multiple of this, so that its timing doesn't
 /// reveal whether the padding, the XML or the signature was invalid.
@@ -49,12 +50,16 @@ impl Verifier {
         settings: &saml::Settings,
         keys: Option<&str>,
         fetcher: Fetcher,
-    ) -> Result<Self, identity::Error> {
+    ) -> Result<Self, Error> {
         let [entity, callback, form_url] =
             ["metadata", "callback", "request"].map(|route| providers.url(route, name));
-        let mut checker = Checker::new(settings, &entity, &callback)?;
+        let mut checker =
+            Checker::from_settings(settings, &entity, &callback).map_err(invalid_setting)?;
         if let Some(keys) = keys {
-            checker = checker.with_keys(keys)?;
+            let unusable = |error: identity::Error| {
+                Error::new(Kind::Invalid, "invalid_provider", error.to_string())
+            };
+            checker = checker.with_keys(keys).map_err(unusable)?;
         }
         Ok(Self {
             checker: checker.into(),
