@@ -126,7 +126,8 @@ def trait_facts(printer: Printer, trait: Json) -> Iterator[str]:
         yield "= unsafe"
     for member in items(printer.crate, trait["items"]):
         kind, inner = tagged(member["inner"])
-        yield from (f"+ {text}" for text in declarations(printer, member))
+        if not is_internal(member):
+            yield from (f"+ {text}" for text in declarations(printer, member))
         if not inner[{"function": "has_body", "assoc_const": "value", "assoc_type": "type"}[kind]]:
             yield f"- required item {member['name']}"
 

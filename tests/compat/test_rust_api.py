@@ -20,6 +20,7 @@ BREAKS = {
                              f"pub struct S; impl S {{ {MARK} #[doc(hidden)] pub fn f() {{}} }}", "lost `fn f("),
     "impl_made_internal": ("#[derive(Debug)] pub struct S; impl S { pub fn f() {} }",
                            f"#[derive(Debug)] pub struct S; {MARK} #[doc(hidden)] impl S {{ pub fn f() {{}} }}", "lost `fn f("),
+    "required_internal_method": ("pub trait T {}", f"pub trait T {{ {MARK} #[doc(hidden)] fn f(&self); }}", "required item f"),
     "made_internal": ("pub fn f() {}", "pub mod internal { pub fn f() {} }", "f: removed"),
     "glob": ("pub use base::shared::*;", "", "Shared: removed"),
     "split": ("pub use base::shared::Shared;", "pub struct Shared;", "lost `same as base::shared::Shared`"),
@@ -72,6 +73,7 @@ COMPATIBLE = {
             {MARK} pub fn only_marked() {{}}
             #[doc(hidden)] pub fn only_hidden() {{}}
         }}"""),
+    "provided_method": ("pub trait T {}", f"pub trait T {{ {MARK} #[doc(hidden)] fn internal(&self) {{}} }}"),
     "leaked": ("", "pub mod internal { pub fn f() {} } pub use internal::f;"),
     "extended": ("pub enum E { A }", "pub enum E { A, B(Box<More>) }" + MORE),
 }
@@ -116,7 +118,7 @@ class RustApi(unittest.TestCase):
         self.assertEqual([path for path in self.new if path.startswith(allowed)], [])
 
     def test_a_new_method_must_be_both_hidden_and_marked_as_internal(self) -> None:
-        rejected = [path for path in self.new if path.startswith("top::methods::")]
+        rejected = [path for path in self.new if path.startswith(("top::methods::", "top::provided_method::"))]
         self.assertEqual(rejected, ["top::methods::S::only_hidden", "top::methods::S::only_marked"])
 
     def test_each_break_is_reported(self) -> None:
