@@ -5,6 +5,7 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use peat_gateway_host::problems::Problem;
 use peat_gateway_state::ids::{NodeId, OrgId};
 use peat_gateway_state::{Actor, Envelope, ReadError, Reader};
 use tokio::sync::watch;
@@ -175,6 +176,14 @@ impl Handle {
     /// and probes.
     pub fn health(&self) -> NodeHealth {
         self.parts.checks.health(&self.parts.core)
+    }
+
+    /// Returns this node's alarms as problems, each with its cause and its remedy.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn alarm_problems(&self) -> Vec<Problem> {
+        self.parts.core.health.problems()
     }
 
     /// Returns the number of in-flight, queued and rejected client writes on this node, for metrics.

@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_host::problems::{Problem, ProblemKind};
 use tokio::sync::watch;
 
 use crate::alarm_kinds::AlarmKind;
@@ -85,7 +87,7 @@ impl fmt::Display for Alarm {
 pub(crate) struct Health {
     /// One bit per raised kind, so that each request can check for alarms without a lock.
     raised: AtomicU32,
-    details: watch::Sender<BTreeMap<AlarmKind, String>>,
+    details: watch::Sender<BTreeMap<AlarmKind, Diagnosis>>,
 }
 
 impl Health {
@@ -93,16 +95,16 @@ impl Health {
         Self { raised: AtomicU32::new(0), details: watch::Sender::new(BTreeMap::new()) }
     }
 
-    /// Raises an alarm, or updates its detail.
-    pub(crate) fn raise(&self, kind: AlarmKind, detail: impl Into<String>) {
-        let detail = detail.into();
+    /// Raises an alarm, or updates its diagnosis.
+    pub(crate) fn raise(&self, kind: AlarmKind, diagnosis: Diagnosis) {
         self.details.send_if_modified(|alarms| {
             self.raised.fetch_or(kind.bit(), Ordering::Release);
-            let before = alarms.insert(kind, detail.clone());
+            let before = alarms.insert(kind, diagnosis.clone());
             if before.is_none() {
+                let detail = diagnosis.to_string();
                 tracing::error!(code = kind.name(), detail, "alarm raised");
             }
-            before.as_deref() != Some(detail.as_str())
+            before.as_ref() != Some(&diagnosis)
         });
     }
 
@@ -121,10 +123,10 @@ impl Health {
         });
     }
 
-    /// Raises an alarm if there is a detail, and clears it otherwise.
-    pub(crate) fn set(&self, kind: AlarmKind, detail: Option<String>) {
-        match detail {
-            Some(detail) => self.raise(kind, detail),
+    /// Raises an alarm if there is a diagnosis, and clears it otherwise.
+    pub(crate) fn set(&self, kind: AlarmKind, diagnosis: Option<Diagnosis>) {
+        match diagnosis {
+            Some(diagnosis) => self.raise(kind, diagnosis),
             None => self.clear(kind),
         }
     }
@@ -136,7 +138,7 @@ impl Health {
 
     /// The detail of an alarm that is raised.
     pub(crate) fn detail(&self, kind: AlarmKind) -> Option<String> {
-        self.has(kind).then(|| self.details.borrow().get(&kind).cloned()).flatten()
+        self.has(kind).then(|| self.details.borrow().get(&kind).map(Diagnosis::to_string)).flatten()
     }
 
     /// Returns an alarm that keeps this node from leading and serving, if any.
@@ -175,15 +177,23 @@ impl Health {
     /// All alarms, ordered by kind.
     pub(crate) fn alarms(&self) -> Vec<Alarm> {
         let alarms = self.details.borrow();
-        let alarm = |(kind, detail): (&AlarmKind, &String)| Alarm {
+        let alarm = |(kind, diagnosis): (&AlarmKind, &Diagnosis)| Alarm {
             code: kind.name().to_owned(),
-            detail: detail.clone(),
+            detail: diagnosis.to_string(),
         };
         alarms.iter().map(alarm).collect()
     }
 
+    /// Returns all alarms as problems, ordered by kind.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        let problem = |(kind, diagnosis): (&AlarmKind, &Diagnosis)| {
+            Problem::diagnosed(ProblemKind::ALARM, diagnosis.clone()).about(kind.name().to_owned())
+        };
+        self.details.borrow().iter().map(problem).collect()
+    }
+
     /// Watches the alarms.
-    pub(crate) fn changes(&self) -> watch::Receiver<BTreeMap<AlarmKind, String>> {
+    pub(crate) fn changes(&self) -> watch::Receiver<BTreeMap<AlarmKind, Diagnosis>> {
         self.details.subscribe()
     }
 }
@@ -196,18 +206,18 @@ mod tests {
     fn alarm_is_reported_until_cleared_and_corruption_is_never_cleared() {
         let health = Health::new();
         assert_eq!(health.unhealthy_reason(), None);
-        health.raise(AlarmKind::DiskStalled, "stuck");
-        health.raise(AlarmKind::NoSpace, "full");
+        health.raise(AlarmKind::DiskStalled, Diagnosis::of_cause("stuck"));
+        health.raise(AlarmKind::NoSpace, Diagnosis::of_cause("full"));
         assert_eq!(health.unhealthy_reason().as_deref(), Some("stuck"));
         assert_eq!(health.no_space().as_deref(), Some("full"));
         health.clear(AlarmKind::DiskStalled);
         assert_eq!(health.unhealthy_reason(), None);
         assert!(health.may_lead());
-        health.raise(AlarmKind::ClockWrong, "an hour late");
+        health.raise(AlarmKind::ClockWrong, Diagnosis::of_cause("an hour late"));
         assert!(!health.may_lead());
         assert_eq!(health.unhealthy_reason(), None, "the node still follows and serves");
         health.clear(AlarmKind::ClockWrong);
-        health.raise(AlarmKind::Damaged, "flipped");
+        health.raise(AlarmKind::Damaged, Diagnosis::of_cause("flipped"));
         health.clear(AlarmKind::Damaged);
         assert_eq!(health.unhealthy_reason().as_deref(), Some("flipped"));
         let codes: Vec<_> = health.alarms().into_iter().map(|alarm| alarm.code).collect();

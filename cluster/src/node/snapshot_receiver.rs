@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use openraft::Snapshot;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::internal::snapshot::{SnapshotPart, SnapshotPartResponse};
 use peat_gateway_proto::stored::SnapshotHeader;
@@ -288,7 +289,7 @@ impl Shared {
 }
 
 impl Progress {
-    fn describe(self) -> String {
+    fn describe(self) -> Diagnosis {
         let percent = self.bytes * 100 / self.total_bytes.max(1);
         let done = format!(
             "{} of {} MiB ({percent}%)",
@@ -296,15 +297,17 @@ impl Progress {
             self.total_bytes.div_ceil(1 << 20)
         );
         if self.is_too_large {
-            return format!(
-                "this node needs the leader's snapshot, but its {} MiB of free space were used up after {done}; enlarge the \
-                 disk, or, if the other members accept writes, move its data to another disk and let it join again",
+            let cause = format!(
+                "this node needs the leader's snapshot, but its {} MiB of free space were used up after {done}",
                 self.free_bytes >> 20
             );
+            let remedy = "enlarge the disk, or, if the other members accept writes, move its data to another disk \
+                          and let it join again";
+            return Diagnosis::new(cause, remedy);
         }
-        format!(
-            "this node is catching up from the leader's snapshot, and has received {done}; wait for the transfer to finish"
-        )
+        let cause =
+            format!("this node is catching up from the leader's snapshot, and has received {done}");
+        Diagnosis::new(cause, "wait for the transfer to finish")
     }
 }
 

@@ -63,7 +63,7 @@ pub(crate) enum Recovery {
     Untested,
 }
 
-/// Returns what the operator should do. It has no semicolon, because a problem's remedy starts after the last one.
+/// Returns what the operator should do. It has no semicolon, because nodes of 0.1.1 show only what follows the last one.
 pub(crate) fn advice(data_dir: &Path, copies: Copies, recovery: Recovery) -> String {
     match copies {
         Copies::Quorum => format!(

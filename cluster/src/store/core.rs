@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
+use peat_gateway_host::internal::Diagnosis;
 use tokio::sync::watch;
 
 use super::changes::Changes;
@@ -50,7 +51,7 @@ impl Core {
             let mut reason = describe_failure(error);
             if error.is_corruption() {
                 self.handle_corruption(&reason);
-                reason = self.with_repair_advice(&reason);
+                reason = self.diagnose_corruption(&reason).to_string();
             }
             self.failure.set(&reason);
         }
@@ -82,9 +83,9 @@ impl Core {
         Ok(())
     }
 
-    pub(super) fn with_repair_advice(&self, what: &str) -> String {
+    pub(super) fn diagnose_corruption(&self, what: &str) -> Diagnosis {
         let copies = Copies::of(&self.view().position().membership, Some(self.node_id));
-        format!("{what}; {}", advice(self.directory.root(), copies, Recovery::Untested))
+        Diagnosis::new(what, advice(self.directory.root(), copies, Recovery::Untested))
     }
 
     /// Takes the data directory out of service, so that the node can't start on it again.

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_state::ids::Hash32;
 use rocksdb::properties::{BACKGROUND_ERRORS, IS_WRITE_STOPPED};
 use tokio::sync::watch;
@@ -69,8 +70,8 @@ impl Store {
     }
 
     /// Appends repair advice for this node's membership to a description of corruption.
-    pub(crate) fn with_repair_advice(&self, what: &str) -> String {
-        self.core.with_repair_advice(what)
+    pub(crate) fn diagnose_corruption(&self, what: &str) -> Diagnosis {
+        self.core.diagnose_corruption(what)
     }
 
     /// Returns the known state hashes in index order. The last one is the newest view's.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use peat_gateway_auth::resources::AuthResources;
-use peat_gateway_cluster::{Alarm, Handle};
-use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry};
+use peat_gateway_cluster::Handle;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_keys::Keyring;
 
 use crate::access::api_tokens::ApiTokens;
@@ -192,11 +192,7 @@ impl Service {
     /// Adds the node's alarms, key provider outages and uses of the admin token to `problems`.
     pub fn register_problems(&self, problems: &ProblemRegistry) {
         let status = self.status.clone();
-        problems.set_source(ProblemKind::ALARM, move || {
-            let problem =
-                |Alarm { code, detail }| Problem::new(ProblemKind::ALARM, detail).about(code);
-            status.health().alarms.into_iter().map(problem).collect()
-        });
+        problems.set_source(ProblemKind::ALARM, move || status.alarm_problems());
         let keys = self.keys.clone();
         problems.set_source(ProblemKind::KEY_PROVIDER, move || keys.outages());
         let authenticator = self.authenticator.clone();

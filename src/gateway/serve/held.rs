@@ -1,6 +1,7 @@
 //! Pauses delivery and mesh observation on a restored cluster until an operator releases it.
 
 use peat_gateway_cluster::Handle;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_state::query;
 use tokio_util::sync::CancellationToken;
@@ -21,9 +22,12 @@ pub(super) async fn released(
             problems.report(ProblemKind::RESTORED, None);
             return true;
         }
-        let held = "this cluster was restored from a backup: delivery and mesh observation are paused until \
-                    `peat-gateway cluster release`; `peat-gateway cluster status` lists what to check first";
-        if problems.report(ProblemKind::RESTORED, Some(held.to_owned())) {
+        let held = Diagnosis::new(
+            "this cluster was restored from a backup: delivery and mesh observation are paused until \
+             `peat-gateway cluster release`",
+            "`peat-gateway cluster status` lists what to check first",
+        );
+        if problems.diagnose(ProblemKind::RESTORED, Some(held.clone())) {
             tracing::warn!("{held}");
         }
         let changed = changes.wait_for(|now| now.settings != settings);

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::Handle;
 use peat_gateway_control::ingress::connection_problem;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
@@ -64,11 +65,8 @@ impl Metrics {
             down_since = (!is_up).then(|| down_since.unwrap_or_else(Instant::now));
             let is_down = down_since.is_some_and(|since: Instant| since.elapsed() >= CONNECT_GRACE);
             let advice = "`peat-gateway ingress status --org ORG` shows the cause";
-            problems.report(
-                ProblemKind::INGRESS,
-                is_down
-                    .then(|| format!("the leader is not consuming commands from NATS; {advice}")),
-            );
+            let down = Diagnosis::new("the leader is not consuming commands from NATS", advice);
+            problems.diagnose(ProblemKind::INGRESS, is_down.then_some(down));
             let current: Vec<OrgId> = organizations.iter().map(|one| one.org.clone()).collect();
             for deleted in known.iter().filter(|org| current.binary_search(org).is_err()) {
                 drop(self.dead_letters.remove_label_values(&[deleted.as_str()]));
@@ -88,15 +86,18 @@ impl Metrics {
             }
             let late = format!(
                 "the commands of {degraded} organization(s) are late or can't be consumed (the metric \
-                 `peat_ingress_degraded` names them); {advice}"
+                 `peat_ingress_degraded` names them)"
             );
-            problems.report(ProblemKind::INGRESS_DEGRADED, (degraded > 0).then_some(late));
-            let failed = format!(
-                "{dead_letters} command(s) failed (the metric `peat_ingress_dead_letters` names the \
-                 organizations); replay or discard them with `peat-gateway ingress`"
+            let late = Diagnosis::new(late, advice);
+            problems.diagnose(ProblemKind::INGRESS_DEGRADED, (degraded > 0).then_some(late));
+            let failed = Diagnosis::new(
+                format!(
+                    "{dead_letters} command(s) failed (the metric `peat_ingress_dead_letters` names the organizations)"
+                ),
+                "replay or discard them with `peat-gateway ingress`",
             );
             problems
-                .report(ProblemKind::INGRESS_DEAD_LETTERS, (dead_letters > 0).then_some(failed));
+                .diagnose(ProblemKind::INGRESS_DEAD_LETTERS, (dead_letters > 0).then_some(failed));
             Ok(())
         };
         Periodic::new("read the state of the ingress", INTERVAL).run(refresh).await;

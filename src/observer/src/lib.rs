@@ -15,6 +15,7 @@
 //! certificate and revocations. Replies are built from the committed state (ADR 0003), so the next leader
 //! resumes where this one stopped.
 
+mod advice;
 mod compat;
 mod device;
 mod document;

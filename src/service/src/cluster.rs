@@ -5,12 +5,13 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use peat_gateway_cluster::{
-    Changes, Committed, Consistency, Handle, KeyDepth, LivenessError, MemberResponse,
+    Alarm, Changes, Committed, Consistency, Handle, KeyDepth, LivenessError, MemberResponse,
     MembershipChanged, MembershipCommand, MembershipError, MembershipView, NodeHealth, NodeStatus,
     ProposeError, RaiseError, ReadIndexError, ReadinessError, Tap, Upgrade, VersionRaised,
 };
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::internal::spawn_blocking;
+use peat_gateway_host::problems::{Problem, ProblemKind};
 use peat_gateway_state::ids::{NodeId, OrgId};
 use peat_gateway_state::{Actor, Envelope, Reader, query};
 use tokio::sync::watch;
@@ -237,6 +238,15 @@ pub trait Cluster: Send + Sync + 'static {
         NodeHealth::default()
     }
 
+    /// Returns this node's alarms as problems.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    fn alarm_problems(&self) -> Vec<Problem> {
+        let problem = |Alarm { code, detail }| Problem::new(ProblemKind::ALARM, detail).about(code);
+        self.health().alarms.into_iter().map(problem).collect()
+    }
+
     /// Checks readiness. The error describes what the node is waiting for.
     fn check_readiness(&self) -> Result<(), ProbeError> {
         self.ready().map_err(ProbeError::Other)
@@ -426,6 +436,10 @@ impl Cluster for Handle {
 
     fn health(&self) -> NodeHealth {
         Handle::health(self)
+    }
+
+    fn alarm_problems(&self) -> Vec<Problem> {
+        Handle::alarm_problems(self)
     }
 
     fn check_readiness(&self) -> Result<(), ProbeError> {

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::webhooks::{received, receiver, site};
 use crate::support::certificates::{CA, CERT, TestCa};
 use crate::support::site::{Site, TIMEOUT, run};
-use crate::support::wait_for;
 use crate::support::webhook::Receiver;
+use crate::support::{self, previous, wait_for};
 
 /// The public key of RFC 8032's first test vector.
 const KEY: &str = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a";
@@ -142,5 +142,62 @@ fn a_dead_node_and_a_shared_ca_are_one_problem_each_that_tenants_do_not_see() {
             own.json().as_array().unwrap().iter().all(|one| one["org_id"] == "acme"),
             "{own:?}"
         );
+    });
+}
+
+#[test]
+fn remedy_says_what_to_do_however_many_devices_are_rejected() {
+    run(async || {
+        let site = site(1).await;
+        site.export_credentials("field.env");
+        site.json("formation update field --mesh-access certified --yes");
+        let _devices = ["a", "b", "c", "d"].map(|name| site.with_credentials(name, "field.env"));
+        let api = site.cluster.any();
+        let listed = wait_for("all four devices", TIMEOUT, || async {
+            let all = api.get_json("/problems").await?;
+            let has_all = |one: &&Value| one["message"].to_string().contains("1 more");
+            of_kind(&all, "mesh").filter(has_all).cloned().ok_or_else(|| all.to_string())
+        })
+        .await;
+        let [cause, remedy] = ["cause", "remedy"].map(|name| listed[name].as_str().unwrap());
+        assert!(cause.contains("1 more (no certificate"), "{listed}");
+        assert!(remedy.starts_with("enroll the device"), "{listed}");
+        assert_eq!(listed["message"], format!("{cause}; {remedy}"));
+    });
+}
+
+#[test]
+fn previous_build_and_this_one_list_each_others_problems() {
+    let Ok(old) =
+        previous::binary().map_err(|why| support::not_run("problems of two builds", &why))
+    else {
+        return;
+    };
+    run(async || {
+        let mut site = site(3).await;
+        site.cluster.nodes[1].stop();
+        site.cluster.nodes[1].binary = old;
+        site.cluster.start_all();
+        site.cluster.wait_ready().await;
+        add_expired_ca(&site);
+        for node in 0..3 {
+            let api = site.cluster.api(node);
+            let listed = wait_for("one entry for all nodes", TIMEOUT, || async {
+                let all = api.get_json("/problems").await?;
+                let is_merged =
+                    |one: &&Value| one["title"].to_string().contains("node-1, node-2, node-3");
+                of_kind(&all, "tls_expiry")
+                    .filter(is_merged)
+                    .cloned()
+                    .ok_or_else(|| all.to_string())
+            })
+            .await;
+            assert_eq!(listed["subject"], "peer CA");
+            assert!(
+                listed["cause"].to_string().contains("peer CA certificate expired"),
+                "{listed}"
+            );
+            assert_eq!(listed["remedy"], "replace its files, which the node reloads");
+        }
     });
 }

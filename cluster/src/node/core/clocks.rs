@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use peat_gateway_host::internal::Diagnosis;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -117,7 +118,7 @@ impl Clocks {
 
     /// Describes the clock's offset if it is too large to timestamp proposals.
     pub(crate) fn problem(&self) -> Option<String> {
-        self.excess_offset_ms().map(describe)
+        self.excess_offset_ms().map(|offset_ms| describe(offset_ms).to_string())
     }
 
     /// Returns the clock's offset if it exceeds the tolerance.
@@ -152,14 +153,14 @@ fn lower_median(mut times: Vec<u64>) -> u64 {
     times.get(times.len().saturating_sub(1) / 2).copied().unwrap_or_default()
 }
 
-pub(crate) fn describe(offset_ms: i64) -> String {
+pub(crate) fn describe(offset_ms: i64) -> Diagnosis {
     let direction = if offset_ms > 0 { "ahead of" } else { "behind" };
-    format!(
-        "this node's clock is {} s {direction} the median of the voters' clocks, and the limit is {} s; correct \
-         the clock and synchronize it with a time server",
+    let cause = format!(
+        "this node's clock is {} s {direction} the median of the voters' clocks, and the limit is {} s",
         offset_ms.unsigned_abs() / 1_000,
         OFFSET_MS_MAX / 1_000
-    )
+    );
+    Diagnosis::new(cause, "correct the clock and synchronize it with a time server")
 }
 
 #[cfg(test)]

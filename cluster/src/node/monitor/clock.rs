@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_state::internal::{ClockJump, clock_jump};
 use peat_gateway_state::{ReadError, query};
 use tokio::time::Instant;
@@ -141,18 +142,22 @@ async fn update_jump_alarms(core: &SharedCore) {
     let is_ahead =
         cluster_ms > wall_ms + ClockJump::TOLERANCE_MS && !core.health.has(AlarmKind::ClockWrong);
     let ahead = is_ahead.then(|| {
-        format!(
-            "the cluster's clock is {} ahead of the nodes' clocks, so devices can't enroll and new records have wrong \
-             times; if the nodes' clocks are right, run `peat-gateway cluster clock reset`",
+        let cause = format!(
+            "the cluster's clock is {} ahead of the nodes' clocks, so devices can't enroll and new \
+             records have wrong times",
             duration(cluster_ms - wall_ms)
-        )
+        );
+        let remedy = "if the nodes' clocks are right, run `peat-gateway cluster clock reset`";
+        Diagnosis::new(cause, remedy)
     });
     let jumped = jump.filter(|_| !is_ahead).map(|jump| {
-        format!(
-            "the clock has jumped {} ahead, so nothing is deleted because of its age; if the time is right, run \
-             `peat-gateway cluster clock confirm`, and otherwise correct it on all nodes",
+        let cause = format!(
+            "the clock has jumped {} ahead, so nothing is deleted because of its age",
             duration(jump.to.saturating_sub(jump.from))
-        )
+        );
+        let remedy = "if the time is right, run `peat-gateway cluster clock confirm`, and \
+                      otherwise correct it on all nodes";
+        Diagnosis::new(cause, remedy)
     });
     core.health.set(AlarmKind::ClockAhead, ahead);
     core.health.set(AlarmKind::ClockJumped, jumped);

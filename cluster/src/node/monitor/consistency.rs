@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_state::ids::Hash32;
 use tokio_util::sync::CancellationToken;
@@ -94,13 +95,11 @@ async fn compare(core: &SharedCore, checks: &Checks, scrub: &ScrubTrigger) {
             take_out_of_service(core, reason).await;
         }
         Verdict::Undecided { index } => {
-            core.health.raise(
-                AlarmKind::StateDiffers,
-                format!(
-                    "the nodes' states differ at index {index}, and no majority of voters agrees on one; \
-                     stop writing, preserve all data directories, and ask for help"
-                ),
+            let cause = format!(
+                "the nodes' states differ at index {index}, and no majority of voters agrees on one"
             );
+            let remedy = "stop writing, preserve all data directories, and ask for help";
+            core.health.raise(AlarmKind::StateDiffers, Diagnosis::new(cause, remedy));
             scrub.now();
         }
     }

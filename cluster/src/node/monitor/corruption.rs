@@ -26,7 +26,7 @@ pub(super) async fn take_out_of_service(core: &SharedCore, what: String) {
         return;
     }
     // Stop serving first, because marking the directory blocks on the disk.
-    core.health.raise(AlarmKind::Damaged, core.store.with_repair_advice(&what));
+    core.health.raise(AlarmKind::Damaged, core.store.diagnose_corruption(&what));
     core.update_election_eligibility();
     tokio::spawn(stop_leading(core.clone()));
     // The marker has no advice, because the next startup can examine the directory and give better advice.

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use peat_gateway_host::internal::Diagnosis;
 use tokio::time::{Instant, sleep};
 
 use super::scrub::ScrubTrigger;
@@ -41,16 +42,22 @@ pub(crate) async fn watch(core: &SharedCore, stall: Duration, scrub: ScrubTrigge
             scrub.now();
         }
         failed_at = failed_at.filter(|at| at.elapsed() < ERROR_ALARM_TIME);
-        let failure = failed_at.map(|_| "a flush or a compaction has failed; check the disk and its free space. `db/LOG` in the data directory has the cause".to_owned());
+        let failure = failed_at.map(|_| {
+            let remedy =
+                "check the disk and its free space. `db/LOG` in the data directory has the cause";
+            Diagnosis::new("a flush or a compaction has failed", remedy)
+        });
         core.health.set(AlarmKind::StorageError, scrub.unreadable().or(failure));
 
         stopped_at = work.are_writes_stopped.then(|| stopped_at.unwrap_or_else(Instant::now));
         let is_stalled = stopped_at.is_some_and(|at| at.elapsed() >= stall * STALLS_MAX);
         match (is_stalled, core.health.has(AlarmKind::StorageStalled)) {
             (true, false) => {
-                let detail = "the database accepts no writes, because its flushes or compactions don't finish; check the disk and its \
-                              free space. This node resumes serving when they do";
-                core.health.raise(AlarmKind::StorageStalled, detail);
+                let diagnosis = Diagnosis::new(
+                    "the database accepts no writes, because its flushes or compactions don't finish",
+                    "check the disk and its free space. This node resumes serving when they do",
+                );
+                core.health.raise(AlarmKind::StorageStalled, diagnosis);
                 core.update_election_eligibility();
                 tokio::spawn(stop_leading(core.clone()));
             }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use peat_gateway_host::internal::Diagnosis;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::alarm_kinds::AlarmKind;
@@ -65,17 +66,21 @@ pub(crate) async fn measure_round_trips(core: &Core) {
 }
 
 /// Describes a round trip that leaves too little of the leader's lease for a write to be accepted.
-fn too_slow(round_trip: Duration, lease: Duration) -> Option<String> {
+fn too_slow(round_trip: Duration, lease: Duration) -> Option<Diagnosis> {
     // Rounding keeps the text from changing with every sample.
     let round_trip_ms = round_trip.as_millis().next_multiple_of(50);
     (round_trip > lease * 3 / 4).then(|| {
-        format!(
-            "a round trip from this node to a quorum takes about {round_trip_ms} ms, which is too long for an election \
-             timeout of {} ms; set PEAT_ELECTION_TIMEOUT_MS_MIN={} and PEAT_ELECTION_TIMEOUT_MS_MAX={} on all nodes",
-            lease.as_millis(),
+        let cause = format!(
+            "a round trip from this node to a quorum takes about {round_trip_ms} ms, which is too \
+             long for an election timeout of {} ms",
+            lease.as_millis()
+        );
+        let remedy = format!(
+            "set PEAT_ELECTION_TIMEOUT_MS_MIN={} and PEAT_ELECTION_TIMEOUT_MS_MAX={} on all nodes",
             2 * round_trip_ms,
-            4 * round_trip_ms,
-        )
+            4 * round_trip_ms
+        );
+        Diagnosis::new(cause, remedy)
     })
 }
 
@@ -97,11 +102,10 @@ pub(crate) async fn check_leader(core: &Core) {
                 };
                 // A leader that isn't heard from either is simply down.
                 let problem = failure.filter(|_| core.has_leader_contact()).map(|why| {
-                    format!(
+                    let cause = format!(
                         "this node hears from the leader {}, but can't connect to it at {} ({why}), and so can't forward \
-                         requests; check the firewall, the network policy and DNS",
-                        member.name, member.peer_address
-                    )
+                         requests", member.name, member.peer_address );
+                    Diagnosis::new(cause, "check the firewall, the network policy and DNS")
                 });
                 core.health.set(AlarmKind::LeaderUnreachable, problem);
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use peat_gateway_host::internal::Diagnosis;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -23,7 +24,7 @@ const FIRST_PASS: Duration = Duration::from_secs(300);
 #[derive(Clone, Default)]
 pub(crate) struct ScrubTrigger {
     requested: Arc<Notify>,
-    unreadable: Arc<watch::Sender<Option<String>>>,
+    unreadable: Arc<watch::Sender<Option<Diagnosis>>>,
 }
 
 impl ScrubTrigger {
@@ -33,7 +34,7 @@ impl ScrubTrigger {
     }
 
     /// Returns what the last pass could not read, worded for an alarm.
-    pub(super) fn unreadable(&self) -> Option<String> {
+    pub(super) fn unreadable(&self) -> Option<Diagnosis> {
         self.unreadable.borrow().clone()
     }
 }
@@ -79,7 +80,7 @@ async fn pass(
     checks: &Checks,
     bytes_per_second: u64,
     shutdown: &CancellationToken,
-) -> Option<String> {
+) -> Option<Diagnosis> {
     let store = core.store.clone();
     let stopped = shutdown.clone();
     let begin = Instant::now();
@@ -102,7 +103,7 @@ async fn pass(
         }
         Ok(Err(ScrubFailure::Failed(error))) => {
             checks.scrub_failures.fetch_add(1, Ordering::Relaxed);
-            return Some(format!("a scrub {}; check the disk", chain(&error)));
+            return Some(Diagnosis::new(format!("a scrub {}", chain(&error)), "check the disk"));
         }
         Err(error) => tracing::error!(%error, "scrub panicked"),
     }

@@ -14,6 +14,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_state::ids::NodeId;
 use tokio_util::sync::CancellationToken;
 
@@ -100,14 +101,15 @@ async fn check_local(core: &Core, checks: &Checks, root: &Path, limits: &Storage
     checks.set_space(space);
     let short = core.health.has(AlarmKind::NoSpace);
     if space.free_bytes < limits.low_bytes {
+        // Whole MiB keep the alarm's text from changing with every write.
+        let cause = format!(
+            "the data directory has {} MiB free, below {} MiB",
+            space.free_bytes >> 20,
+            limits.low_bytes >> 20
+        );
         core.health.raise(
             AlarmKind::NoSpace,
-            // Whole MiB keep the alarm's text from changing with every write.
-            format!(
-                "the data directory has {} MiB free, below {} MiB; free some space or enlarge the disk",
-                space.free_bytes >> 20,
-                limits.low_bytes >> 20
-            ),
+            Diagnosis::new(cause, "free some space or enlarge the disk"),
         );
     } else if short && space.free_bytes >= limits.clear_bytes {
         core.health.clear(AlarmKind::NoSpace);
@@ -129,13 +131,11 @@ async fn check_voters(core: &Core) {
     members.retain(|member| voters.contains(&member.node_id.0));
     match decide(core.node_id(), &members, voters.len()) {
         Decision::Nothing => core.health.clear(AlarmKind::QuorumNoSpace),
-        Decision::Reject(short) => core.health.raise(
-            AlarmKind::QuorumNoSpace,
-            format!(
-                "the disks of {short} of {} voters are nearly full; free some space on them",
-                voters.len()
-            ),
-        ),
+        Decision::Reject(short) => {
+            let cause = format!("the disks of {short} of {} voters are nearly full", voters.len());
+            core.health
+                .raise(AlarmKind::QuorumNoSpace, Diagnosis::new(cause, "free some space on them"));
+        }
         Decision::Transfer(to) => {
             core.health.clear(AlarmKind::QuorumNoSpace);
             match transfer_leadership(core, Some(to), TRANSFER_TIMEOUT).await {

@@ -13,6 +13,7 @@
 
 use std::time::Duration;
 
+use peat_gateway_host::internal::Diagnosis;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -62,15 +63,13 @@ pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: Cancellati
 }
 
 fn stalled(core: &SharedCore, elapsed: Duration, limit: Duration) {
-    core.health.raise(
-        AlarmKind::DiskStalled,
-        format!(
-            "a sync of the data directory has been running for {} ms, and the limit is {} ms; check the \
-             disk; this node resumes serving when the disk recovers",
-            elapsed.as_millis(),
-            limit.as_millis()
-        ),
+    let cause = format!(
+        "a sync of the data directory has been running for {} ms, and the limit is {} ms",
+        elapsed.as_millis(),
+        limit.as_millis()
     );
+    let remedy = "check the disk. This node resumes serving when the disk recovers";
+    core.health.raise(AlarmKind::DiskStalled, Diagnosis::new(cause, remedy));
     core.update_election_eligibility();
     // Not awaited, because the transfer may be slow and the disk may recover first.
     tokio::spawn(stop_leading(core.clone()));

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::problems::{Problem, ProblemKind};
 use peat_gateway_state::command::{ChangeAccess, ChangeLifecycle, LIFECYCLE_FROM};
 use peat_gateway_state::ids::ScopedId;
@@ -146,12 +147,12 @@ impl Authenticator {
                 .ok()?;
         let mut earlier = bindings.iter().filter(|binding| binding.stamp.changed_at < used_at);
         earlier.any(|binding| binding.grant.role == Role::PlatformAdmin).then(|| {
-            let message = format!(
-                "the admin token, which is meant for emergencies, was used {} min ago; check the audit \
-                 log for actions by 'admin'",
+            let cause = format!(
+                "the admin token, which is meant for emergencies, was used {} min ago",
                 ago_ms / 60_000
             );
-            Problem::new(ProblemKind::ADMIN_TOKEN_USED, message)
+            let diagnosis = Diagnosis::new(cause, "check the audit log for actions by 'admin'");
+            Problem::diagnosed(ProblemKind::ADMIN_TOKEN_USED, diagnosis)
         })
     }
 }

@@ -12,6 +12,7 @@ use peat_gateway_cdc::internal::retry_delay;
 use peat_gateway_cdc::sinks::{
     AUDIT_KIND, Delivery, Destination, NodeSettings, OpenContext, SinkType,
 };
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::audit::chain_name;
@@ -55,9 +56,13 @@ impl AuditForwarding {
             };
             let failing =
                 forwardings.iter().filter(|forwarding| forwarding.failure.is_some()).count();
-            let notice =
-                || format!("{failing} failing; run `peat-gateway audit forward show` for details");
-            problems.report(ProblemKind::AUDIT_FORWARDING, (failing > 0).then(notice));
+            let notice = || {
+                Diagnosis::new(
+                    format!("{failing} failing"),
+                    "run `peat-gateway audit forward show` for details",
+                )
+            };
+            problems.diagnose(ProblemKind::AUDIT_FORWARDING, (failing > 0).then(notice));
             let mut previous = std::mem::take(&mut tasks);
             for forwarding in forwardings {
                 let revision = forwarding.revision;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cluster::{MembershipView, NodeHealth, NodeStatus, Upgrade};
+use peat_gateway_host::problems::Problem;
 use peat_gateway_state::ids::NodeId;
 
 use crate::access::{Operation, Resource, authorize};
@@ -92,6 +93,11 @@ impl Status {
     /// Returns the results of this node's disk and data checks.
     pub fn health(&self) -> NodeHealth {
         self.cluster.health()
+    }
+
+    /// Returns this node's alarms as problems.
+    pub(crate) fn alarm_problems(&self) -> Vec<Problem> {
+        self.cluster.alarm_problems()
     }
 
     /// Checks whether this node is ready to serve requests.

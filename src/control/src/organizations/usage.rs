@@ -114,6 +114,9 @@ pub const QUOTA_NAMES: [&str; 6] = [
     "max_peers_per_formation",
     "max_documents_per_formation",
 ];
+/// What each quota in [`QUOTA_NAMES`] counts.
+const COUNTED: [&str; QUOTA_NAMES.len()] =
+    ["formations", "sinks", "enrollments per hour", "journal bytes", "devices", "documents"];
 /// What happens at each limit in [`QUOTA_NAMES`].
 const CONSEQUENCES: [&str; QUOTA_NAMES.len()] = [
     "at the quota, no formation can be created",
@@ -142,6 +145,17 @@ pub struct NearQuota {
     pub allowed: u64,
     /// What happens at the limit.
     pub consequence: &'static str,
+    counts: &'static str,
+}
+
+impl NearQuota {
+    /// Returns what the quota counts, as a plural noun.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn counts(&self) -> &'static str {
+        self.counts
+    }
 }
 
 /// Returns the quotas of all organizations that are close to their limits.
@@ -178,6 +192,7 @@ pub fn near_quotas(reader: &dyn Reader) -> Result<Vec<NearQuota>, Error> {
                     used,
                     allowed,
                     consequence,
+                    counts: COUNTED[at],
                 });
             }
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use peat_gateway_control::completeness::{CompletenessStatus, FormationCompleteness, GapReason};
-use peat_gateway_host::internal::INVALID_CERTIFICATES;
+use peat_gateway_host::internal::{Diagnosis, INVALID_CERTIFICATES};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog};
@@ -42,10 +42,10 @@ pub(super) async fn watch(Context { completeness, registry, problems, .. }: Cont
         if count(&all, CompletenessStatus::Unknown) == 0 {
             last_known = Instant::now();
         }
-        problems.report(ProblemKind::OPEN_FILES, exceeded_limit(&all, GapReason::OpenFileLimit));
-        problems.report(ProblemKind::MESH_PORTS, exceeded_limit(&all, GapReason::PortNotExposed));
+        problems.diagnose(ProblemKind::OPEN_FILES, exceeded_limit(&all, GapReason::OpenFileLimit));
+        problems.diagnose(ProblemKind::MESH_PORTS, exceeded_limit(&all, GapReason::PortNotExposed));
         let includes_unknown = last_known.elapsed() >= UNKNOWN_GRACE;
-        problems.report(ProblemKind::COMPLETENESS, problem(&all, includes_unknown));
+        problems.diagnose(ProblemKind::COMPLETENESS, problem(&all, includes_unknown));
         let of_tenants = all.iter().filter_map(|one| tenant_problem(one, includes_unknown));
         problems.report_of_tenants(ProblemKind::COMPLETENESS, of_tenants.collect());
         Ok(())
@@ -58,7 +58,7 @@ fn count(all: &[FormationCompleteness], status: CompletenessStatus) -> usize {
 }
 
 /// Summarizes what needs an operator; `None` if nothing does.
-fn problem(all: &[FormationCompleteness], includes_unknown: bool) -> Option<String> {
+fn problem(all: &[FormationCompleteness], includes_unknown: bool) -> Option<Diagnosis> {
     let mut by_reason = BTreeMap::<GapReason, u64>::new();
     for (reason, count) in all.iter().flat_map(|one| &one.gaps_by_reason) {
         *by_reason.entry(*reason).or_default() += count;
@@ -78,7 +78,7 @@ fn problem(all: &[FormationCompleteness], includes_unknown: bool) -> Option<Stri
         parts.push(format!("{unknown} unknown (no report from the leader)"));
     }
     (!parts.is_empty())
-        .then(|| format!("{}; see `peat-gateway formation completeness`", parts.join(", ")))
+        .then(|| Diagnosis::new(parts.join(", "), "see `peat-gateway formation completeness`"))
 }
 
 fn tenant_problem(one: &FormationCompleteness, includes_unknown: bool) -> Option<TenantProblem> {
@@ -93,9 +93,12 @@ fn tenant_problem(one: &FormationCompleteness, includes_unknown: bool) -> Option
         }
         _ => return None,
     };
-    let message =
-        format!("formation {0} {state}; see `peat-gateway formation completeness {0}`", one.app_id);
-    let mut problem = Problem::new(ProblemKind::COMPLETENESS, message).about(one.app_id.clone());
+    let app = &one.app_id;
+    let diagnosis = Diagnosis::new(
+        format!("formation {app} {state}"),
+        format!("see `peat-gateway formation completeness {app}`"),
+    );
+    let mut problem = Problem::diagnosed(ProblemKind::COMPLETENESS, diagnosis).about(app.clone());
     let details = &mut problem.details;
     let name = format!("{}/{}", one.org_id, one.app_id);
     details.is_critical = one.status == CompletenessStatus::Incomplete;
@@ -124,9 +127,9 @@ fn documents(one: &FormationCompleteness) -> String {
 }
 
 /// Describes the newest gap with this reason and its remedy. Only for gaps whose text identifies no tenant.
-fn exceeded_limit(all: &[FormationCompleteness], reason: GapReason) -> Option<String> {
+fn exceeded_limit(all: &[FormationCompleteness], reason: GapReason) -> Option<Diagnosis> {
     let gaps = all.iter().flat_map(|one| &one.gaps).filter(|gap| gap.reason == reason);
-    gaps.max_by_key(|gap| gap.since).map(|gap| format!("{}; {}", gap.detail, gap.remedy))
+    gaps.max_by_key(|gap| gap.since).map(|gap| Diagnosis::new(&gap.detail, &gap.remedy))
 }
 
 fn label(reason: GapReason) -> &'static str {

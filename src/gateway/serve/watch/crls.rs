@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_control::providers::ProviderCrls;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::problems::ProblemKind;
 use peat_gateway_metrics::{Series, catalog, register};
 
@@ -24,11 +25,12 @@ pub(super) async fn watch(Context { providers, registry, problems, .. }: Context
         }
         disk.with_label_values::<&str>(&[]).set(providers.crl_disk_bytes().cast_signed());
         let failing = shown.values().filter(|[ok, ..]| *ok == 0).count();
-        let problem = format!(
-            "{failing} of this node's certificate revocation lists are missing or out of date, so smart cards may \
-             be rejected; the metric peat_crl_ok names the providers, and `idp check` shows the causes"
+        let problem = Diagnosis::new(
+            format!("{failing} of this node's certificate revocation lists are missing or out of date, so smart \
+                 cards may be rejected"),
+            "the metric peat_crl_ok names the providers, and `idp check` shows the causes",
         );
-        problems.report(ProblemKind::CRLS, (failing > 0).then_some(problem));
+problems.diagnose(ProblemKind::CRLS, (failing > 0).then_some(problem));
     });
     Box::pin(maintenance).await;
 }

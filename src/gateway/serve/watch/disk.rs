@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::ProblemKind;
 use peat_gateway_metrics::{catalog, register};
@@ -33,7 +34,7 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
         // The size is 0 until the disk has been measured, and if its monitor is turned off.
         let full_in_s = (space.total_bytes > 0).then(|| forecast.add(space.free_bytes)).flatten();
         gauge.set(full_in_s.map_or(-1, u64::cast_signed));
-        problems.report(ProblemKind::DISK_FORECAST, full_in_s.map(problem));
+        problems.diagnose(ProblemKind::DISK_FORECAST, full_in_s.map(problem));
         Ok(())
     };
     Periodic::new("forecast disk usage", Duration::from_secs(SAMPLE_S)).run(refresh).await;
@@ -82,15 +83,17 @@ fn rate(window: &[u64]) -> Option<f64> {
     Some(decline as f64 / (quarter as u64 * SAMPLE_S) as f64)
 }
 
-fn problem(full_in_s: u64) -> String {
+fn problem(full_in_s: u64) -> Diagnosis {
     let time = match full_in_s {
         0..5400 => "an hour or less".to_owned(),
         5400..129_600 => format!("about {} hours", (full_in_s + 1800) / 3600),
         _ => format!("about {} days", (full_in_s + 43_200) / 86_400),
     };
-    format!(
-        "at the current rate, the disk will be full in {time}, and writes stop shortly before; enlarge it, or limit \
-         the history with `peat-gateway org set-retention`"
+    Diagnosis::new(
+        format!(
+            "at the current rate, the disk will be full in {time}, and writes stop shortly before"
+        ),
+        "enlarge it, or limit the history with `peat-gateway org set-retention`",
     )
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use peat_gateway_api_types::DocumentTotalsView;
 use peat_gateway_control::documents::lifecycle::totals;
-use peat_gateway_host::internal::kinds;
+use peat_gateway_host::internal::{Diagnosis, kinds};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog, register};
@@ -50,7 +50,7 @@ pub(super) async fn watch(Context { registry, problems, handle, documents, .. }:
         diverged.replace(series(|one| one.diverged));
         let count = all.iter().filter(|one| one.near_quota).count();
         near_quota.set(count as i64);
-        problems.report(ProblemKind::DOCUMENT_QUOTA, (count > 0).then(|| problem(count)));
+        problems.diagnose(ProblemKind::DOCUMENT_QUOTA, (count > 0).then(|| problem(count)));
         problems.report_of_tenants(
             kinds::DIVERGED_DOCUMENTS,
             all.iter().filter_map(diverged_problem).collect(),
@@ -75,11 +75,12 @@ fn diverged_problem(totals: &DocumentTotalsView) -> Option<TenantProblem> {
     (*diverged > 0).then(|| problem.of_tenant(org, Some(app)))
 }
 
-fn problem(count: usize) -> String {
+fn problem(count: usize) -> Diagnosis {
     let subject =
         if count == 1 { "1 formation uses".to_owned() } else { format!("{count} formations use") };
-    format!(
-        "{subject} at least 80 % of the document quota; let documents expire with `formation policy`, or raise \
-         max_documents_per_formation (the metric `peat_documents_live` names the formation)"
+    Diagnosis::new(
+        format!("{subject} at least 80 % of the document quota"),
+        "let documents expire with `formation policy`, or raise max_documents_per_formation (the metric \
+         `peat_documents_live` names the formation)",
     )
 }

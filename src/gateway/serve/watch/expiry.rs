@@ -48,15 +48,47 @@ pub(super) fn first_expiration(bundle: &Path) -> Option<u64> {
     Some(periods.map(|period| period.end).min()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
+/// One of a node's TLS certificates.
+#[derive(Clone, Copy)]
+pub(super) enum TlsCertificate {
+    Api,
+    Peer,
+    PeerCa,
+}
+
+impl TlsCertificate {
+    /// Returns the `subject` of its problem. Notifiers store it, so it never changes.
+    fn subject(self) -> &'static str {
+        match self {
+            Self::Api => "API's TLS",
+            Self::Peer => "peer",
+            Self::PeerCa => "peer CA",
+        }
+    }
+
+    fn description(self) -> &'static str {
+        match self {
+            Self::Api => "the API's TLS certificate",
+            Self::Peer => "the peer certificate",
+            Self::PeerCa => "the peer CA certificate",
+        }
+    }
+}
+
 /// Returns the problems of a node's TLS certificates, given when each expires.
-pub(super) fn tls_problems(certificates: [(&str, Option<SystemTime>); 3]) -> Vec<Problem> {
-    let problem = |(name, expires): (&str, Option<SystemTime>)| {
+pub(super) fn tls_problems(
+    certificates: [(TlsCertificate, Option<SystemTime>); 3],
+) -> Vec<Problem> {
+    let problem = |(certificate, expires): (TlsCertificate, Option<SystemTime>)| {
         let expires_at =
             u64::try_from(expires?.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()?;
         let verb = if expires_at <= unix_ms() { "expired" } else { "expires" };
-        let message = format!("the {name} certificate {verb} at {}", super::timestamp(expires_at));
+        let message =
+            format!("{} {verb} at {}", certificate.description(), super::timestamp(expires_at));
         let is_due = expires_at <= unix_ms() + TLS_WARNING_MS;
-        is_due.then(|| Problem::new(kinds::TLS_EXPIRY, message).about(name.to_owned()))
+        is_due.then(|| {
+            Problem::new(kinds::TLS_EXPIRY, message).about(certificate.subject().to_owned())
+        })
     };
     certificates.into_iter().filter_map(problem).collect()
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind};
 use peat_gateway_metrics::{Series, catalog};
@@ -28,10 +29,10 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
         let flags = all.iter().map(|(org, usage)| ([org.to_string()], usage.over_limit.into()));
         over_limit.replace(flags);
         let count = all.iter().filter(|(_, usage)| usage.over_limit).count();
-        problems.report(ProblemKind::HISTORY, (count > 0).then(|| problem(count)));
+        problems.diagnose(ProblemKind::HISTORY, (count > 0).then(|| problem(count)));
         let of_tenants = all.iter().filter(|(_, usage)| usage.over_limit).map(|(org, _)| {
-            let message = "the history exceeds its size limit, and no more can be trimmed; see `peat-gateway org history`";
-            Problem::new(ProblemKind::HISTORY, message.to_owned()).of_tenant(org.as_str(), None)
+            let cause = "the history exceeds its size limit, and no more can be trimmed";
+            Problem::new(ProblemKind::HISTORY, cause.to_owned()).of_tenant(org.as_str(), None)
         });
         problems.report_of_tenants(ProblemKind::HISTORY, of_tenants.collect());
         Ok(())
@@ -39,11 +40,13 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
     Periodic::new("read history usage", INTERVAL).run(refresh).await;
 }
 
-fn problem(count: usize) -> String {
+fn problem(count: usize) -> Diagnosis {
     let subject =
         if count == 1 { "organization exceeds its" } else { "organizations exceed their" };
-    format!(
-        "{count} {subject} history size limit, and no more history can be trimmed; writes are still accepted; \
-         raise the limit, or delete unused formations (the metric `peat_history_over_limit` names the organization)"
+    Diagnosis::new(
+        format!(
+            "{count} {subject} history size limit, and no more history can be trimmed; writes are still accepted"
+        ),
+        "raise the limit, or delete unused formations (the metric `peat_history_over_limit` names the organization)",
     )
 }

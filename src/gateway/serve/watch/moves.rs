@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_state::record::{Relocation, RelocationPhase};
@@ -16,11 +17,12 @@ const INTERVAL: Duration = Duration::from_secs(2);
 pub(super) async fn watch(Context { problems, handle, .. }: Context) {
     let refresh = async move || {
         let stopped = handle.query_local(read).await?;
-        let notice = format!(
-            "{} stopped for a move to another cluster; see `peat-gateway problems`",
-            stopped.len()
+        let notice = Diagnosis::new(
+            format!("{} stopped for a move to another cluster", stopped.len()),
+            "see `peat-gateway problems`",
         );
-        problems.report(ProblemKind::MOVING_ORGANIZATIONS, (!stopped.is_empty()).then_some(notice));
+        problems
+            .diagnose(ProblemKind::MOVING_ORGANIZATIONS, (!stopped.is_empty()).then_some(notice));
         problems.report_of_tenants(ProblemKind::MOVING_ORGANIZATIONS, stopped);
         Ok(())
     };
@@ -30,7 +32,7 @@ pub(super) async fn watch(Context { problems, handle, .. }: Context) {
 fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
     let mut stopped = Vec::new();
     for Relocation { org_id, phase, began_at, revoked_at, .. } in query::relocations(view)? {
-        let message = match phase {
+        let cause = match phase {
             RelocationPhase::HandedOver(_) if revoked_at.is_some() => {
                 "access was revoked in this cluster after the organization had moved, so repeat that on the target"
             }
@@ -42,8 +44,9 @@ fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
             }
         };
         if query::has_organization(view, &org_id)? {
-            let message = format!("{message}; see `peat-gateway org move status {org_id}`");
-            let mut problem = Problem::new(ProblemKind::MOVING_ORGANIZATIONS, message);
+            let diagnosis =
+                Diagnosis::new(cause, format!("see `peat-gateway org move status {org_id}`"));
+            let mut problem = Problem::diagnosed(ProblemKind::MOVING_ORGANIZATIONS, diagnosis);
             problem.details.since = Some(began_at);
             // Notifiers send a problem with another subject again.
             if matches!(phase, RelocationPhase::HandedOver(_)) && revoked_at.is_some() {

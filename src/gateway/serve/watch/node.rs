@@ -5,11 +5,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use peat_gateway_api::ServerCertificate;
 use peat_gateway_backup::{BackupFile, BackupStatus};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::{kinds, spawn_blocking};
+use peat_gateway_host::internal::{Diagnosis, kinds, spawn_blocking};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind};
 
-use super::{Context, expiry, timestamp};
+use super::expiry::{self, TlsCertificate};
+use super::{Context, timestamp};
 
 /// Interval between two checks.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -34,9 +35,12 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
     };
     let ca_expires = peer_ca.as_deref().and_then(expiry::first_expiration);
     let tls = [
-        ("API's TLS", api_certificate.as_ref().map(ServerCertificate::expires)),
-        ("peer", handle.peer_certificate_expires()),
-        ("peer CA", ca_expires.map(|seconds| UNIX_EPOCH + Duration::from_secs(seconds))),
+        (TlsCertificate::Api, api_certificate.as_ref().map(ServerCertificate::expires)),
+        (TlsCertificate::Peer, handle.peer_certificate_expires()),
+        (
+            TlsCertificate::PeerCa,
+            ca_expires.map(|seconds| UNIX_EPOCH + Duration::from_secs(seconds)),
+        ),
     ];
     report(kinds::TLS_EXPIRY, expiry::tls_problems(tls));
 
@@ -67,20 +71,21 @@ fn check(Context { handle, problems, backups, api_certificate, peer_ca, .. }: &C
         && let Some(cluster_id) = handle.cluster_id()
     {
         let ahead = backups.backups_ahead(cluster_id, handle.node_id());
-        problems.report(kinds::BACKUPS_AHEAD, describe_ahead(&ahead));
+        problems.diagnose(kinds::BACKUPS_AHEAD, describe_ahead(&ahead));
     }
 }
 
-/// Returns the message for the backups of a history that the cluster has lost, if there are any.
-fn describe_ahead(ahead: &[BackupFile]) -> Option<String> {
+/// Describes the backups of a history that the cluster has lost, if there are any.
+fn describe_ahead(ahead: &[BackupFile]) -> Option<Diagnosis> {
     let newest = ahead.iter().max_by_key(|file| file.index)?;
-    Some(format!(
-        "this node's disk was rolled back, so the cluster may lack changes that are in {} of its backups, up to {}; \
-         restore that one with `peat-gateway snapshot restore`, or accept the loss: move or delete the backups that \
-         .ahead/ in PEAT_BACKUP_DIR names, and run `peat-gateway cluster backups --now`",
+    let cause = format!(
+        "this node's disk was rolled back, so the cluster may lack changes that are in {} of its backups, up to {}",
         ahead.len(),
         newest.name
-    ))
+    );
+    let remedy = "restore that one with `peat-gateway snapshot restore`, or accept the loss: move or delete the backups \
+                  that .ahead/ in PEAT_BACKUP_DIR names, and run `peat-gateway cluster backups --now`";
+    Some(Diagnosis::new(cause, remedy))
 }
 
 /// A node's problem with its scheduled backups.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind};
 use peat_gateway_metrics::{catalog, register};
@@ -23,8 +24,11 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
         let mut failing = handle.query_local(query::all_notifiers).await?;
         failing.retain(|notifier| notifier.failure.is_some());
         gauge.set(failing.len() as i64);
-        let notice = format!("{} failing; see `peat-gateway notifier list`", failing.len());
-        problems.report(ProblemKind::NOTIFIERS, (!failing.is_empty()).then_some(notice));
+        let notice = Diagnosis::new(
+            format!("{} failing", failing.len()),
+            "see `peat-gateway notifier list`",
+        );
+        problems.diagnose(ProblemKind::NOTIFIERS, (!failing.is_empty()).then_some(notice));
         let of_tenants = failing.into_iter().filter_map(|notifier| {
             let message = format!(
                 "notifier {} fails: {}",

@@ -6,7 +6,7 @@ use std::time::Duration;
 use peat_gateway_api_types::FormationPresence;
 use peat_gateway_control::devices::roster::{Device, Roster};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::internal::{INVALID_CERTIFICATES, kinds};
+use peat_gateway_host::internal::{Diagnosis, INVALID_CERTIFICATES, kinds};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog, register};
@@ -71,8 +71,9 @@ pub(super) async fn watch(Context { registry, problems, handle, devices, .. }: C
             .partition(|one| one.problem.kind == ProblemKind::SILENT_DEVICES);
         problems.report_of_tenants(kinds::EXCESS_TRAFFIC, excessive);
         let count = silent.iter().filter(|one| one.problem.details.ending.is_none()).count();
-        let notice = format!("{count} overdue; `peat-gateway problems` names them");
-        problems.report(ProblemKind::SILENT_DEVICES, (count > 0).then_some(notice));
+        let notice =
+            Diagnosis::new(format!("{count} overdue"), "`peat-gateway problems` names them");
+        problems.diagnose(ProblemKind::SILENT_DEVICES, (count > 0).then_some(notice));
         problems.report_of_tenants(ProblemKind::SILENT_DEVICES, silent);
         Ok(())
     };
@@ -134,7 +135,7 @@ fn read(
                     .flatten()
                     .map(|one| one.expires_at)
                     .filter(|at| *at <= unix_ms());
-                describe(&mut problem, &app, device, expired_at);
+                problem = silent(&app, device, expired_at);
             }
             found.push(problem.about(subject()).of_tenant(&org, Some(&app)));
         }
@@ -145,12 +146,7 @@ fn read(
     Ok(samples)
 }
 
-fn describe(
-    problem: &mut Problem,
-    app: &str,
-    device: &Device,
-    certificate_expired_at: Option<u64>,
-) {
+fn silent(app: &str, device: &Device, certificate_expired_at: Option<u64>) -> Problem {
     let contact = match device.last_contact {
         _ if device.is_connected() => {
             "it is connected, but its heartbeat document is overdue".to_owned()
@@ -158,39 +154,38 @@ fn describe(
         Some(at) => format!("its last contact was at {}", timestamp(at)),
         None => "it has never been in contact".to_owned(),
     };
-    let cause = certificate_expired_at.map(|at| {
-        format!(
-            ", and its certificate expired at {}; let it renew, or enroll it again",
-            timestamp(at)
-        )
-    });
-    problem.details.shared_cause = cause.as_ref().map(|_| INVALID_CERTIFICATES);
-    problem.message = format!(
-        "{} in formation {app} is silent: {contact}{}",
-        device.name(),
-        cause.unwrap_or_default()
-    );
+    let cause = format!("{} in formation {app} is silent: {contact}", device.name());
+    let Some(expired_at) = certificate_expired_at else {
+        return Problem::new(ProblemKind::SILENT_DEVICES, cause);
+    };
+    let cause = format!("{cause}, and its certificate expired at {}", timestamp(expired_at));
+    let diagnosis = Diagnosis::new(cause, "let it renew, or enroll it again");
+    let mut problem = Problem::diagnosed(ProblemKind::SILENT_DEVICES, diagnosis);
+    problem.details.shared_cause = Some(INVALID_CERTIFICATES);
+    problem
 }
 
 fn excess_traffic(app: &str, device: &Device, since: u64) -> Problem {
     let name = device.name();
-    let message = format!(
-        "the link of {name} in formation {app} carries far more traffic than its changes explain; look for polling on the \
-         device, or limit the gateway's checks with `peat-gateway formation budget {app} --device {name}`"
+    let cause = format!(
+        "the link of {name} in formation {app} carries far more traffic than its changes explain"
     );
-    let mut problem = Problem::new(kinds::EXCESS_TRAFFIC, message);
+    let remedy = format!(
+        "look for polling on the device, or limit the gateway's checks with `peat-gateway formation budget {app} \
+         --device {name}`"
+    );
+    let mut problem = Problem::diagnosed(kinds::EXCESS_TRAFFIC, Diagnosis::new(cause, remedy));
     problem.details.title = Some(format!("The link of {name} carries too much traffic"));
     problem.details.since = Some(since);
     problem
 }
 
 fn lost([org, app]: &[String; 2], since: u64) -> TenantProblem {
-    let message = format!(
-        "formation {app} has had no connected device since {}; if that is normal, set a contact interval with \
-         `peat-gateway device expect`",
-        timestamp(since)
+    let diagnosis = Diagnosis::new(
+        format!("formation {app} has had no connected device since {}", timestamp(since)),
+        "if that is normal, set a contact interval with `peat-gateway device expect`",
     );
-    let mut problem = Problem::new(ProblemKind::FORMATION_LOST, message).about(app.clone());
+    let mut problem = Problem::diagnosed(ProblemKind::FORMATION_LOST, diagnosis).about(app.clone());
     problem.details.title = Some(format!("Formation {org}/{app} has lost all its devices"));
     // If the gateway rejects the devices, that problem says why.
     problem.details.since = Some(since);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use peat_gateway_control::Error;
 use peat_gateway_control::providers::{Cause, Failure, Providers};
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
@@ -83,7 +84,7 @@ impl Results {
         let failures: Vec<_> = failures.collect();
         let count = failures.len().try_into().unwrap_or(i64::MAX);
         self.failing.with_label_values::<&str>(&[]).set(count);
-        self.problems.report(ProblemKind::IDENTITY_PROVIDERS, problem(&failures));
+        self.problems.diagnose(ProblemKind::IDENTITY_PROVIDERS, problem(&failures));
     }
 }
 
@@ -176,7 +177,7 @@ fn take_due(known: &mut Known, records: Vec<Provider>, mut in_flight: usize) -> 
 }
 
 /// Describes the failing providers; `None` if there are none.
-fn problem(failures: &[(&ScopedId, Cause)]) -> Option<String> {
+fn problem(failures: &[(&ScopedId, Cause)]) -> Option<Diagnosis> {
     let mut parts = Vec::new();
     let mut counts = BTreeMap::<Cause, usize>::new();
     for (name, cause) in failures {
@@ -191,11 +192,10 @@ fn problem(failures: &[(&ScopedId, Cause)]) -> Option<String> {
             .map(|(cause, count)| format!("{count} of the organizations' providers ({cause})")),
     );
     (!parts.is_empty()).then(|| {
-        format!(
-            "sign-in and enrollment may fail with {}; `peat-gateway idp check` shows the cause, and the log and the \
-             metric peat_idp_up name the providers",
-            parts.join(", ")
-        )
+        let cause = format!("sign-in and enrollment may fail with {}", parts.join(", "));
+        let remedy = "`peat-gateway idp check` shows the cause, and the log and the metric \
+                      peat_idp_up name the providers";
+        Diagnosis::new(cause, remedy)
     })
 }
 

@@ -45,8 +45,7 @@ fn problem(near: &NearQuota) -> TenantProblem {
     let owner = app
         .as_ref()
         .map_or_else(|| format!("Organization {org}"), |app| format!("Formation {org}/{app}"));
-    let what = quota.trim_start_matches("max_").trim_end_matches("_per_formation");
-    let what = what.replace("cdc_", "").replace("peers", "devices").replace('_', " ");
+    let what = near.counts();
     problem.details.title = Some(format!("{owner} is at or near its quota of {what}"));
     // All quotas are edited on the organization's page.
     problem.details.page = Some(format!("/orgs/{org}"));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::internal::kinds;
+use peat_gateway_host::internal::{Diagnosis, kinds};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, TenantProblem};
 use peat_gateway_state::internal::{all_formations, restore_state, unconfirmed_certificates};
@@ -22,9 +22,11 @@ pub(super) async fn watch(Context { problems, handle, .. }: Context) {
         let counters = Some((changes.configuration, changes.revocations));
         if seen != counters {
             let found = handle.query_local(read).await?;
-            let notice = "a restore has left a rotation open, or devices unconfirmed; see `peat-gateway problems`";
-            problems
-                .report(kinds::RESTORED_ROTATION, (!found.is_empty()).then(|| notice.to_owned()));
+            let notice = Diagnosis::new(
+                "a restore has left a rotation open, or devices unconfirmed",
+                "see `peat-gateway problems`",
+            );
+            problems.diagnose(kinds::RESTORED_ROTATION, (!found.is_empty()).then_some(notice));
             problems.report_of_tenants(kinds::RESTORED_ROTATION, found);
             seen = counters;
         }
@@ -40,29 +42,27 @@ fn read(view: &dyn Reader) -> Result<Vec<TenantProblem>, ReadError> {
         return Ok(found);
     }
     for Formation { org_id: org, app_id: app, .. } in all_formations(view)? {
-        let mut add = |cause: &str, message| {
-            let problem =
-                Problem::new(kinds::RESTORED_ROTATION, message).about(format!("{app} {cause}"));
+        let mut add = |condition: &str, diagnosis| {
+            let problem = Problem::diagnosed(kinds::RESTORED_ROTATION, diagnosis)
+                .about(format!("{app} {condition}"));
             found.push(problem.of_tenant(org.as_str(), Some(app.as_str())));
         };
         if state.reopens(&query::rotation(view, &org, &app)?) {
-            add(
-                "reopened",
-                format!(
-                    "the restored backup has a rotation of {app} in progress, so its old credentials work again; run \
-                 `peat-gateway formation rotate {app} --org {org} --finish`"
-                ),
+            let cause = format!(
+                "the restored backup has a rotation of {app} in progress, so its old credentials work again"
             );
+            let remedy = format!("run `peat-gateway formation rotate {app} --org {org} --finish`");
+            add("reopened", Diagnosis::new(cause, remedy));
         }
         if let count @ 1.. = unconfirmed_certificates(view, &org, &app)?.len() {
-            add(
-                "unconfirmed",
-                format!(
-                    "the new secret of {app} is withheld from {} that may have been revoked after the backup; revoke the lost \
-                 ones, and run `peat-gateway certificate confirm --all --formation {app} --org {org}`",
-                    counted(count, "device", "devices")
-                ),
+            let devices = counted(count, "device", "devices");
+            let cause = format!(
+                "the new secret of {app} is withheld from {devices} that may have been revoked after the backup"
             );
+            let remedy = format!(
+                "revoke the lost ones, and run `peat-gateway certificate confirm --all --formation {app} --org {org}`"
+            );
+            add("unconfirmed", Diagnosis::new(cause, remedy));
         }
     }
     Ok(found)

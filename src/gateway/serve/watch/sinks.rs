@@ -1,10 +1,12 @@
 //! Publishes sink states in every node's metrics and `/health`. `/health` is public, so it names no organization.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_cdc::SinkState;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, ProblemKind, TenantProblem};
 use peat_gateway_metrics::{Series, catalog};
@@ -73,7 +75,7 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
         let states = sinks.iter().map(|SinkSample { sink, cursor, first_warning, .. }| {
             (SinkState::of(sink, cursor), cursor, first_warning.is_some())
         });
-        problems.report(ProblemKind::SINKS, problem(states, unix_ms()));
+        problems.diagnose(ProblemKind::SINKS, problem(states, unix_ms()));
         let of_tenants = sinks.iter().flat_map(tenant_problems);
         problems.report_of_tenants(ProblemKind::SINKS, of_tenants.collect());
         Ok(())
@@ -92,36 +94,94 @@ fn read(view: &dyn Reader) -> Result<Vec<SinkSample>, ReadError> {
     query::all_sinks(view)?.into_iter().map(seen).collect()
 }
 
+/// Why a sink needs an operator. A sink that gets worse has a new problem, which notifiers then send.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Condition {
+    Disabled,
+    Failing,
+    Suspended,
+    DeadLetters,
+    Warnings,
+}
+
+impl Condition {
+    /// Returns the condition that has lasted long enough to be reported in `/health`, if any.
+    fn lasting(state: SinkState, cursor: &Cursor, has_warnings: bool, now_ms: u64) -> Option<Self> {
+        let fails_for_long = cursor
+            .trouble
+            .as_ref()
+            .is_some_and(|trouble| trouble.since + FAILING_NOTICE_MS <= now_ms);
+        Some(match state {
+            SinkState::Suspended => Self::Suspended,
+            SinkState::Off => Self::Disabled,
+            SinkState::Waiting if fails_for_long => Self::Failing,
+            SinkState::Waiting | SinkState::Refusing if cursor.letters.is_some() => {
+                Self::DeadLetters
+            }
+            SinkState::Running | SinkState::Waiting if has_warnings => Self::Warnings,
+            _ => return None,
+        })
+    }
+
+    /// Returns the end of the problem's `subject`. Notifiers store it, so it never changes.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Disabled => "disabled",
+            Self::Failing => "failing",
+            Self::Suspended => "suspended",
+            Self::DeadLetters => "dead_letters",
+            Self::Warnings => "warnings",
+        }
+    }
+
+    /// Returns the words that follow a sink's name.
+    fn predicate(self) -> &'static str {
+        match self {
+            Self::Disabled => "is disabled",
+            Self::Failing => "is failing",
+            Self::Suspended => "is suspended",
+            Self::DeadLetters => "has dead letters",
+            Self::Warnings => "has warnings",
+        }
+    }
+
+    /// Returns the words that follow a number of sinks.
+    fn summary(self) -> &'static str {
+        match self {
+            Self::Disabled => "disabled",
+            Self::Failing => "failing (disabled after five days)",
+            Self::Suspended => "suspended",
+            Self::DeadLetters => "with dead letters",
+            Self::Warnings => "with warnings",
+        }
+    }
+}
+
 /// Returns a sink's problem, and how its other ones have ended unless it has recovered.
 fn tenant_problems(sample: &SinkSample) -> Vec<TenantProblem> {
     let SinkSample { sink, cursor, first_warning: warning, .. } = sample;
     let state = SinkState::of(sink, cursor);
     let Sink { org_id: org, sink_id: id, .. } = sink;
     let name = sink.name.as_deref().unwrap_or(id.as_str());
-    let lasting = trouble(state, cursor, warning.is_some(), unix_ms());
+    let lasting = Condition::lasting(state, cursor, warning.is_some(), unix_ms());
     let failure = cursor.trouble.as_ref();
-    // The list shows a failure at once, but notifiers wait, because most failures pass.
-    let what = lasting.or_else(|| (state == SinkState::Waiting).then_some("failing"));
+    // The list shows a failure immediately, but notifiers wait, because most failures pass.
+    let condition = lasting.or_else(|| (state == SinkState::Waiting).then_some(Condition::Failing));
     let mut ending = Problem::new(ProblemKind::SINKS, String::new()).about(format!("{id}/"));
     ending.details.ending =
-        if state == SinkState::Paused { Some("paused") } else { what.map(|_| "changed") };
-    let problem = what.map(|what| {
-        let what = what.split(" (").next().unwrap_or(what);
-        let phrase = what
-            .strip_prefix("with ")
-            .map_or_else(|| format!("is {what}"), |rest| format!("has {rest}"));
-        let cause = failure.map(|failure| without_response(&failure.reason)).or(warning.as_deref());
-        let cause =
-            sink.halt.map(|halt| halt.cause.word()).or(cause).map(|cause| format!(": {cause}"));
-        let message = format!(
-            "sink {name} {phrase}{}; see `peat-gateway sink status {id}`",
-            cause.unwrap_or_default()
-        );
-        // A sink that gets worse has a new problem, which notifiers then send.
-        let subject = format!("{id}/{}", what.replace("with ", "").replace(' ', "_"));
-        let mut problem = Problem::new(ProblemKind::SINKS, message).about(subject);
-        let phrase = if state == SinkState::Refusing { "is failing" } else { &phrase };
-        problem.details.title = Some(format!("Sink {name} ({org}) {phrase}"));
+        if state == SinkState::Paused { Some("paused") } else { condition.map(|_| "changed") };
+    let problem = condition.map(|condition| {
+        let reason =
+            failure.map(|failure| without_response(&failure.reason)).or(warning.as_deref());
+        let cause = match sink.halt.map(|halt| halt.cause.word()).or(reason) {
+            Some(reason) => format!("sink {name} {}: {reason}", condition.predicate()),
+            None => format!("sink {name} {}", condition.predicate()),
+        };
+        let diagnosis = Diagnosis::new(cause, format!("see `peat-gateway sink status {id}`"));
+        let subject = format!("{id}/{}", condition.name());
+        let mut problem = Problem::diagnosed(ProblemKind::SINKS, diagnosis).about(subject);
+        let headline = if state == SinkState::Refusing { Condition::Failing } else { condition };
+        problem.details.title = Some(format!("Sink {name} ({org}) {}", headline.predicate()));
         problem.details.page = Some(format!("/orgs/{org}/sinks/{id}"));
         problem.details.since =
             sink.halt.map(|halt| halt.since).or_else(|| failure.map(|failure| failure.since));
@@ -137,34 +197,18 @@ fn tenant_problems(sample: &SinkSample) -> Vec<TenantProblem> {
 fn problem<'c>(
     sinks: impl Iterator<Item = (SinkState, &'c Cursor, bool)>,
     now_ms: u64,
-) -> Option<String> {
-    let mut counts = std::collections::BTreeMap::<&str, usize>::new();
-    for what in sinks
-        .filter_map(|(state, cursor, has_warnings)| trouble(state, cursor, has_warnings, now_ms))
-    {
-        *counts.entry(what).or_default() += 1;
+) -> Option<Diagnosis> {
+    let mut counts = BTreeMap::<Condition, usize>::new();
+    for (state, cursor, has_warnings) in sinks {
+        if let Some(condition) = Condition::lasting(state, cursor, has_warnings, now_ms) {
+            *counts.entry(condition).or_default() += 1;
+        }
     }
-    let parts: Vec<String> = counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
-    (!parts.is_empty()).then(|| format!("{}; see `peat-gateway sink status`", parts.join(", ")))
-}
-
-/// Returns why a sink needs an operator.
-fn trouble(
-    state: SinkState,
-    cursor: &Cursor,
-    has_warnings: bool,
-    now_ms: u64,
-) -> Option<&'static str> {
-    let fails_for_long =
-        cursor.trouble.as_ref().is_some_and(|trouble| trouble.since + FAILING_NOTICE_MS <= now_ms);
-    Some(match state {
-        SinkState::Suspended => "suspended",
-        SinkState::Off => "disabled",
-        SinkState::Waiting if fails_for_long => "failing (disabled after five days)",
-        SinkState::Waiting | SinkState::Refusing if cursor.letters.is_some() => "with dead letters",
-        SinkState::Running | SinkState::Waiting if has_warnings => "with warnings",
-        _ => return None,
-    })
+    let parts: Vec<String> = counts
+        .iter()
+        .map(|(condition, count)| format!("{count} {}", condition.summary()))
+        .collect();
+    (!parts.is_empty()).then(|| Diagnosis::new(parts.join(", "), "see `peat-gateway sink status`"))
 }
 
 #[cfg(test)]
@@ -186,8 +230,9 @@ mod tests {
             )
         };
         assert_eq!(at(FAILING_NOTICE_MS), None);
-        assert!(
-            at(FAILING_NOTICE_MS + 1).unwrap().starts_with("1 failing (disabled after five days)")
+        assert_eq!(
+            at(FAILING_NOTICE_MS + 1).unwrap().cause,
+            "1 failing (disabled after five days)"
         );
     }
 
@@ -195,6 +240,15 @@ mod tests {
     fn warnings_are_reported_unless_the_sink_is_paused() {
         let cursor = Cursor::default();
         let sinks = [SinkState::Running, SinkState::Paused].map(|state| (state, &cursor, true));
-        assert!(problem(sinks.into_iter(), 0).unwrap().starts_with("1 with warnings;"));
+        assert_eq!(problem(sinks.into_iter(), 0).unwrap().cause, "1 with warnings");
+    }
+
+    #[test]
+    fn subjects_are_the_released_ones() {
+        use Condition::{DeadLetters, Disabled, Failing, Suspended, Warnings};
+        assert_eq!(
+            [Disabled, Failing, Suspended, DeadLetters, Warnings].map(Condition::name),
+            ["disabled", "failing", "suspended", "dead_letters", "warnings"]
+        );
     }
 }

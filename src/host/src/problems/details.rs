@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use super::diagnosis::Diagnosis;
 use super::{Problem, ProblemKind, ProblemRegistry};
 use crate::clock::unix_ms;
 
 /// The optional parts of a problem. Its kind's guide supplies what is missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Details {
+    /// The parts of the message, if it has a remedy.
+    pub(super) diagnosis: Option<Diagnosis>,
     /// The headline.
     pub title: Option<String>,
     /// The path of the page in the admin UI that shows it.

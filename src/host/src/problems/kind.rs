@@ -33,7 +33,7 @@ pub struct Guide {
     pub alerts: &'static [&'static str],
     /// The headline, unless the problem has its own.
     pub title: &'static str,
-    /// What to do, unless the problem's message says so after a semicolon.
+    /// What to do, unless the problem has a remedy of its own.
     pub remedy: &'static str,
 }
 
@@ -97,6 +97,9 @@ pub mod kinds {
         /// A restore has left a formation's rotation open, or its devices unconfirmed. The subject is the formation's ID and the cause.
         RESTORED_ROTATION = "restored_rotation", Cluster, "certificate:read", "/rotation", [],
             "A rotation needs an operator after a restore", "see `peat-gateway formation rotation`";
+        /// Some members run a build with a newer cluster version than the cluster's.
+        UPGRADE = "upgrade", Cluster, "cluster:read", "/cluster", ["UpgradePending"],
+            "An upgrade is pending", "see `peat-gateway cluster status`";
     }
 }
 
@@ -197,7 +200,7 @@ impl ProblemKind {
             "The peer certificates can't be reloaded", "fix the certificate and key files";
         /// An organization uses most of a quota.
         QUOTA = "quota", Cluster, "organization:read", "", ["QuotaNearLimit"],
-            "A quota is nearly used up", "raise the quota";
+            "A quota is nearly used up", "delete something, or raise the quota with `peat-gateway org update`";
         /// A restored cluster is waiting to be released.
         RESTORED = "restored", Cluster, "cluster:read", "/cluster", [],
             "The restored cluster delivers nothing until it is released", "run `peat-gateway cluster release`";

@@ -10,6 +10,7 @@
 //! A component that already tracks its own failures registers a source, so that there is no copy to go stale.
 
 pub(crate) mod details;
+pub(crate) mod diagnosis;
 pub(crate) mod kind;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub use kind::{ProblemKind, Scope};
 
 use self::details::Details;
+use self::diagnosis::Diagnosis;
 use crate::clock::unix_ms;
 
 /// A current problem. Its kind and subject identify it for as long as it lasts, while its message may change.
@@ -36,7 +38,7 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// Creates a problem without a subject.
+    /// Creates a problem without a subject. The list of problems shows the message as its cause.
     pub fn new(kind: ProblemKind, message: String) -> Self {
         Self { kind, subject: String::new(), message, details: Details::default() }
     }
@@ -117,8 +119,16 @@ pub struct ProblemRegistry(Arc<Mutex<Entries>>);
 impl ProblemRegistry {
     /// Raises or updates the problem of this kind, or resolves it for `None`. Returns `false` if nothing changed.
     pub fn report(&self, kind: ProblemKind, message: Option<String>) -> bool {
+        self.diagnose(kind, message.map(Diagnosis::of_cause))
+    }
+
+    /// Like [`ProblemRegistry::report`], for a problem that has its own remedy.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn diagnose(&self, kind: ProblemKind, diagnosis: Option<Diagnosis>) -> bool {
         let mut entries = self.lock();
-        let problem = message.map(|message| Problem::new(kind, message));
+        let problem = diagnosis.map(|diagnosis| Problem::diagnosed(kind, diagnosis));
         entries.note(kind, false, problem.iter().map(|problem| ("", problem)));
         let reported = &mut entries.reported;
         match problem {

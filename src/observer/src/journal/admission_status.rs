@@ -6,6 +6,8 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::MeshAccess;
 use peat_gateway_state::space::{ReadError, Reader};
 
+use crate::advice::Advice;
+
 /// A device's admission status: whether the formation's certificates admit its key, and if not, why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AdmissionStatus {
@@ -30,23 +32,13 @@ impl AdmissionStatus {
     }
 
     /// Returns advice for the operator about a rejected device, or `None` for an admitted device.
-    pub(crate) fn advice(self) -> Option<&'static str> {
+    pub(crate) fn advice(self) -> Option<Advice> {
         match self {
             Self::Admitted | Self::AdmittedUncertified => None,
-            Self::Revoked => {
-                Some("its certificate was revoked; if that was a mistake, enroll it with a new key")
-            }
-            Self::Expired => Some(
-                "its certificate has expired; approve its return (`enrollment list`), or enroll it again",
-            ),
-            Self::Outdated => Some(
-                "the formation's credentials were rotated; it must renew its certificate, or be given the new settings \
-                 (`formation rotation`)",
-            ),
-            Self::Uncertified => Some(
-                "it has no certificate, and the formation requires one: enroll it (`token create`), certify a peat-node \
-                 by name (`certificate certify`), or admit devices without certificates (`formation update --mesh-access secret`)",
-            ),
+            Self::Revoked => Some(Advice::REVOKED),
+            Self::Expired => Some(Advice::EXPIRED),
+            Self::Outdated => Some(Advice::ROTATED),
+            Self::Uncertified => Some(Advice::NO_CERTIFICATE),
         }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_host::causes::chain;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_mesh::endpoint::{
     CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER, LinkError,
@@ -14,16 +15,17 @@ use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use prometheus::IntGauge;
 
+use crate::advice::Advice;
 use crate::gaps::FormationGaps;
 
-/// Maximum number of devices listed in one problem.
+/// Maximum number of devices listed for one reason.
 const LISTED_MAX: usize = 3;
 /// Maximum number of tracked devices. Further ones are ignored.
 const DEVICES_MAX: usize = 1000;
 
 /// Keys that are in use at two addresses concurrently, by formation.
 type DuplicateKeys = BTreeMap<(OrgId, AppId), BTreeSet<EndpointId>>;
-type ByDevice = BTreeMap<(OrgId, AppId, EndpointId), &'static str>;
+type ByDevice = BTreeMap<(OrgId, AppId, EndpointId), Advice>;
 
 /// The connection errors of all formations' devices. Cheap to clone.
 #[derive(Clone)]
@@ -57,7 +59,7 @@ impl PeerErrors {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = change(&mut known);
         self.count.set(i64::try_from(known.len()).unwrap_or(i64::MAX));
-        self.problems.report(ProblemKind::DEVICE_CONNECTIONS, describe(&known));
+        self.problems.diagnose(ProblemKind::DEVICE_CONNECTIONS, diagnose(&known));
         changed
     }
 }
@@ -71,11 +73,12 @@ impl FormationPeerErrors {
             return;
         };
         let reason = GapReason::HandshakeFailed;
-        self.gaps.record_connection(reason, key(peer), &chain(error), Some(advice));
+        let detail = format!("{}: {}", advice.cause, chain(error));
+        self.gaps.record_connection(reason, key(peer), &detail, Some(advice.remedy));
         if self.store_advice(peer, advice) {
             let org = &self.org;
             let app = &self.app;
-            tracing::warn!(%org, %app, %peer, %error, advice, "failed to connect to device; retrying");
+            tracing::warn!(%org, %app, %peer, %error, %advice, "failed to connect to device; retrying");
         }
     }
 
@@ -90,28 +93,32 @@ impl FormationPeerErrors {
     }
 
     /// Records that a device's content is missing because the device isn't admitted.
-    pub(crate) fn record_excluded(&self, peer: EndpointId, detail: &str, advice: &'static str) {
-        self.gaps.record_connection(GapReason::DeviceRejected, key(peer), detail, Some(advice));
+    pub(crate) fn record_excluded(&self, peer: EndpointId, detail: &str, advice: Advice) {
+        self.gaps.record_connection(
+            GapReason::DeviceRejected,
+            key(peer),
+            detail,
+            Some(advice.remedy),
+        );
     }
 
     /// Records that the outbound policy allows none of a static peer's addresses, and logs it once.
     pub(crate) fn record_not_dialed(&self, peer: EndpointId, detail: &str) {
-        let advice = "the outbound policy denies its address: add it to PEAT_OUTBOUND_ALLOW, or remove it from static_peers";
-        self.record_excluded(peer, detail, advice);
-        self.record_rejected(peer, advice);
+        self.record_excluded(peer, detail, Advice::ADDRESS_DENIED);
+        self.record_rejected(peer, Advice::ADDRESS_DENIED);
     }
 
     /// Records that a device was rejected, and logs each reason once.
-    pub(crate) fn record_rejected(&self, peer: EndpointId, advice: &'static str) {
+    pub(crate) fn record_rejected(&self, peer: EndpointId, advice: Advice) {
         if self.store_advice(peer, advice) {
             let org = &self.org;
             let app = &self.app;
-            tracing::warn!(%org, %app, %peer, advice, "rejected device");
+            tracing::warn!(%org, %app, %peer, %advice, "rejected device");
         }
     }
 
     /// Stores the advice about a device. Returns whether the advice is new.
-    fn store_advice(&self, peer: EndpointId, advice: &'static str) -> bool {
+    fn store_advice(&self, peer: EndpointId, advice: Advice) -> bool {
         let node = (self.org.clone(), self.app.clone(), peer);
         self.all.change(|known| {
             let has_room = known.len() < DEVICES_MAX || known.contains_key(&node);
@@ -138,13 +145,15 @@ impl FormationPeerErrors {
         });
         let listed: Vec<String> = listed.take(LISTED_MAX).collect();
         let problem = (!listed.is_empty()).then(|| {
-            format!(
-                "a key is in use at two addresses at the same time, so it was copied: {}; revoke its certificate, \
-                 and enroll the legitimate device with a new key",
-                listed.join("; ")
+            Diagnosis::new(
+                format!(
+                    "a key is in use at two addresses at the same time, so it was copied: {}",
+                    listed.join(", ")
+                ),
+                "revoke its certificate, and enroll the legitimate device with a new key",
             )
         });
-        self.all.problems.report(ProblemKind::DUPLICATE_DEVICE_KEYS, problem);
+        self.all.problems.diagnose(ProblemKind::DUPLICATE_DEVICE_KEYS, problem);
     }
 
     /// Records that a device is connected.
@@ -167,43 +176,79 @@ fn key(peer: EndpointId) -> PublicKey {
     PublicKey(*peer.as_bytes())
 }
 
-/// Returns the remedy for a device that is reachable but that the gateway can't connect to.
-fn advice(error: &LinkError) -> Option<&'static str> {
+/// Returns the advice about a device that is reachable but that the gateway can't connect to.
+fn advice(error: &LinkError) -> Option<Advice> {
     Some(match error {
-        LinkError::Handshake(HandshakeError::WrongFormation { .. }) => {
-            "start it with the formation's ID, or remove it from static_peers"
+        LinkError::Handshake(HandshakeError::WrongFormation { .. }) => Advice::WRONG_FORMATION,
+        LinkError::Handshake(HandshakeError::Rejected) => Advice::WRONG_SECRET,
+        LinkError::Refused { code, .. } if *code == u64::from(CLOSE_AUTH_FAILED) => {
+            Advice::WRONG_SECRET
         }
-        LinkError::Handshake(HandshakeError::Rejected) => WRONG_SECRET,
-        LinkError::Refused { code, .. } if *code == u64::from(CLOSE_AUTH_FAILED) => WRONG_SECRET,
         LinkError::Refused { code, .. } if *code == u64::from(CLOSE_CERTIFICATE_REQUIRED) => {
-            "it requires the gateway's certificate, which other devices in the mesh relay to it; if it has no \
-             other peer, add the certificate to its bundle"
+            Advice::GATEWAY_CERTIFICATE_UNKNOWN
         }
         LinkError::Refused { code, .. } if *code == u64::from(CLOSE_NOT_A_MEMBER) => {
-            "it admits only peers that it has discovered: register the gateway with it under the gateway's node name"
+            Advice::GATEWAY_UNDISCOVERED
         }
-        LinkError::Mute { .. } => {
-            "it is waiting for the gateway to authenticate: if it is your device, add it to static_peers as name@host:port"
-        }
+        LinkError::Mute { .. } => Advice::WAITING_FOR_GATEWAY,
         LinkError::Handshake(HandshakeError::Timeout { .. } | HandshakeError::Malformed { .. }) => {
-            "it doesn't authenticate: start it with the formation's key, or add it to static_peers as name@host:port"
+            Advice::NOT_AUTHENTICATING
         }
         _ => return None,
     })
 }
 
-const WRONG_SECRET: &str =
-    "it has a different formation secret: configure it with the output of `formation credentials`";
-
-fn describe(known: &ByDevice) -> Option<String> {
-    let listed: Vec<String> = known
-        .iter()
-        .take(LISTED_MAX)
-        .map(|((org, app, peer), advice)| format!("{} of {org}/{app}: {advice}", peer.fmt_short()))
-        .collect();
-    let more = match known.len().saturating_sub(listed.len()) {
-        0 => String::new(),
-        more => format!("; {more} more"),
+/// Describes the devices by reason, so that each reason has its remedy however many devices there are.
+fn diagnose(known: &ByDevice) -> Option<Diagnosis> {
+    let mut by_reason = BTreeMap::<Advice, Vec<_>>::new();
+    for (device, advice) in known {
+        by_reason.entry(*advice).or_default().push(device);
+    }
+    let causes = by_reason.iter().map(|(advice, devices)| {
+        let listed = devices
+            .iter()
+            .take(LISTED_MAX)
+            .map(|(org, app, peer)| format!("{} of {org}/{app}", peer.fmt_short()));
+        let listed = Vec::from_iter(listed).join(", ");
+        match devices.len().saturating_sub(LISTED_MAX) {
+            0 => format!("{listed} ({})", advice.cause),
+            more => format!("{listed} and {more} more ({})", advice.cause),
+        }
+    });
+    let cause = format!("cannot connect to devices: {}", Vec::from_iter(causes).join(", "));
+    let remedy = match Vec::from_iter(by_reason.keys())[..] {
+        [] => return None,
+        [only] => only.remedy.to_owned(),
+        ref several => Vec::from_iter(several.iter().map(ToString::to_string)).join("; "),
     };
-    (!listed.is_empty()).then(|| format!("cannot connect to devices: {}{more}", listed.join("; ")))
+    Some(Diagnosis::new(cause, remedy))
+}
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_mesh::identity::SecretKey;
+
+    use super::*;
+
+    #[test]
+    fn remedy_covers_every_reason_however_many_devices_there_are() {
+        let mut known = ByDevice::new();
+        assert_eq!(diagnose(&known), None);
+        let mut add = |seed: u8, advice| {
+            let peer = SecretKey::from_bytes(&[seed; 32]).public();
+            known.insert((OrgId::from_trusted("acme"), AppId::from_trusted("field"), peer), advice);
+            diagnose(&known).unwrap()
+        };
+        for count in 1..=20 {
+            let Diagnosis { cause, remedy } = add(count, Advice::NO_CERTIFICATE);
+            assert_eq!(remedy.unwrap(), Advice::NO_CERTIFICATE.remedy);
+            assert_eq!(cause.contains(" more "), usize::from(count) > LISTED_MAX, "{cause}");
+        }
+        let Diagnosis { cause, remedy } = add(99, Advice::WRONG_SECRET);
+        let remedy = remedy.unwrap();
+        for advice in [Advice::NO_CERTIFICATE, Advice::WRONG_SECRET] {
+            assert!(cause.contains(advice.cause), "{cause}");
+            assert!(remedy.contains(advice.remedy), "{remedy}");
+        }
+    }
 }

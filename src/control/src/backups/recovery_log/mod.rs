@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::internal::kinds;
+use peat_gateway_host::internal::{Diagnosis, kinds};
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_state::command::Extension;
 use peat_gateway_state::internal::{
@@ -87,10 +87,13 @@ impl RecoveryLog {
         };
         // A backup of a cluster that kept no log restores without one.
         let problem = failure.as_ref().filter(|_| state.awaits_log).map(|error| {
-            format!(
-                "could not replay the recovery log, so this cluster may lack revocations, rotations and erasures: {error}; \
-                 make the old cluster's PEAT_BACKUP_DIR readable, or see docs/operations/lost-site.md"
-            )
+            let cause = format!(
+                "could not replay the recovery log, so this cluster may lack revocations, \
+                 rotations and erasures: {error}"
+            );
+            let remedy = "make the old cluster's PEAT_BACKUP_DIR readable, or see \
+                          docs/operations/lost-site.md";
+            Diagnosis::new(cause, remedy)
         });
         report(problems, problem);
         failure.is_some()
@@ -119,9 +122,9 @@ impl RecoveryLog {
         }
         let failed = |cause: &dyn std::fmt::Display| {
             let destination = destination.display();
-            format!(
+            Diagnosis::of_cause(format!(
                 "could not write the recovery log to {destination}, so a restore may undo revocations, rotations and erasures: {cause}"
-            )
+            ))
         };
         let mut changes = store.changes();
         loop {
@@ -166,8 +169,8 @@ impl RecoveryLog {
     }
 }
 
-fn report(problems: &ProblemRegistry, problem: Option<String>) {
-    if problems.report(kinds::RECOVERY_LOG, problem.clone())
+fn report(problems: &ProblemRegistry, problem: Option<Diagnosis>) {
+    if problems.diagnose(kinds::RECOVERY_LOG, problem.clone())
         && let Some(problem) = problem
     {
         tracing::error!(target: LOG_TARGET, "{problem}");
