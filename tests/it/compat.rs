@@ -130,6 +130,20 @@ pub async fn join_others(cluster: &mut Cluster) {
     cluster.wait_ready().await;
 }
 
+/// Waits until the list of problems has the pending upgrade, or lacks it. It never degrades `/health`.
+async fn lists_upgrade(api: &Api, is_pending: bool) {
+    let expected = is_pending.then(|| format!("The upgrade to version {VERSION} can be finished"));
+    wait_for("the upgrade's problem", JOIN_TIMEOUT, || async {
+        let all = api.get_json("/problems").await?;
+        let upgrade = all.as_array().expect("a list").iter().find(|one| one["kind"] == "upgrade");
+        let title = upgrade.and_then(|upgrade| upgrade["title"].as_str());
+        if title == expected.as_deref() { Ok(()) } else { Err(all.to_string()) }
+    })
+    .await;
+    let health = api.read("/health").await;
+    assert!(!health["problems"].to_string().contains("upgrade"), "{health}");
+}
+
 async fn features_of_version_8_are_rejected(api: &Api) {
     let retention = json!({ "max_bytes": 1 << 30 });
     let act = json!({ "kind": "limit_history", "retention": retention });
@@ -193,6 +207,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             let shown = api.read("/cluster").await;
             let upgrade = (&shown["version"], &shown["upgrade"]["to"]);
             assert_eq!(upgrade, (&json!(version), &json!((version < VERSION).then_some(VERSION))));
+            lists_upgrade(&api, version < VERSION).await;
             let new = json!({ "org_id": "new", "display_name": "New" });
             api.create("/orgs", &new).await;
             if version < CHECKPOINTS_FROM {
@@ -210,6 +225,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
                 })
                 .await;
             assert_eq!(raised, json!({ "from": version, "to": VERSION }));
+            lists_upgrade(&api, false).await;
             if version == 4 {
                 // The suspended formation is older than `gate`, but must not take a running formation's port.
                 let port = async |app: &str| {

@@ -33,6 +33,7 @@ TOKEN = 'peat_token_expiry_timestamp_seconds{org="acme",kind="api",name="ci"}'
 LAG = f"peat_cdc_lag_seconds{{{SINK}}}"
 LETTERS = f"peat_sink_dead_letters{{{SINK}}}"
 SCRAPE_TOKEN = "peat_scrape_token_expiry_timestamp_seconds"
+UPGRADE = 'peat_problems{kind="upgrade"}'
 READY, LEADER = "peat_cluster_is_ready", "peat_cluster_is_leader"
 
 # Each series' value on every pod. A key "N:series" applies to pod N only, and None removes a series.
@@ -194,6 +195,10 @@ CASES = {
     "a problem has no alert of its own": case(
         {'peat_problems{kind="pending_enrollments"}': 2, 'peat_problems{kind="no_backups"}': 1},
         Problem=("Problems of the kind pending_enrollments: 2.", {"kind": "pending_enrollments"})),
+    "an upgrade has just begun": case({UPGRADE: 1}, minutes=HOUR),
+    "an upgrade was forgotten": case(
+        {UPGRADE: 1} | {series: None for series in HEALTHY if series.endswith("_timestamp_seconds") or series == TOKEN},
+        minutes=3 * 24 * 60, UpgradePending=("An upgrade has been pending for three days.", {})),
     "the ingress is down": case({"peat_ingress_up": 0}, IngressDown=("The leader is not consuming commands from NATS.", {})),
 }
 

@@ -70,6 +70,14 @@ groups:
           summary: "A rollout is waiting for a pod that is down or failing."
           description: "Fix that pod or roll back. Don't delete another pod in the meantime."
           runbook_url: "RUNBOOK#a-rollout-is-waiting"
+      - alert: PeatGatewayUpgradePending
+        expr: max by (namespace, service) (peat_problems{SCOPE,kind="upgrade"}) > 0
+        for: 3d
+        labels: {severity: warning}
+        annotations:
+          summary: "An upgrade has been pending for three days."
+          description: "Finalize it with `peat-gateway cluster upgrade`, or roll back."
+          runbook_url: "RUNBOOK#an-upgrade-is-pending"
       - alert: PeatGatewayFrequentElections
         expr: max by (namespace, service) (changes(peat_cluster_term{SCOPE}[15m])) > 10
         for: 5m

@@ -18,6 +18,7 @@ mod quotas;
 mod rotations;
 mod sinks;
 mod tokens;
+mod upgrade;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -71,6 +72,7 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(rotations::watch(context.clone()));
     tasks.spawn(sinks::watch(context.clone()));
     tasks.spawn(tokens::watch(context.clone()));
+    tasks.spawn(upgrade::watch(context.clone()));
 }
 
 /// Formats a time for a problem's message.
