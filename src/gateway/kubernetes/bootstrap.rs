@@ -8,6 +8,7 @@ use peat_gateway_cluster::{Handle, InitialMembers};
 use serde_json::json;
 
 use super::client::CONFIG_MAP;
+use super::error::{ReconcileError, Remedy as _, RequestError};
 use super::{StatefulSet, leads};
 
 /// The ConfigMap key that holds the cluster ID.
@@ -15,20 +16,22 @@ pub(super) const KEY: &str = "cluster-id";
 
 impl StatefulSet {
     /// On a new node, determines the initial members. On the leader, records the cluster ID.
-    pub(super) async fn reconcile_bootstrap(&self, node: &Handle) -> Result<(), String> {
+    pub(super) async fn reconcile_bootstrap(&self, node: &Handle) -> Result<(), ReconcileError> {
         if leads(node) {
-            return self.record_cluster(node).await;
+            return Ok(self.record_cluster(node).await?);
         }
         if node.membership().index > 0 || node.leader().is_some() {
             return Ok(());
         }
-        let founders = self.read_initial_members().await;
-        let unknown = |why| InitialMembers::Nobody(format!("the Kubernetes API: {why}"));
-        self.founders.send_replace(founders.clone().unwrap_or_else(unknown));
-        founders.map(drop)
+        let founders = self.read_initial_members().await.inspect_err(|error| {
+            let awaited = format!("the Kubernetes API: {}", error.describe());
+            self.founders.send_replace(InitialMembers::Nobody(awaited));
+        })?;
+        self.founders.send_replace(founders);
+        Ok(())
     }
 
-    async fn read_initial_members(&self) -> Result<InitialMembers, String> {
+    async fn read_initial_members(&self) -> Result<InitialMembers, ReconcileError> {
         let names = self.wanted_pods().await?.names();
         Ok(match self.recorded_cluster().await? {
             None => InitialMembers::Named(names),
@@ -42,7 +45,7 @@ impl StatefulSet {
     }
 
     /// Writes the ID if it is missing or different. Restore and recovery both give the cluster a new ID.
-    async fn record_cluster(&self, node: &Handle) -> Result<(), String> {
+    async fn record_cluster(&self, node: &Handle) -> Result<(), RequestError> {
         let Some(cluster) = node.cluster_id().map(hex::encode) else { return Ok(()) };
         if self.recorded_cluster().await?.as_ref() == Some(&cluster) {
             return Ok(());
@@ -50,7 +53,7 @@ impl StatefulSet {
         self.client.patch(CONFIG_MAP, &self.config_map(), json!({ "data": { KEY: cluster } })).await
     }
 
-    async fn recorded_cluster(&self) -> Result<Option<String>, String> {
+    async fn recorded_cluster(&self) -> Result<Option<String>, RequestError> {
         let record = self.client.get(CONFIG_MAP, &self.config_map()).await?;
         Ok(record["data"][KEY].as_str().map(str::to_owned))
     }

@@ -7,6 +7,7 @@ use peat_gateway_cluster::Handle;
 use serde_json::json;
 
 use super::client::POD;
+use super::error::RequestError;
 use super::{StatefulSet, leads, pods};
 
 /// The label that the mesh Service selects. Its value is `true`.
@@ -17,7 +18,7 @@ impl StatefulSet {
     ///
     /// The leader does both, because a former leader whose machine lost power can't remove its own label. The
     /// labels are reconciled on every pass, which also corrects a delayed patch from a former leader.
-    pub(super) async fn reconcile_label(&self, node: &Handle) -> Result<(), String> {
+    pub(super) async fn reconcile_label(&self, node: &Handle) -> Result<(), RequestError> {
         if !leads(node) {
             return Ok(());
         }
@@ -26,7 +27,7 @@ impl StatefulSet {
         join_all(names.iter().map(|pod| self.label(node, pod))).await.into_iter().collect()
     }
 
-    async fn label(&self, node: &Handle, pod: &str) -> Result<(), String> {
+    async fn label(&self, node: &Handle, pod: &str) -> Result<(), RequestError> {
         let Some(found) = self.client.find(POD, pod).await? else { return Ok(()) };
         let wanted = (pod == self.pod).then_some("true");
         if found["metadata"]["labels"][LABEL].as_str() == wanted || !leads(node) {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use peat_gateway_cluster::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipCommand};
 use peat_gateway_cluster::{Handle, NodeStatus};
 
+use super::error::{ReconcileError, Remedy as _};
 use super::pods::Pods;
 use super::{StatefulSet, leads};
 
@@ -23,7 +24,7 @@ const LEAVE_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 impl StatefulSet {
     /// On the leader, makes the next membership change that the pods require.
-    pub(super) async fn reconcile_members(&self, node: &Handle) -> Result<(), String> {
+    pub(super) async fn reconcile_members(&self, node: &Handle) -> Result<(), ReconcileError> {
         if !leads(node) {
             return Ok(());
         }
@@ -53,8 +54,8 @@ impl StatefulSet {
                     let own = members.iter().find(|member| member.node_id == node.node_id())?;
                     removal(own, members, pods)
                 });
-                if let Err(reason) = left.await {
-                    tracing::debug!(reason, "could not leave the cluster yet");
+                if let Err(error) = left.await {
+                    tracing::debug!(reason = error.describe(), "could not leave the cluster yet");
                 }
                 tokio::time::sleep(LEAVE_RETRY_DELAY).await;
             }
@@ -72,16 +73,15 @@ impl StatefulSet {
         &self,
         node: &Handle,
         decide: impl FnOnce(&[NodeStatus], &Pods<'_>) -> Option<MembershipCommand>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ReconcileError> {
         // Read the replicas after the members, and make the change conditional on that membership. This way, a
         // newly added pod is never compared against a replica count from before its creation.
         let membership = node.membership().index;
         let members = node.members(STATUS_TIMEOUT).await;
         let pods = self.wanted_pods().await?;
         let Some(order) = decide(&members, &pods) else { return Ok(()) };
-        let changed =
-            node.change_members(order, node.own_actor(), Some(membership), CHANGE_TIMEOUT);
-        changed.await.map(drop).map_err(|error| error.to_string())
+        node.change_members(order, node.own_actor(), Some(membership), CHANGE_TIMEOUT).await?;
+        Ok(())
     }
 }
 

@@ -13,6 +13,7 @@
 
 mod bootstrap;
 mod client;
+mod error;
 mod label;
 mod members;
 mod pods;
@@ -31,6 +32,8 @@ use prometheus::{IntGauge, IntGaugeVec, Registry};
 use tokio::sync::watch;
 
 use client::Client;
+pub(crate) use error::Remedy;
+use error::{ReconcileError, SetupError};
 
 /// Interval between polls of the API server. A leadership change triggers an immediate poll.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -51,15 +54,12 @@ impl StatefulSet {
     ///
     /// # Errors
     /// The files can't be used, or this node isn't named like a pod of the StatefulSet.
-    pub(crate) fn of(cluster: &config::Cluster) -> Result<Option<Arc<Self>>, String> {
+    pub(crate) fn of(cluster: &config::Cluster) -> Result<Option<Arc<Self>>, SetupError> {
         let Some(name) = cluster.stateful_set.clone() else { return Ok(None) };
         let Some(url) = &cluster.kubernetes_url else { return Ok(None) };
         let pod = cluster.node_name.clone().unwrap_or_default();
         if pods::ordinal(&name, &pod).is_none() {
-            return Err(format!(
-                "this node is named {pod}, but the pods are named {name}-0, {name}-1 and so on; set \
-                 PEAT_NODE_NAME to the pod's name"
-            ));
+            return Err(SetupError::NotAPod { node: pod, set: name });
         }
         let client = Client::new(url, &cluster.kubernetes_account_dir)?;
         let pending =
@@ -117,11 +117,9 @@ impl Reconciler {
     async fn repeat(self, duty: Duty, kind: ProblemKind, interval: Duration) {
         let leadership = self.node.leadership();
         let reconcile = async move || {
-            let problem = Box::pin(self.reconcile(duty)).await.err();
-            self.failing.with_label_values(&[kind.name]).set(problem.is_some().into());
-            if self.problems.report(kind, problem.clone())
-                && let Some(problem) = problem
-            {
+            let error = Box::pin(self.reconcile(duty)).await.err();
+            self.failing.with_label_values(&[kind.name]).set(error.is_some().into());
+            if let Some(problem) = self.report(kind, error) {
                 tracing::warn!(duty = kind.name, "{problem}");
             }
             Ok(())
@@ -130,22 +128,27 @@ impl Reconciler {
         schedule.wake_on(leadership).run(reconcile).await;
     }
 
-    async fn reconcile(&self, duty: Duty) -> Result<(), String> {
+    async fn reconcile(&self, duty: Duty) -> Result<(), ReconcileError> {
         match duty {
             Duty::Bootstrap => self.set.reconcile_bootstrap(&self.node).await,
             Duty::Members => self.set.reconcile_members(&self.node).await,
-            Duty::Label => self.set.reconcile_label(&self.node).await,
+            Duty::Label => Ok(self.set.reconcile_label(&self.node).await?),
             Duty::Rollout => {
                 let reason = Box::pin(self.set.reconcile_rollout(&self.node)).await?;
                 self.waiting.set(reason.is_some().into());
-                if self.problems.report(ProblemKind::ROLLOUT, reason.clone())
-                    && let Some(reason) = reason
-                {
-                    tracing::warn!("{reason}");
+                if let Some(problem) = self.report(ProblemKind::ROLLOUT, reason) {
+                    tracing::warn!("{problem}");
                 }
                 Ok(())
             }
         }
+    }
+
+    /// Reports or clears a problem. Returns its text if it is new, so that it is logged only once.
+    fn report(&self, kind: ProblemKind, error: Option<impl Remedy>) -> Option<String> {
+        let problem = error.map(|error| error.describe());
+        let has_changed = self.problems.report(kind, problem.clone());
+        problem.filter(|_| has_changed)
     }
 }
 

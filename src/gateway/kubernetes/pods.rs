@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::StatefulSet;
 use super::client::STATEFUL_SET;
+use super::error::ReconcileError;
 
 /// Maximum supported number of replicas. With more, the reconciliation tasks fail and report the reason.
 pub(super) const REPLICAS_MAX: u64 = 9;
@@ -18,16 +19,16 @@ pub(super) struct Pods<'s> {
 
 impl StatefulSet {
     /// Fetches the currently desired pods from the API server.
-    pub(super) async fn wanted_pods(&self) -> Result<Pods<'_>, String> {
+    pub(super) async fn wanted_pods(&self) -> Result<Pods<'_>, ReconcileError> {
         self.pods_of(&self.client.get(STATEFUL_SET, &self.name).await?)
     }
 
     /// Returns the desired pods of the StatefulSet object `set`.
-    pub(super) fn pods_of(&self, set: &Value) -> Result<Pods<'_>, String> {
+    pub(super) fn pods_of(&self, set: &Value) -> Result<Pods<'_>, ReconcileError> {
         let value = &set["spec"]["replicas"];
         let replicas =
             value.as_u64().filter(|replicas| *replicas <= REPLICAS_MAX).ok_or_else(|| {
-                format!("the StatefulSet has {value} replicas; scale it to {REPLICAS_MAX} at most")
+                ReconcileError::UnsupportedReplicas { replicas: value.clone(), max: REPLICAS_MAX }
             })?;
         let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
         Ok(Pods { set: &self.name, ordinals: first..first.saturating_add(replicas) })

@@ -5,7 +5,7 @@ use peat_gateway_config::{Config, Problems, Process};
 use peat_gateway_host::causes::chain;
 
 use super::{ServeError, http, keyring, peer_tls};
-use crate::kubernetes::StatefulSet;
+use crate::kubernetes::{Remedy as _, StatefulSet};
 use crate::otlp;
 
 /// Reads the certificate files as startup does, without starting anything. Performs blocking disk I/O.
@@ -21,7 +21,7 @@ pub fn check(config: &Config) -> Result<(), Problems> {
         http::certificate(config).map(drop).map_err(|error: ServeError| chain(&error)),
         peers.map_err(|reason| format!("could not use the peer certificates: {reason}")),
         keyring::check(config).map_err(|error| chain(&error)),
-        StatefulSet::of(&config.cluster).map(drop),
+        StatefulSet::of(&config.cluster).map(drop).map_err(|error| error.describe()),
     ]
     .into_iter()
     .filter_map(Result::err)

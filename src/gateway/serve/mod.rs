@@ -51,7 +51,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{error, info};
 
-use crate::kubernetes::StatefulSet;
+use crate::kubernetes::{Remedy as _, StatefulSet};
 pub use check::check;
 use leadership::Leadership;
 use leadership_error::LeadershipError;
@@ -139,7 +139,8 @@ where
         ServeError::Start { action: "listen on", target: config.gateway.bind.to_string(), source }
     })?;
     let certificate = http::certificate(&config)?;
-    let stateful_set = StatefulSet::of(&config.cluster).map_err(ServeError::StatefulSet)?;
+    let stateful_set = StatefulSet::of(&config.cluster)
+        .map_err(|error| ServeError::StatefulSet(error.describe()))?;
     let starting = Node::start(cluster_config(&config, stateful_set.as_deref()));
     let starting = AbortOnDropHandle::new(consensus.spawn(starting));
     let mut node = tokio::select! {

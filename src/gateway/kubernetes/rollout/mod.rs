@@ -21,6 +21,7 @@ use peat_gateway_control::status::ClusterStatus;
 use serde_json::{Value, json};
 
 use super::client::{POD, STATEFUL_SET};
+use super::error::{ReconcileError, Remedy as _, RequestError, RolloutWait};
 use super::{StatefulSet, leads};
 use decide::{Pause, Snapshot, majority_responded};
 use objects::{OWN_PARTITION, PAUSE_REASON, Pod, Rollout};
@@ -59,12 +60,16 @@ impl Restart {
 
 impl StatefulSet {
     /// Pauses or resumes rollouts, and updates a pod that is down. Returns why a rollout is waiting, if one is.
-    pub(super) async fn reconcile_rollout(&self, node: &Handle) -> Result<Option<String>, String> {
+    pub(super) async fn reconcile_rollout(
+        &self,
+        node: &Handle,
+    ) -> Result<Option<RolloutWait>, ReconcileError> {
         let set = self.client.get(STATEFUL_SET, &self.name).await?;
         let rollout = Rollout::parse(&set);
         let was_paused = rollout.pause_reason.is_some();
         if !rollout.is_guarded || self.pods_of(&set)?.names().is_empty() {
-            return self.resume(&rollout).await.map(|()| None);
+            self.resume(&rollout).await?;
+            return Ok(None);
         }
         let is_leader = leads(node);
         let is_ready = node.check_readiness().is_ok();
@@ -95,8 +100,9 @@ impl StatefulSet {
     pub(crate) async fn drain_safely(&self, node: &Handle, drain: impl Future<Output = ()>) {
         let began = Instant::now();
         let ((), paused) = tokio::join!(drain, self.pause_for_own_stop(node));
-        if let Err(reason) = paused {
+        if let Err(error) = paused {
             // Uninstalling deletes the StatefulSet and the permissions, and must not be delayed.
+            let reason = error.describe();
             tracing::info!(reason, "could not check for a rollout; stopping without delay");
             return;
         }
@@ -116,14 +122,15 @@ impl StatefulSet {
     }
 
     /// Pauses rollouts as soon as this pod is deleted, instead of on the leader's next pass.
-    async fn pause_for_own_stop(&self, node: &Handle) -> Result<(), String> {
+    async fn pause_for_own_stop(&self, node: &Handle) -> Result<(), ReconcileError> {
         let Some(snapshot) = self.guarded_snapshot(node).await? else { return Ok(()) };
         if node.check_readiness().is_ok()
             && snapshot.rollout.pause_reason.is_none()
             && snapshot.pods.iter().any(|pod| pod.name == self.pod && pod.is_terminating())
             && let Some(pause) = snapshot.pause(self.restart.expected(&snapshot))
-            && let Err(reason) = self.pause(&snapshot, &pause).await
+            && let Err(error) = self.pause(&snapshot, &pause).await
         {
+            let reason = error.describe();
             tracing::warn!(reason, "failed to pause rollouts; leaving it to the leader");
         }
         Ok(())
@@ -143,7 +150,7 @@ impl StatefulSet {
         }
     }
 
-    async fn guarded_snapshot(&self, node: &Handle) -> Result<Option<Snapshot>, String> {
+    async fn guarded_snapshot(&self, node: &Handle) -> Result<Option<Snapshot>, ReconcileError> {
         let set = self.client.get(STATEFUL_SET, &self.name).await?;
         if Rollout::parse(&set).is_guarded {
             self.snapshot(node, &set).await.map(Some)
@@ -152,12 +159,12 @@ impl StatefulSet {
         }
     }
 
-    async fn snapshot(&self, node: &Handle, set: &Value) -> Result<Snapshot, String> {
+    async fn snapshot(&self, node: &Handle, set: &Value) -> Result<Snapshot, ReconcileError> {
         let rollout = Rollout::parse(set);
         let wanted = self.pods_of(set)?;
         let pods = wanted.names().into_iter().map(|name| async {
             let found = self.client.find(POD, &name).await?.unwrap_or_default();
-            Ok::<_, String>(Pod::parse(name, &found, &rollout))
+            Ok::<_, RequestError>(Pod::parse(name, &found, &rollout))
         });
         let pods = try_join_all(pods).await?;
         let mut surplus = node.member_names();
@@ -166,13 +173,13 @@ impl StatefulSet {
         Ok(Snapshot { rollout, pods, surplus, has_quorum: has_quorum(node, &cluster), cluster })
     }
 
-    async fn pause(&self, snapshot: &Snapshot, pause: &Pause) -> Result<(), String> {
+    async fn pause(&self, snapshot: &Snapshot, pause: &Pause) -> Result<(), RequestError> {
         let marked = self.mark_not_ready(snapshot).await;
         self.raise_partition(&snapshot.rollout, pause).await.and(marked)
     }
 
     /// Raises the partition. The patch is unconditional, because a retry could lose the race with a rollout.
-    async fn raise_partition(&self, rollout: &Rollout, pause: &Pause) -> Result<(), String> {
+    async fn raise_partition(&self, rollout: &Rollout, pause: &Pause) -> Result<(), RequestError> {
         let partition = pause.partition.max(rollout.own_partition);
         if rollout.partition == partition && rollout.pause_reason.as_ref() == Some(&pause.reason) {
             return Ok(());
@@ -186,7 +193,7 @@ impl StatefulSet {
     }
 
     /// Restores the partition if it is raised, unless the StatefulSet has changed since it was read.
-    async fn resume(&self, rollout: &Rollout) -> Result<(), String> {
+    async fn resume(&self, rollout: &Rollout) -> Result<(), RequestError> {
         if rollout.pause_reason.is_none() {
             return Ok(());
         }
@@ -204,7 +211,7 @@ impl StatefulSet {
     ///
     /// Helm, Argo CD and kubectl would otherwise report a paused rollout as complete. A kubelet that is still
     /// running reverts the change.
-    async fn mark_not_ready(&self, snapshot: &Snapshot) -> Result<(), String> {
+    async fn mark_not_ready(&self, snapshot: &Snapshot) -> Result<(), RequestError> {
         for pod in snapshot.wrongly_ready_pods() {
             let condition = json!({
                 "type": "Ready",
@@ -220,7 +227,7 @@ impl StatefulSet {
     }
 
     /// Takes the next step toward recreating a pod from the new template.
-    async fn update(&self, rollout: &Rollout, pod: &Pod) -> Result<(), String> {
+    async fn update(&self, rollout: &Rollout, pod: &Pod) -> Result<(), RequestError> {
         // Below the partition, the controller recreates pods from the current revision.
         if rollout.partition > 0 && rollout.current_revision != rollout.update_revision {
             let patch = json!({
@@ -234,18 +241,14 @@ impl StatefulSet {
     }
 }
 
-fn waiting_reason(snapshot: &Snapshot, pause: Option<Pause>) -> Option<String> {
+fn waiting_reason(snapshot: &Snapshot, pause: Option<Pause>) -> Option<RolloutWait> {
     if !snapshot.has_outdated_pods() {
         return None;
     }
-    let failed = snapshot.unready_updated_pod().filter(|pod| pod.has_failed).map(|pod| {
-        format!(
-            "{} is failing with the new template; check its log and events, then fix the cause or roll back",
-            pod.name
-        )
-    });
-    let paused = pause.map(|pause| format!("{}; it continues once that is fixed", pause.reason));
-    Some(format!("the rollout is waiting: {}", failed.or(paused)?))
+    match snapshot.unready_updated_pod().filter(|pod| pod.has_failed) {
+        Some(pod) => Some(RolloutWait::PodFailing { pod: pod.name.clone() }),
+        None => pause.map(|pause| RolloutWait::Paused { reason: pause.reason }),
+    }
 }
 
 fn partition_patch(partition: usize, metadata: Value) -> Value {

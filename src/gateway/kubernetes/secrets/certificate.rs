@@ -1,7 +1,6 @@
 //! Creates a CA with one certificate, and reissues that certificate when its names change or it is about to expire.
 
 use std::collections::BTreeSet;
-use std::error::Error;
 
 use peat_gateway_host::pem;
 use rcgen::{
@@ -18,6 +17,7 @@ use x509_parser::der_parser::asn1_rs::Tag;
 use x509_parser::parse_x509_certificate;
 use x509_parser::prelude::{GeneralName, ParsedExtension, X509Certificate};
 
+use super::super::error::Cause;
 use super::{field, random_bytes};
 
 /// Lifetime of CAs and certificates.
@@ -29,7 +29,7 @@ const CLOCK_SKEW_MAX: Duration = Duration::hours(1);
 
 /// Keys of a TLS Secret, with their values in PEM form.
 type Files = Vec<(&'static str, String)>;
-type Result<T> = std::result::Result<T, Box<dyn Error>>;
+type Result<T> = std::result::Result<T, Cause>;
 
 /// What a certificate is for. Each purpose has its own CA, so that the API's certificate can't authenticate a peer.
 #[derive(Clone, Copy, PartialEq, Eq)]

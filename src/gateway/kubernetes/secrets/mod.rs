@@ -10,6 +10,7 @@
 //! version that it was computed from. The run that loses starts over.
 
 mod certificate;
+mod error;
 mod volumes;
 
 use std::collections::BTreeMap;
@@ -24,7 +25,9 @@ use peat_gateway_cli::{Exit, Failure};
 use serde_json::{Value, json};
 
 use super::client::{Client, SECRET};
+use super::error::{Remedy as _, RequestError};
 use certificate::Purpose;
+use error::{AttemptError, PlanError};
 use volumes::Volumes;
 
 /// Pause between attempts. A new Role or network policy can take a moment to apply.
@@ -98,14 +101,6 @@ impl Random {
     }
 }
 
-/// Why an attempt failed.
-enum Error {
-    /// A request failed, or lost a race. The next attempt may succeed.
-    Api(String),
-    /// An operator has to act.
-    Rejected(String),
-}
-
 /// A Secret, and what is to be written to it.
 struct Change {
     name: String,
@@ -122,45 +117,48 @@ struct Change {
 /// The API stays unavailable, a Secret is unusable, or the volumes depend on a Secret that is missing.
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = Client::new(arguments.kubernetes_url.as_str(), &arguments.kubernetes_account_dir)
-        .map_err(|why| Failure::new(Exit::Configuration, why))?;
+        .map_err(|error| Failure::new(Exit::Configuration, error.describe()))?;
     let started = Instant::now();
     loop {
         match reconcile(&client, &arguments).await {
             Ok(report) => return Ok(output::write(&report)?),
-            Err(Error::Rejected(why)) => return Err(Failure::new(Exit::Configuration, why)),
-            Err(Error::Api(why)) if started.elapsed().as_secs() >= arguments.retry_secs => {
-                let advice = "check the service account's Role and the network policies";
-                return Err(Failure::new(Exit::Failed, format!("{why}; {advice}")));
+            Err(AttemptError::Plan(error)) => {
+                return Err(Failure::new(Exit::Configuration, error.describe()));
             }
-            Err(Error::Api(_)) => tokio::time::sleep(RETRY_DELAY).await,
+            Err(AttemptError::Request(error))
+                if started.elapsed().as_secs() >= arguments.retry_secs =>
+            {
+                let advice = "check the service account's Role and the network policies";
+                return Err(Failure::new(Exit::Failed, format!("{}; {advice}", error.describe())));
+            }
+            Err(AttemptError::Request(_)) => tokio::time::sleep(RETRY_DELAY).await,
         }
     }
 }
 
-async fn reconcile(client: &Client, arguments: &Arguments) -> Result<String, Error> {
+async fn reconcile(client: &Client, arguments: &Arguments) -> Result<String, AttemptError> {
     // Read the volumes first. A concurrent run can start the pods at any time, and a Secret that was read before
     // that would appear to be lost.
-    let volumes = Volumes::read(client, arguments).await.map_err(Error::Api)?;
+    let volumes = Volumes::read(client, arguments).await?;
     let mut changes = Vec::new();
     // The key comes first, because `Volumes` takes any other generated Secret as a sign that a key existed.
     for &random in Random::value_variants() {
         if arguments.create.contains(&random) {
             let name = arguments.secret_name(random.key());
-            let existing = client.find(SECRET, &name).await.map_err(Error::Api)?;
-            changes.push(plan_random(random, name, existing, &volumes).map_err(Error::Rejected)?);
+            let existing = client.find(SECRET, &name).await?;
+            changes.push(plan_random(random, name, existing, &volumes)?);
         }
     }
     for purpose in [Purpose::Peer, Purpose::Api] {
         if !arguments.names(purpose).is_empty() {
             let name = arguments.secret_name(purpose.suffix());
-            let existing = client.find(SECRET, &name).await.map_err(Error::Api)?;
-            let change = plan_certificate(arguments, purpose, name, existing, &volumes);
-            changes.push(change.map_err(Error::Rejected)?);
+            let existing = client.find(SECRET, &name).await?;
+            changes.push(plan_certificate(arguments, purpose, name, existing, &volumes)?);
         }
     }
     let mut report = String::new();
     for change in changes {
-        let outcome = change.write(client, &arguments.labels).await.map_err(Error::Api)?;
+        let outcome = change.write(client, &arguments.labels).await?;
         report.push_str(&format!("{}: {outcome}\n", change.name));
     }
     Ok(report)
@@ -171,28 +169,18 @@ fn plan_random(
     name: String,
     existing: Option<Value>,
     volumes: &Volumes,
-) -> Result<Change, String> {
+) -> Result<Change, PlanError> {
     let key = random.key();
     let mut data = Vec::new();
     if let Some(secret) = &existing {
         if field(secret, key).is_none() {
-            let advice = if random == Random::Kek {
-                "add it, and keep the other values, which may include the only copy of the key"
-            } else {
-                "add it, or delete the Secret"
-            };
-            return Err(format!(
-                "the Secret {name} exists, but has no value for the key {key}; {advice}"
-            ));
+            let is_kek = random == Random::Kek;
+            return Err(PlanError::NoValue { secret: name, key, is_kek });
         }
     } else if random == Random::Kek
         && let Some(claim) = volumes.claim_that_may_need_key()
     {
-        return Err(format!(
-            "the Secret {name} is missing, but the claim {claim} may hold data that was encrypted with its key; \
-             restore the Secret from your backup. To start over with no data, uninstall the release and delete \
-             its claims first"
-        ));
+        return Err(PlanError::LostKek { secret: name, claim: claim.to_owned() });
     } else {
         data.push((key, hex::encode(random_bytes::<32>()?)));
     }
@@ -205,24 +193,16 @@ fn plan_certificate(
     name: String,
     existing: Option<Value>,
     volumes: &Volumes,
-) -> Result<Change, String> {
+) -> Result<Change, PlanError> {
     let names = arguments.names(purpose).to_vec();
     let data = match (&existing, volumes.claim_used_with(&name)) {
-        (Some(secret), _) => certificate::refresh(purpose, &names, secret, arguments.allow_new_ca).map_err(|why| {
-            format!(
-                "could not reissue the certificate in the Secret {name}: {why}; restore the Secret, or delete \
-                 it and set secretsJob.allowNewCA (--allow-new-ca)"
-            )
-        })?,
+        (Some(secret), _) => certificate::refresh(purpose, &names, secret, arguments.allow_new_ca)
+            .map_err(|source| PlanError::Reissue { secret: name.clone(), source })?,
         (None, Some(claim)) if !arguments.allow_new_ca => {
-            return Err(format!(
-                "the Secret {name} is missing, but the claim {claim} belongs to an existing cluster, and whoever \
-                 trusts its CA would reject a new one; restore the Secret, or set secretsJob.allowNewCA \
-                 (--allow-new-ca) once and distribute the new ca.crt"
-            ));
+            return Err(PlanError::LostCa { secret: name, claim: claim.to_owned() });
         }
         (None, _) => certificate::create(purpose, &names)
-            .map_err(|why| format!("could not generate the Secret {name}: {why}"))?,
+            .map_err(|source| PlanError::Generate { secret: name.clone(), source })?,
     };
     Ok(Change { name, existing, data, names })
 }
@@ -233,7 +213,7 @@ impl Change {
         &self,
         client: &Client,
         labels: &[(String, String)],
-    ) -> Result<&'static str, String> {
+    ) -> Result<&'static str, RequestError> {
         let mut annotations = json!(BTreeMap::from(KEEP));
         let is_tls = !self.names.is_empty();
         if is_tls {
@@ -291,9 +271,9 @@ fn field(secret: &Value, key: &str) -> Option<Vec<u8>> {
     STANDARD.decode(secret["data"][key].as_str()?).ok().filter(|value| !value.is_empty())
 }
 
-fn random_bytes<const N: usize>() -> Result<[u8; N], String> {
+fn random_bytes<const N: usize>() -> Result<[u8; N], PlanError> {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(|error| format!("could not get random bytes: {error}"))?;
+    getrandom::fill(&mut bytes).map_err(PlanError::Random)?;
     Ok(bytes)
 }
 

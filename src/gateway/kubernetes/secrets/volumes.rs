@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::super::bootstrap::KEY as CLUSTER_ID;
 use super::super::client::{CLAIM, CONFIG_MAP, Client, POD, SECRET, STATEFUL_SET};
+use super::super::error::RequestError;
 use super::super::pods::REPLICAS_MAX;
 use super::certificate::Purpose;
 use super::{Arguments, Random};
@@ -26,7 +27,7 @@ pub(super) struct Volumes {
 }
 
 impl Volumes {
-    pub(super) async fn read(client: &Client, arguments: &Arguments) -> Result<Self, String> {
+    pub(super) async fn read(client: &Client, arguments: &Arguments) -> Result<Self, RequestError> {
         let name = &arguments.stateful_set;
         let mut volumes = Self::default();
         let mut created = Vec::new();
