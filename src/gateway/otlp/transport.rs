@@ -7,11 +7,13 @@ use std::time::Duration;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::environment::Environment;
 use peat_gateway_host::pem;
+use peat_gateway_net::proxy::ProxyError;
 use peat_gateway_net::trust;
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use thiserror::Error;
 use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 use zeroize::Zeroizing;
 
@@ -29,6 +31,17 @@ pub(super) struct Transport {
 pub(super) enum Client {
     Grpc(Box<Endpoint>),
     Http(reqwest::Client),
+}
+
+/// Why the client can't be built.
+#[derive(Debug, Error)]
+enum ClientError {
+    #[error(transparent)]
+    Grpc(#[from] tonic::transport::Error),
+    #[error(transparent)]
+    Proxy(#[from] ProxyError),
+    #[error(transparent)]
+    Http(#[from] reqwest::Error),
 }
 
 /// The CAs to trust instead of the system's, and the certificate to present.
@@ -54,8 +67,10 @@ impl Transport {
         let tls = Tls::read(variables, environment);
         let url = url?;
         let client = if is_grpc { grpc_client(&url, tls) } else { http_client(tls) };
-        let failed = |reason| format!("could not set up the export of traces: {reason}");
-        let client = client.map_err(|reason| variables.problems.push(failed(reason))).ok()?;
+        let failed = |error: ClientError| {
+            format!("could not set up the export of traces: {}", chain(&error))
+        };
+        let client = client.map_err(|error| variables.problems.push(failed(error))).ok()?;
         Some(Self { url, headers, timeout, client })
     }
 
@@ -183,29 +198,25 @@ fn pem_file<T>(
     variables.reject(path, &format!("names {}, which can't be used: {reason}", path.value))
 }
 
-fn grpc_client(url: &Url, tls: Tls) -> Result<Client, String> {
-    let endpoint = Endpoint::from_shared(url.origin().ascii_serialization());
-    let mut endpoint = endpoint.map_err(|error| chain(&error))?;
+fn grpc_client(url: &Url, tls: Tls) -> Result<Client, ClientError> {
+    let mut endpoint = Endpoint::from_shared(url.origin().ascii_serialization())?;
     if url.scheme() == "https" {
         let mut config = ClientTlsConfig::new();
         if let Some((_, identity)) = tls.identity {
             config = config.identity(identity);
         }
-        endpoint = endpoint
-            .tls_config_with_verifier(config, trust::verifier(tls.ca_bundle))
-            .map_err(|error| chain(&error))?;
+        endpoint = endpoint.tls_config_with_verifier(config, trust::verifier(tls.ca_bundle))?;
     }
     Ok(Client::Grpc(Box::new(endpoint)))
 }
 
-fn http_client(tls: Tls) -> Result<Client, String> {
+fn http_client(tls: Tls) -> Result<Client, ClientError> {
     let mut config = trust::settings(tls.ca_bundle);
     if let Some((certified, _)) = tls.identity {
         config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(certified));
     }
-    let builder = peat_gateway_net::builder(None).map_err(|error| chain(&error))?;
+    let builder = peat_gateway_net::builder(None)?;
     // A redirect would send the headers to another server.
     let builder = builder.redirect(reqwest::redirect::Policy::none());
-    let client = builder.tls_backend_preconfigured(config).build();
-    client.map(Client::Http).map_err(|error| chain(&error))
+    Ok(Client::Http(builder.tls_backend_preconfigured(config).build()?))
 }

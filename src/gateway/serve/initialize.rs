@@ -11,7 +11,8 @@ use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{FIRST_VERSION, Fence, InitializeCluster};
 use peat_gateway_state::query::settings;
 use peat_gateway_state::record::ClusterSettings;
-use peat_gateway_state::{Command, Outcome};
+use peat_gateway_state::{Command, Outcome, ReadError, Rejection};
+use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -28,6 +29,25 @@ const VERSIONS_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Delay before an unavailable key provider is retried.
 const PROVIDER_RETRY_DELAY: Duration = Duration::from_secs(2);
 
+/// Why the initial settings were not written.
+#[derive(Debug, Error)]
+pub(super) enum InitializeError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error("the cluster has no ID yet")]
+    NoClusterId,
+    #[error("{0}")]
+    Random(getrandom::Error),
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    #[error("this node is no longer the leader")]
+    Deposed,
+    #[error(transparent)]
+    Propose(ProposeError),
+    #[error("{}", .0.detail)]
+    Rejected(Rejection),
+}
+
 /// Writes the initial settings if there are none. A leader calls this before it starts its leader tasks.
 ///
 /// # Errors
@@ -36,17 +56,14 @@ pub(super) async fn initialize(
     handle: &Handle,
     keyring: &Keyring,
     term: u64,
-) -> Result<(), String> {
-    if settings(&handle.local_view()).map_err(|error| error.to_string())?.is_some() {
+) -> Result<(), InitializeError> {
+    if settings(&handle.local_view())?.is_some() {
         return Ok(());
     }
-    let cluster_id = handle.cluster_id().ok_or("the cluster has no ID yet")?;
+    let cluster_id = handle.cluster_id().ok_or(InitializeError::NoClusterId)?;
     let mut seal_domain = [0; 16];
-    getrandom::fill(&mut seal_domain).map_err(|error| error.to_string())?;
-    let key_check = keyring
-        .seal(&key_check_binding(seal_domain), KEY_CHECK_TEXT)
-        .await
-        .map_err(|error| error.to_string())?;
+    getrandom::fill(&mut seal_domain).map_err(InitializeError::Random)?;
+    let key_check = keyring.seal(&key_check_binding(seal_domain), KEY_CHECK_TEXT).await?;
     let settings = ClusterSettings {
         cluster_id,
         seal_domain,
@@ -65,14 +82,14 @@ pub(super) async fn initialize(
     let command = Command::InitializeCluster(InitializeCluster { term, settings });
     match work.propose(command).await {
         Ok(committed) => match committed.outcome {
-            Outcome::Refused(rejection) => Err(rejection.detail),
+            Outcome::Refused(rejection) => Err(InitializeError::Rejected(rejection)),
             _ => {
                 info!("initialized the cluster");
                 Ok(())
             }
         },
-        Err(ProposeError::NotLeader) => Err("this node is no longer the leader".into()),
-        Err(error) => Err(error.to_string()),
+        Err(ProposeError::NotLeader) => Err(InitializeError::Deposed),
+        Err(error) => Err(InitializeError::Propose(error)),
     }
 }
 
@@ -107,29 +124,34 @@ pub(super) async fn check_key_at_start(
     handle: &Handle,
     keyring: &Keyring,
 ) -> Result<(), LeadershipError> {
-    match settings(&handle.local_view()) {
-        Ok(Some(settings)) => {
-            try_key(keyring, &settings).await.map(drop)?;
-            check_secrets(handle, keyring).map(drop)
-        }
-        Ok(None) => Ok(()),
-        Err(error) => Err(LeadershipError::Failed(error.to_string())),
+    let Some(settings) = settings(&handle.local_view())? else { return Ok(()) };
+    match try_key(keyring, &settings).await {
+        Ok(()) | Err(KeyError::Unavailable(_)) => check_secrets(handle, keyring).map(drop),
+        Err(error) => Err(LeadershipError::WrongKey(error)),
     }
 }
 
-/// Checks that this node has the keys of all secrets, and describes any unreadable secrets.
+/// Checks that this node has the keys of all secrets, and returns those that it lacks.
 ///
 /// # Errors
 /// A rewrap is in progress, and this node lacks the old key that some secrets are still encrypted with.
-fn check_secrets(handle: &Handle, keyring: &Keyring) -> Result<Option<String>, LeadershipError> {
-    match check::missing_keys(&handle.local_view(), keyring) {
-        Ok(None) => Ok(None),
-        Ok(Some(lacking)) if lacking.is_moving => Err(LeadershipError::WrongKey(lacking.first)),
-        Ok(Some(MissingKeys { first, secrets, .. })) => Ok(Some(format!(
-            "{secrets} secrets can't be decrypted: {first}; configure that key on this node too"
-        ))),
-        Err(error) => Err(LeadershipError::Failed(error.to_string())),
+fn check_secrets(
+    handle: &Handle,
+    keyring: &Keyring,
+) -> Result<Option<MissingKeys>, LeadershipError> {
+    match check::missing_keys(&handle.local_view(), keyring)? {
+        Some(missing) if missing.is_moving => Err(LeadershipError::WrongKey(missing.first)),
+        missing => Ok(missing),
     }
+}
+
+fn report_missing_keys(problems: &ProblemRegistry, missing: Option<MissingKeys>) {
+    let problem = missing.map(|MissingKeys { first, secrets, .. }| {
+        let cause = format!("{secrets} secrets can't be decrypted: {first}");
+        let remedy = "configure that key on this node too";
+        format!("{cause}; {remedy}")
+    });
+    problems.report(ProblemKind::KEYS, problem);
 }
 
 /// Decrypts the key check value, retrying until the key provider responds.
@@ -140,23 +162,19 @@ pub(super) async fn check_key(
     keyring: &Keyring,
     settings: &ClusterSettings,
 ) -> Result<(), LeadershipError> {
-    while let Err(reason) = try_key(keyring, settings).await? {
-        warn!(reason, "the key provider is unavailable; retrying");
+    loop {
+        match try_key(keyring, settings).await {
+            Err(KeyError::Unavailable(reason)) => {
+                warn!(reason, "the key provider is unavailable; retrying")
+            }
+            result => return result.map_err(LeadershipError::WrongKey),
+        }
         tokio::time::sleep(PROVIDER_RETRY_DELAY).await;
     }
-    Ok(())
 }
 
-/// Decrypts the key check value. The inner error means that the provider is unavailable.
-async fn try_key(
-    keyring: &Keyring,
-    settings: &ClusterSettings,
-) -> Result<Result<(), String>, LeadershipError> {
-    match check::pass(keyring, settings.seal_domain, &settings.key_check).await {
-        Ok(()) => Ok(Ok(())),
-        Err(KeyError::Unavailable(reason)) => Ok(Err(reason)),
-        Err(error) => Err(LeadershipError::WrongKey(error)),
-    }
+async fn try_key(keyring: &Keyring, settings: &ClusterSettings) -> Result<(), KeyError> {
+    check::pass(keyring, settings.seal_domain, &settings.key_check).await
 }
 
 /// Checks the key as soon as this node has the settings, and again whenever the cluster's active key
@@ -188,13 +206,13 @@ pub(super) fn watch_key_check(
                             "secrets are encrypted with the cluster's key"
                         );
                         match check_secrets(&handle, &keyring) {
-                            Ok(problem) => drop(problems.report(ProblemKind::KEYS, problem)),
+                            Ok(missing) => report_missing_keys(&problems, missing),
                             Err(error) => return error,
                         }
                         checked = Some(settings.key_check);
                     }
                     Ok(_) => {}
-                    Err(error) => return LeadershipError::Failed(error.to_string()),
+                    Err(error) => return LeadershipError::Read(error),
                 }
             }
             if changes.changed().await.is_err() {

@@ -6,9 +6,10 @@
 use std::future::Future;
 use std::time::Duration;
 
-#[cfg(feature = "mutants")]
 use peat_gateway_cluster::bugs::{Bug, is_injected};
 use peat_gateway_cluster::{Handle, Leadership as Part};
+#[cfg(feature = "mutants")]
+use peat_gateway_host::causes::chain;
 use peat_gateway_keys::Keyring;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::Fence;
@@ -102,15 +103,14 @@ where
         loop {
             match initialize(&self.handle, &self.keyring, term).await {
                 Ok(()) => break,
-                Err(reason) => warn!(reason, "failed to initialize the cluster; retrying"),
+                Err(error) => {
+                    warn!(reason = chain(&error), "failed to initialize the cluster; retrying")
+                }
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
-        match settings(&self.handle.local_view()) {
-            Ok(Some(settings)) => check_key(&self.keyring, &settings).await,
-            Ok(None) => Err(LeadershipError::Failed("the cluster settings are missing".into())),
-            Err(error) => Err(LeadershipError::Failed(error.to_string())),
-        }
+        let settings = settings(&self.handle.local_view())?.ok_or(LeadershipError::NoSettings)?;
+        check_key(&self.keyring, &settings).await
     }
 }
 
@@ -121,11 +121,10 @@ async fn supervise(
     mut deposed: watch::Receiver<Part>,
     shutdown: &CancellationToken,
 ) -> Result<(), LeadershipError> {
-    let panicked = |error| LeadershipError::Failed(format!("leader tasks: {error}"));
     tokio::select! {
         ended = &mut running => {
             // The tasks may detect the loss of leadership before the watch does.
-            return ended.map_err(panicked);
+            return ended.map_err(LeadershipError::Panicked);
         }
         _ = deposed.changed() => {}
         () = shutdown.cancelled() => {}
@@ -136,7 +135,7 @@ async fn supervise(
     }
     stop.cancel();
     match tokio::time::timeout(STOP_TIMEOUT, &mut running).await {
-        Ok(ended) => ended.map_err(panicked),
+        Ok(ended) => ended.map_err(LeadershipError::Panicked),
         Err(_) => {
             running.abort();
             Err(LeadershipError::Stuck)
@@ -178,6 +177,6 @@ mod tests {
         let work = tokio::spawn(async { panic!("injected") });
         let shutdown = CancellationToken::new();
         let ended = supervise(work, CancellationToken::new(), watched, &shutdown).await;
-        assert!(matches!(ended, Err(LeadershipError::Failed(_))));
+        assert!(matches!(ended, Err(LeadershipError::Panicked(_))));
     }
 }

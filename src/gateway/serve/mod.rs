@@ -39,6 +39,7 @@ use peat_gateway_cluster::{
 use peat_gateway_config::{self as config, Config, Secret};
 use peat_gateway_control::Service;
 use peat_gateway_control::internal::RecoveryLog;
+use peat_gateway_host::causes::chain;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{self as keys, KekFileError, KeyError, Keyring};
 use peat_gateway_leader::LeaderWork;
@@ -107,7 +108,9 @@ impl From<LeadershipError> for ServeError {
         match error {
             LeadershipError::WrongKey(source) => ServeError::WrongKey(source),
             LeadershipError::Stuck => ServeError::LeaderWorkStuck,
-            LeadershipError::Failed(reason) => ServeError::Failed(reason),
+            LeadershipError::Panicked(_)
+            | LeadershipError::Read(_)
+            | LeadershipError::NoSettings => ServeError::Failed(chain(&error)),
         }
     }
 }

@@ -10,18 +10,22 @@
 //! A file is reported as invalid only after two consecutive failed checks, because related files are never
 //! replaced at the same instant.
 
-use std::error::Error;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use peat_gateway_api::{Access, ApiSettings, ServerCertificate, Tokens};
-use peat_gateway_cluster::Handle;
-use peat_gateway_config::{Config, Secret, check_admin_tokens, check_cluster_token};
+use peat_gateway_api::{Access, ApiSettings, CertificateError, ServerCertificate, Tokens};
+use peat_gateway_cluster::{Handle, PeerTlsError};
+use peat_gateway_config::{Config, Secret, TokenError, check_admin_tokens, check_cluster_token};
+use peat_gateway_host::causes::chain;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_host::saved_text::decode;
+use peat_gateway_host::secret::SecretError;
 use peat_gateway_metrics::catalog;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Registry};
+use thiserror::Error;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::JoinError;
 use tokio::time::MissedTickBehavior;
 use tracing::{error, info};
 use zeroize::Zeroizing;
@@ -30,6 +34,30 @@ use zeroize::Zeroizing;
 const TOKEN_FILE_BYTES_MAX: u64 = 64 << 10;
 /// Delay between the two checks after SIGHUP that are needed to report a file as invalid.
 const RECHECK_DELAY: Duration = Duration::from_millis(100);
+
+/// Why a file's new content isn't used.
+#[derive(Debug, Error)]
+enum ReloadError {
+    #[error(transparent)]
+    PeerCertificates(#[from] PeerTlsError),
+    #[error(transparent)]
+    ApiCertificate(#[from] CertificateError),
+    #[error(transparent)]
+    Interrupted(#[from] JoinError),
+    #[error("could not read {}", path.display())]
+    Read { path: PathBuf, source: io::Error },
+    #[error("{}: {bytes} bytes is too large for a token file", path.display())]
+    TooLarge { path: PathBuf, bytes: u64 },
+    #[error("{}: the secret is {defect}", path.display())]
+    Secret { path: PathBuf, defect: SecretError },
+    #[error(transparent)]
+    Token(#[from] TokenError),
+}
+
+impl ReloadError {
+    /// What the operator should know and do, which is the same for every cause.
+    const REMEDY: &str = "keeping the previous version. Fix the file";
+}
 
 /// Certificates or tokens whose files are watched.
 #[derive(Clone)]
@@ -52,7 +80,7 @@ impl Watched {
     }
 
     /// Reloads the files; returns `false` if nothing changed.
-    async fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
+    async fn reload(&self) -> Result<bool, ReloadError> {
         match self {
             Watched::PeerCertificates(handle) => Ok(handle.reload_peer_tls().await?),
             Watched::ApiCertificate(certificate) => {
@@ -74,21 +102,21 @@ impl Watched {
 }
 
 /// Reads a token file the same way as at startup.
-async fn read(path: &Path) -> Result<Secret, String> {
-    let failed = |error: std::io::Error| format!("could not read {}: {error}", path.display());
+async fn read(path: &Path) -> Result<Secret, ReloadError> {
+    let failed = |source| ReloadError::Read { path: path.to_owned(), source };
     let length = tokio::fs::metadata(path).await.map_err(failed)?.len();
     if length > TOKEN_FILE_BYTES_MAX {
-        return Err(format!("{}: {length} bytes is too large for a token file", path.display()));
+        return Err(ReloadError::TooLarge { path: path.to_owned(), bytes: length });
     }
     let bytes = Zeroizing::new(tokio::fs::read(path).await.map_err(failed)?);
     let text = decode(&bytes).map(Zeroizing::new).map_err(failed)?;
-    Secret::parse(&text).map_err(|why| format!("{}: the secret is {why}", path.display()))
+    Secret::parse(&text).map_err(|defect| ReloadError::Secret { path: path.to_owned(), defect })
 }
 
 /// Watches this node's files.
 pub(super) struct Reload {
-    /// The watched items, each with the error of its last reload, if any.
-    watched: Vec<(Watched, Option<String>)>,
+    /// The watched items, each with whether its last reload failed.
+    watched: Vec<(Watched, bool)>,
     handle: Handle,
     api_certificate: Option<ServerCertificate>,
     problems: ProblemRegistry,
@@ -117,7 +145,7 @@ impl Reload {
             watched.push(Watched::ClusterToken(path.clone(), handle.clone()));
         }
         let reload = Self {
-            watched: watched.into_iter().map(|watched| (watched, None)).collect(),
+            watched: watched.into_iter().map(|watched| (watched, false)).collect(),
             handle: handle.clone(),
             api_certificate: api.certificate.clone(),
             problems: api.notices.clone(),
@@ -177,15 +205,15 @@ impl Reload {
 
     async fn reload(&mut self) {
         for number in 0..self.watched.len() {
-            let (watched, before) = self.watched[number].clone();
-            let found = watched.reload().await.map_err(|error| error.to_string());
-            self.watched[number].1 = found.as_ref().err().cloned();
-            self.note(watched.kind(), found, before.is_some());
+            let (watched, failed_before) = self.watched[number].clone();
+            let found = watched.reload().await;
+            self.watched[number].1 = found.is_err();
+            self.note(watched.kind(), found, failed_before);
         }
         self.update_expiry_metrics();
     }
 
-    fn note(&self, kind: ProblemKind, found: Result<bool, String>, bad_before: bool) {
+    fn note(&self, kind: ProblemKind, found: Result<bool, ReloadError>, failed_before: bool) {
         let what = kind.name;
         match found {
             Ok(changed) => {
@@ -198,9 +226,10 @@ impl Reload {
                     self.reloads.with_label_values(&[what, "done"]).inc();
                 }
             }
-            Err(reason) if bad_before => {
+            Err(error) if failed_before => {
                 self.invalid.with_label_values(&[what]).set(1);
-                let problem = format!("{reason}; keeping the previous version. Fix the file");
+                let reason = chain(&error);
+                let problem = format!("{reason}; {}", ReloadError::REMEDY);
                 if self.problems.report(kind, Some(problem)) {
                     error!(what, reason, "failed to reload file; keeping the previous version");
                     self.reloads.with_label_values(&[what, "refused"]).inc();
@@ -243,7 +272,7 @@ mod tests {
         assert!(!watched.reload().await.unwrap(), "an editor saved the same tokens");
         for bad in ["", "\n", "short", "another-token-of-all\nshort", "'another-token-of-all'"] {
             write(bad);
-            let invalid = watched.reload().await.expect_err(bad).to_string();
+            let invalid = chain(&watched.reload().await.expect_err(bad));
             assert!(!invalid.contains("token-of"), "{invalid}");
         }
         write("another-token-of-all");
