@@ -106,7 +106,9 @@ impl Error {
             Kind::Unavailable => Some(1),
             // Freeing disk space takes longer than a second.
             Kind::NoSpace => Some(10),
-            Kind::TooMany if self.code.ends_with("overloaded") => Some(1),
+            Kind::TooMany if matches!(&*self.code, "overloaded" | "organization_overloaded") => {
+                Some(1)
+            }
             // Rejected attempts are counted per minute.
             Kind::TooMany if self.code == "too_many_attempts" => Some(60),
             _ => None,
@@ -238,8 +240,8 @@ impl From<ReadIndexError> for Error {
 
 impl From<ReadError> for Error {
     fn from(error: ReadError) -> Self {
-        // The store reports corruption with this prefix. By then the node has already taken itself out of
-        // service.
+        // This prefix is RocksDB's, whose error type only the cluster crate may name. By now, the node has already
+        // taken itself out of service.
         if let ReadError::Store { source, .. } = &error
             && source.to_string().starts_with("Corruption")
         {

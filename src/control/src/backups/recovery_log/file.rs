@@ -1,6 +1,6 @@
 //! The files of the recovery log. Each is an encrypted stream of an Ed25519 signature and the CBOR that it signs.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write as _};
 use std::path::Path;
 
 use ed25519_dalek::{SIGNATURE_LENGTH, Signature, Signer as _, SigningKey};
@@ -16,6 +16,23 @@ use crate::{Error, Kind};
 const FOLDER: &str = ".recovery";
 /// Precedes what is signed, because the same key signs audit checkpoints.
 const CONTEXT: &[u8] = b"peat-gateway recovery log\n";
+
+/// Why a file's content can't be used.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unreadable {
+    #[error(transparent)]
+    Access(Error),
+    #[error(transparent)]
+    Stream(#[from] io::Error),
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    #[error("it has no signature")]
+    Unsigned,
+    #[error("this cluster's key didn't sign it")]
+    WrongSignature,
+    #[error(transparent)]
+    Decode(#[from] codec::DecodeError),
+}
 
 /// Runs blocking work on the files at a destination. A failure is [`Kind::Unavailable`].
 pub(super) async fn access<T: Send + 'static>(
@@ -57,32 +74,29 @@ pub(super) async fn open(
     mut sealed: &[u8],
     keyring: &Keyring,
     key: Option<&SigningKey>,
-) -> Result<Result<Content, String>, Error> {
+) -> Result<Result<Content, Unreadable>, Error> {
     let header = match Header::read(&mut sealed) {
         Ok(header) => header,
-        Err(error) => return Ok(Err(error.to_string())),
+        Err(error) => return Ok(Err(error.into())),
     };
-    let stream_key = match header.open(keyring).await {
-        Ok(stream_key) => stream_key,
-        Err(error @ KeyError::Unavailable(_)) => return Err(unavailable(error)),
-        Err(error) => return Ok(Err(error.to_string())),
-    };
-    let verify = || {
-        let mut plain = Vec::new();
-        Decryptor::new(sealed, stream_key)
-            .read_to_end(&mut plain)
-            .map_err(|error| error.to_string())?;
-        let (signature, encoded) =
-            plain.split_first_chunk::<SIGNATURE_LENGTH>().ok_or("it has no signature")?;
+    match header.open(keyring).await {
+        Ok(stream_key) => Ok(verify(Decryptor::new(sealed, stream_key), key)),
+        Err(error @ KeyError::Unavailable(_)) => Err(unavailable(error)),
+        Err(error) => Ok(Err(error.into())),
+    }
+}
+
+fn verify(mut decrypted: impl Read, key: Option<&SigningKey>) -> Result<Content, Unreadable> {
+    let mut plain = Vec::new();
+    decrypted.read_to_end(&mut plain)?;
+    let (signature, encoded) =
+        plain.split_first_chunk::<SIGNATURE_LENGTH>().ok_or(Unreadable::Unsigned)?;
+    if let Some(key) = key {
         let signed = [CONTEXT, encoded].concat();
-        if key.is_some_and(|key| {
-            key.verify_strict(&signed, &Signature::from_bytes(signature)).is_err()
-        }) {
-            return Err("this cluster's key didn't sign it".to_owned());
-        }
-        codec::decode_exact(encoded).map_err(|error| error.to_string())
-    };
-    Ok(verify())
+        key.verify_strict(&signed, &Signature::from_bytes(signature))
+            .map_err(|_| Unreadable::WrongSignature)?;
+    }
+    Ok(codec::decode_exact(encoded)?)
 }
 
 #[cfg(test)]
@@ -99,15 +113,10 @@ mod tests {
         let content = Content { cluster_id: *b"readable-cluster", ..Content::default() };
         let sealed = seal(&content, &keyring, [5; 16], &key).await.unwrap();
         assert!(!sealed.windows(8).any(|window| window == b"readable"));
-        assert_eq!(open(&sealed, &keyring, Some(&key)).await.unwrap(), Ok(content));
+        assert_eq!(open(&sealed, &keyring, Some(&key)).await.unwrap().unwrap(), content);
         assert!(open(&sealed, &other_keyring, Some(&key)).await.unwrap().is_err());
-        assert!(
-            open(&sealed, &keyring, Some(&other_key))
-                .await
-                .unwrap()
-                .unwrap_err()
-                .contains("didn't sign")
-        );
+        let foreign = open(&sealed, &keyring, Some(&other_key)).await.unwrap();
+        assert!(matches!(foreign, Err(Unreadable::WrongSignature)));
         for at in 0..sealed.len() {
             let mut flipped = sealed.clone();
             flipped[at] ^= 1;

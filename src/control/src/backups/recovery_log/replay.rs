@@ -115,7 +115,7 @@ impl RecoveryLog {
                         Ok(sealed) => {
                             file::open(&sealed, &self.checkpoints.keyring, key.as_ref()).await?
                         }
-                        Err(error) => Err(error.to_string()),
+                        Err(error) => Err(file::Unreadable::Access(error)),
                     };
                 match content {
                     Ok(content) => found.files.push(content),

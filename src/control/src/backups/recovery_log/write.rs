@@ -103,7 +103,7 @@ impl RecoveryLog {
             file::open(&sealed, &checkpoints.keyring, checkpoints.signing_key().await?.as_ref())
                 .await?;
         let content = content.inspect_err(|reason| {
-            tracing::warn!(target: LOG_TARGET, reason, "replacing this node's unreadable recovery log")
+            tracing::warn!(target: LOG_TARGET, %reason, "replacing this node's unreadable recovery log")
         });
         Ok(content.unwrap_or_default().records)
     }
