@@ -1,5 +1,6 @@
 //! Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 
+pub use crate::audit_text::{AuditTarget, DeviceTarget, QualifiedName, TokenPrincipal};
 pub use crate::command::formation_settings::ChangeFormationSettings;
 pub use crate::command::maintenance::{ChangeClock, ClockJump, ContinueDeletion};
 pub use crate::command::recovery::{ChangeRecovery, RecordUptime};

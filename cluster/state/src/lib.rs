@@ -28,6 +28,7 @@
 
 pub mod apply;
 pub mod audit;
+mod audit_text;
 pub mod codec;
 pub mod command;
 mod compat;

@@ -18,7 +18,14 @@ pub(crate) mod providers {
 }
 
 pub(crate) mod rejections {
+    use peat_gateway_state::internal::DeviceTarget;
+
     pub use crate::rejections::RejectionCounts as Refusals;
+
+    /// Splits the target of a rejected device request into the operation, the organization and the formation.
+    pub fn device_target(target: &str) -> Option<(&str, &str, &str)> {
+        DeviceTarget::parse(target).map(|target| (target.operation, target.org, target.app))
+    }
 }
 
 #[doc(hidden)]

@@ -6,6 +6,7 @@ use super::overlay::Overlay;
 use super::version;
 use super::work::{Entry, truncated};
 use crate::audit::entry_hash;
+use crate::audit_text::AuditTarget;
 use crate::codec;
 use crate::command::{Actor, Command, Origin};
 use crate::description::{Audit, RESOURCE_NAME_DETAIL, Request, resource_name};
@@ -129,7 +130,7 @@ pub(super) fn append_detailed(
 ) -> Result<u64, ReadError> {
     // A search by name must find the entry after the resource is renamed or deleted.
     if let Some((_, Some(name))) = resource_name(overlay, new.target)?
-        && !new.target.contains(&format!(": {name}"))
+        && !AuditTarget::parse(new.target).has_note_starting_with(&name)
         && !details.iter().any(|detail| detail.value == name)
         && version::current(overlay)? >= DESCRIPTIONS_FROM
     {

@@ -3,6 +3,7 @@
 use super::audit::{self, NewEntry};
 use super::work::{ApplyContext, Decided, check_revision};
 use super::{cursors, repair, sink, sink_history, sink_row};
+use crate::audit_text::AuditTarget;
 use crate::command::{Actor, ReportSink, SinkUpdate};
 use crate::outcome::Outcome;
 use crate::query;
@@ -33,7 +34,7 @@ pub(super) fn report(work: &mut ApplyContext<'_>, actor: &Actor, command: Report
         SinkUpdate::Warnings(warnings) => sink_history::set_warnings(work, &sink, &warnings)?,
         SinkUpdate::Halted(cause) => {
             sink::halt(work, sink, cause)?;
-            let target = &format!("sink/{org_id}/{sink_id}: {}", cause.word());
+            let target = &AuditTarget::with_note(&format!("sink/{org_id}/{sink_id}"), cause.word());
             let entry =
                 NewEntry { actor, action: AuditAction::HaltSink, target, result: "done", count: 1 };
             audit::append(&mut work.rows, &work.entry, Some(&org_id), entry)?;

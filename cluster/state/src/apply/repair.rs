@@ -3,6 +3,7 @@
 use super::audit::{self, NewEntry};
 use super::work::{ApplyContext, Decided, truncated};
 use super::{coverage, cursors};
+use crate::audit_text::AuditTarget;
 use crate::command::{Actor, RepairFrom};
 use crate::keys;
 use crate::query;
@@ -61,7 +62,7 @@ pub(super) fn start(
     repairs.drain(..repairs.len().saturating_sub(REPAIRS_KEPT));
     work.rows.put_record(Space::SinkHistory, keys::sink(org_id, sink_id), &history)?;
 
-    let target = &format!("sink/{org_id}/{sink_id}: {reason}");
+    let target = &AuditTarget::with_note(&format!("sink/{org_id}/{sink_id}"), reason);
     let entry =
         NewEntry { actor, action: AuditAction::RepairSink, target, result: "done", count: 1 };
     audit::append(&mut work.rows, &work.entry, Some(org_id), entry)?;

@@ -8,6 +8,7 @@ use super::Effect::{Coordinates, EndsAccess, Grows};
 use super::Permission::{Credential, OfTarget, Role};
 use super::target::{Stored, entry, path};
 use super::{AuditName as Name, Change, Description, Operation, Target, change, client};
+use crate::audit_text::AuditTarget;
 use crate::command::{ChangeAccess, ChangeLifecycle};
 use crate::ids::ScopedId;
 use crate::record::{AuditAction as Action, GuardedAction};
@@ -55,8 +56,8 @@ pub(super) fn describe(command: &ChangeAccess) -> Description<'_> {
         CreateApiToken(c) => {
             let id = ScopedId { org: owner.cloned(), id: c.id.clone() };
             let target = Target::new(owner, path("api-token", &id));
-            let audit =
-                As(Action::CreateApiToken).on(target.noting(format!("{} as {}", c.name, c.grant)));
+            let note = AuditTarget::api_token_note(&c.name, &c.grant);
+            let audit = As(Action::CreateApiToken).on(target.noting(note));
             client(Grows, audit, MANAGES_ACCESS, Reviewed(Change::NewToken(c)))
         }
         RotateApiToken(c) => {
@@ -89,7 +90,7 @@ pub(super) fn describe(command: &ChangeAccess) -> Description<'_> {
         SetTwoPersonRule { org_id, enabled } => {
             let (to, approval) =
                 if *enabled { ("on", Never) } else { ("off", InApply(GuardedAction::LiftRule)) };
-            let target = Target::new(owner, format!("organization/{org_id}: {to}"));
+            let target = Target::new(owner, format!("organization/{org_id}")).noting(to);
             client(Grows, As(Action::SetTwoPersonRule).on(target), MANAGES_ACCESS, approval)
         }
         RequestApproval { id, act, reason } => {

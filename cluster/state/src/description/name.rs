@@ -1,5 +1,6 @@
 //! The true names of operations that the audit log stores under a more general action.
 
+use crate::audit_text::AuditTarget;
 use crate::ids::OrgId;
 use crate::record::{AuditAction, AuditEntry};
 
@@ -103,7 +104,7 @@ impl AuditEntry {
 fn before_version_10(entry: &AuditEntry) -> Option<AuditName> {
     use AuditAction as Action;
     use AuditName::*;
-    let by_note = match (entry.action, entry.target.split_once(": ").map(|(_, note)| note)) {
+    let by_note = match (entry.action, AuditTarget::parse(&entry.target).note) {
         (Action::ChangeScim, Some("new token")) => Some(IssueScimToken),
         (Action::ChangeScim, Some("off")) => Some(DisableScim),
         (Action::ChangeScim, Some("trust")) => Some(SetScimTrust),

@@ -1,6 +1,7 @@
 //! The resource that a request acts on, and its text in the audit log.
 
 use crate::audit::chain_target;
+use crate::audit_text::AuditTarget;
 use crate::ids::{AppId, OrgId, ScopedId, SinkId, TokenId};
 use crate::query::{self, Scoped};
 use crate::record::{AdmissionRule, ApiToken, Approval, EntryKind, RoleBinding, Session};
@@ -85,7 +86,7 @@ impl<'c> Target<'c> {
 
     /// Appends a note to the path.
     pub(super) fn noting(self, note: impl std::fmt::Display) -> Self {
-        Self { path: format!("{}: {note}", self.path), ..self }
+        Self { path: AuditTarget::with_note(&self.path, note), ..self }
     }
 
     /// Returns the target as an audit entry stores it.
@@ -121,7 +122,7 @@ impl<'c> Target<'c> {
                 Some(entry(kind, stored.as_ref().map_or(id, |stored| &stored.content.name)))
             }
         };
-        Ok(note.map_or_else(|| self.path.clone(), |note| format!("{}: {note}", self.path)))
+        Ok(AuditTarget { path: &self.path, note: note.as_deref() }.to_string())
     }
 }
 
@@ -144,8 +145,7 @@ pub fn resource_name<'t>(
     rows: &dyn Reader,
     target: &'t str,
 ) -> Result<Option<(&'t str, Option<String>)>, ReadError> {
-    let path = target.split_once(": ").map_or(target, |(path, _note)| path);
-    let parts: Vec<&str> = path.splitn(5, '/').collect();
+    let parts: Vec<&str> = AuditTarget::parse(target).path.splitn(5, '/').collect();
     let scoped = |org: Option<&str>, id: &str| ScopedId {
         org: org.map(OrgId::from_trusted),
         id: id.to_owned(),

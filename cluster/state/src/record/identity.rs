@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::audit_text::QualifiedName;
 use crate::ids::ScopedId;
 
 /// The prefix of a grantee name that refers to a user by subject instead of by name.
@@ -21,7 +22,8 @@ pub struct PersonId {
 // This text is stored in audit entries and keys, so changing it requires a new cluster version.
 impl std::fmt::Display for PersonId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{SUBJECT_PREFIX}{} ({})", self.subject, self.provider)
+        let provider = &self.provider.to_string();
+        write!(f, "{SUBJECT_PREFIX}{}", QualifiedName { name: &self.subject, provider })
     }
 }
 

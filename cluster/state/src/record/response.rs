@@ -14,3 +14,25 @@ pub fn with_response(reason: &str, response: &str) -> String {
 pub fn without_response(text: &str) -> &str {
     text.split_once(START).map_or(text, |(reason, _)| reason)
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig {
+            rng_seed: RngSeed::Fixed(1),
+            failure_persistence: None,
+            ..ProptestConfig::default()
+        })]
+
+        #[test]
+        fn no_part_of_a_response_is_left_in_the_reason(reason in "[a: ]{0,8}", response in "[a: \"]{0,8}") {
+            let text = with_response(&reason, &response);
+            prop_assert_eq!(without_response(&text), reason.as_str());
+        }
+    }
+}

@@ -4,6 +4,7 @@
 use minicbor::{Decode, Encode};
 use thiserror::Error;
 
+use crate::audit_text::QualifiedName;
 use crate::codec;
 use crate::hash::sha256;
 use crate::ids::{AppId, OrgId, ScopedId};
@@ -179,7 +180,8 @@ impl Grantee {
 impl std::fmt::Display for Grantee {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let kind = if self.is_group { "group " } else { "" };
-        write!(f, "{kind}{} ({})", self.name, self.provider)
+        let provider = &self.provider.to_string();
+        write!(f, "{kind}{}", QualifiedName { name: &self.name, provider })
     }
 }
 

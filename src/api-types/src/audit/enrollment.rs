@@ -2,6 +2,7 @@
 //!
 //! Verifying an export compares these fields with a new derivation, so existing entries must keep their values.
 
+use peat_gateway_state::internal::{QualifiedName, TokenPrincipal};
 use peat_gateway_state::record::{AuditAction, AuditEntry};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -26,6 +27,8 @@ pub enum AuditDecision {
 }
 
 /// Returns the formation that an entry's target belongs to.
+///
+/// Unlike `AuditTarget::formation`, this treats a note as part of the path, because existing exports have that result.
 pub(super) fn app_id(entry: &AuditEntry) -> Option<String> {
     match entry.target.split('/').collect::<Vec<_>>()[..] {
         ["formation", _, app]
@@ -45,12 +48,13 @@ pub(super) fn identity(entry: &AuditEntry) -> Option<(String, String)> {
         return None;
     }
     let principal = entry.actor.principal.as_str();
-    // A person is `<name> (<organization>:<provider>)`.
-    let person = principal.strip_suffix(')').and_then(|rest| rest.rsplit_once(" ("));
-    let person = person.and_then(|(name, provider)| Some((name, provider.split_once(':')?.1)));
-    Some(match (entry.detail("grounds"), person, principal.strip_prefix("token/")) {
+    let person = QualifiedName::parse(principal).and_then(|person| {
+        let (_org, idp_id) = person.provider.split_once(':')?;
+        Some((person.name, idp_id))
+    });
+    Some(match (entry.detail("grounds"), person, TokenPrincipal::parse(principal)) {
         (Some("provider") | None, Some((name, idp_id)), _) => (idp_id.to_owned(), name.to_owned()),
-        (_, _, Some(token_id)) => ("token".to_owned(), format!("token:{token_id}")),
+        (_, _, Some(token)) => ("token".to_owned(), format!("token:{}", token.id)),
         _ => ("none".to_owned(), principal.to_owned()),
     })
 }

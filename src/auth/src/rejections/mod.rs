@@ -15,6 +15,7 @@ use peat_gateway_state::command::{
     ORIGIN_FROM, REJECTIONS_PER_COMMAND_MAX, RecordRejections, RejectionRecord,
 };
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
+use peat_gateway_state::internal::{AuditTarget, DeviceTarget};
 use peat_gateway_state::record::AuditDetail;
 use peat_gateway_state::{Command, query};
 use tokio_util::sync::CancellationToken;
@@ -174,10 +175,11 @@ impl RejectionLog {
         let app = denial.app.as_deref().or(ids.app).and_then(|app| AppId::parse(app).ok());
         let app =
             app.filter(|app| matches!(query::formation(snapshot.reader(), &org, app), Ok(Some(_))));
-        let target = match app {
-            Some(app) => format!("formation/{org}/{app}: {}", key.target),
-            None => format!("organization/{org}: {}", key.target),
+        let path = match app {
+            Some(app) => format!("formation/{org}/{app}"),
+            None => format!("organization/{org}"),
         };
+        let target = AuditTarget::with_note(&path, &key.target);
         // A person can't get a new budget by changing their name, and requests without any credential can't use up
         // the budget of rejected credentials.
         let account = match key.details.iter().find(|detail| detail.name == AuditDetail::ACTOR_ID) {
@@ -205,7 +207,7 @@ impl RejectionLog {
         let Ok(scope) = FormationRef::parse(org, app) else { return operation };
         match self.store.read_local().await {
             Ok(snapshot) if scope.formation(&snapshot).is_ok() => {
-                format!("{operation} {org}/{app}")
+                DeviceTarget { operation: &operation, org, app }.to_string()
             }
             _ => operation,
         }
@@ -277,11 +279,11 @@ impl RejectionLog {
         let mut records = Vec::new();
         let mut organizations = self.organizations();
         for (key, counter) in self.counts.take() {
-            if let Some((operation, org, app)) = device_target(&key.target)
+            if let Some(DeviceTarget { operation, org, app }) = DeviceTarget::parse(&key.target)
                 && let Ok(org) = OrgId::parse(org)
                 && let Some(at) = created_at(&org).filter(|at| *at <= counter.first_at)
             {
-                let target = format!("formation/{org}/{app}: {operation}");
+                let target = AuditTarget::with_note(&format!("formation/{org}/{app}"), operation);
                 organizations.count(
                     &(org, at),
                     "devices",
@@ -297,14 +299,6 @@ impl RejectionLog {
         }
         records
     }
-}
-
-/// Splits the target of a rejected device request, such as `peat/enroll/1 acme/alpha`, into the operation, the
-/// organization and the formation.
-pub fn device_target(target: &str) -> Option<(&str, &str, &str)> {
-    let (operation, formation) = target.rsplit_once(' ')?;
-    let (org, app) = formation.split_once('/')?;
-    (!org.is_empty()).then_some((operation, org, app))
 }
 
 /// A pending batch of rejections. Its name makes the write idempotent.

@@ -1,6 +1,6 @@
 //! Decides which audit entries a search matches.
 
-use peat_gateway_state::internal::{AuditName, RESOURCE_NAME_DETAIL, resource_name};
+use peat_gateway_state::internal::{AuditName, AuditTarget, RESOURCE_NAME_DETAIL, resource_name};
 use peat_gateway_state::record::{AuditAction, AuditDetail, AuditEntry};
 use peat_gateway_state::{ReadError, Reader};
 
@@ -74,7 +74,9 @@ impl Filter {
             || actions.contains(&entry.effective_action())
             || entry.true_name().is_some_and(|name| self.names.contains(&name));
         let is_candidate = has_action
-            && app.as_ref().is_none_or(|app| formation_of(&entry.target) == Some(app))
+            && app
+                .as_ref()
+                .is_none_or(|app| AuditTarget::parse(&entry.target).formation() == Some(app))
             && result.as_ref().is_none_or(|result| {
                 *result == entry.result || (result == "refused" && is_rejected)
             })
@@ -103,22 +105,11 @@ fn targets(reader: &dyn Reader, entry: &AuditEntry) -> Result<Vec<String>, ReadE
         let details = entry.details.iter().flatten();
         let naming = details.filter(|detail| NAMING_DETAILS.contains(&detail.name.as_str()));
         let recorded = naming.flat_map(|detail| detail.before.iter().chain([&detail.value]));
-        // An API token's name is the note in its target, which may continue with its role.
-        let note = entry.target.strip_prefix("api-token/").and_then(|rest| rest.split_once(": "));
-        let noted = note.map(|(_, note)| note.rsplit_once(" as ").map_or(note, |(name, _)| name));
+        let noted = AuditTarget::parse(&entry.target).api_token_name();
         let names = recorded.chain(&current).map(String::as_str).chain(noted);
         targets.extend(names.map(|name| entry.target.replacen(id, name, 1)));
     }
     Ok(targets)
-}
-
-/// Returns the formation in a target such as `formation/acme/alpha` or `certificate/acme/alpha/drone-7`.
-fn formation_of(target: &str) -> Option<&str> {
-    let mut parts = target.split_once(": ").map_or(target, |(path, _note)| path).split('/');
-    let kind = parts.next()?;
-    let app = parts.nth(1)?;
-    // A sink ID appears in the same position and may look like a formation ID.
-    (kind == "formation" || (kind != "sink" && parts.next().is_some())).then_some(app)
 }
 
 /// Returns whether a target is `parent` or is nested under it. A colon precedes a document's ID, and the note

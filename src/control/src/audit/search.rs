@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use peat_gateway_state::audit::chain_target;
 use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::internal::DeviceTarget;
 use peat_gateway_state::record::{AuditAction, AuditEntry};
 use peat_gateway_state::{ReadError, Reader, query};
 
@@ -101,11 +102,9 @@ impl Audit {
             let filter = Filter::from(search);
             page.fill(reader, true, limit, |entry| {
                 Ok(entry.action == AuditAction::Refused
-                    && rejections::device_target(&entry.target).is_some_and(
-                        |(_, its_org, its_app)| {
-                            its_org == org && app.as_ref().is_none_or(|app| its_app == app)
-                        },
-                    )
+                    && DeviceTarget::parse(&entry.target).is_some_and(|target| {
+                        target.org == org && app.as_ref().is_none_or(|app| target.app == app)
+                    })
                     && filter.matches(reader, entry)?)
             })
         };

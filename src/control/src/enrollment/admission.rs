@@ -5,6 +5,7 @@ use peat_gateway_identity::PollResult;
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::{Entitlement, IssueCertificate, RequestEnrollment};
 use peat_gateway_state::ids::{MeshNodeId, PublicKey, ScopedId};
+use peat_gateway_state::internal::TokenPrincipal;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
     AdmissionBasis, Certificate, EnrollmentPolicy, EnrollmentRequest, EnrollmentToken, Formation,
@@ -252,7 +253,9 @@ impl Enrollment {
     ) -> Result<Reply<Admission>, Error> {
         let Issuance { wanted, entitlement, claim, possession } = issuance;
         let actor = match &entitlement {
-            Entitlement::Token { token_id, .. } => actor(applicant, format!("token/{token_id}")),
+            Entitlement::Token { token_id, .. } => {
+                actor(applicant, TokenPrincipal { id: token_id.as_str() }.to_string())
+            }
             Entitlement::Provider { voucher, .. } => {
                 let provider =
                     ScopedId { org: Some(scope.org.clone()), id: voucher.idp_id.clone() };

@@ -1,6 +1,7 @@
 //! Lists, redrives and discards dead letters, which are events that a sink's destination rejected.
 
 use peat_gateway_state::command::{DiscardDeadLetters, RedriveDeadLetters};
+use peat_gateway_state::internal::AuditTarget;
 use peat_gateway_state::record::{AuditAction, DeadLetter, DeadLetterSelector, DeadLetterState};
 use peat_gateway_state::{Command, Outcome, query};
 
@@ -89,7 +90,8 @@ impl DeadLetters {
         let Some((letter, event)) = letter.zip(event) else {
             return Err(Error::not_found("dead letter", &sequence.to_string()));
         };
-        let target = format!("sink/{org}/{sink}/{sequence}: {}/{}", letter.app_id, letter.document);
+        let document = format!("{}/{}", letter.app_id, letter.document);
+        let target = AuditTarget::with_note(&format!("sink/{org}/{sink}/{sequence}"), document);
         self.access_log.record(
             call,
             snapshot.reader(),

@@ -8,7 +8,7 @@ use peat_gateway_cdc::sinks::{Failure, Kind as _, OpenContext, Settings};
 use peat_gateway_cdc::{attempt_log, test_event_with};
 use peat_gateway_state::audit::destination;
 use peat_gateway_state::ids::{AppId, OrgId};
-use peat_gateway_state::internal::SINK_ROUTES_FROM;
+use peat_gateway_state::internal::{AuditTarget, SINK_ROUTES_FROM};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Attempt, AuditAction, Payload, SinkFilter};
 
@@ -93,7 +93,8 @@ impl Sinks {
         let TestedSink { org, sink, filter, payload } = tested;
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         existing_organization(&snapshot, org)?;
-        let target = format!("sink/{org}/{sink}: {}", destination(&settings.stored()));
+        let target =
+            AuditTarget::with_note(&format!("sink/{org}/{sink}"), destination(&settings.stored()));
         self.access_log.record(
             call,
             snapshot.reader(),
