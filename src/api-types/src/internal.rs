@@ -2,7 +2,7 @@
 
 pub use crate::provider_fields::REMOVE_CLIENT_SECRET;
 pub use crate::ranges::{OutOfRange, check_ranges};
-pub use crate::strict::Strict;
+pub use crate::strict::{Checked, Strict, UnknownField};
 
 /// Reads times as people and devices write them.
 pub mod times {

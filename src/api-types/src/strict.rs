@@ -12,33 +12,74 @@ pub struct Strict<T>(pub T);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Strict<T> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let mut problem = None;
-        // A trait object, so that all types share the code for the fields that they have in common.
-        let record: &mut dyn FnMut(Path<'_>) = &mut |path| {
-            if problem.is_none()
-                && let Path::Map { key, .. } = &path
-            {
-                problem = Some(format!(
-                    "{}: unknown field `{key}`",
-                    dotted(&path).trim_start_matches('.')
-                ));
-            }
-        };
-        let value = serde_ignored::deserialize(from, record)?;
-        problem.map_or_else(|| Ok(Self(value)), |problem| Err(D::Error::custom(problem)))
+        let Checked(result) = Checked::deserialize(from)?;
+        result.map(Self).map_err(D::Error::custom)
     }
 }
 
-/// Formats a path like those in the parser's other errors, such as `.policies[0].ignore`.
-fn dotted(path: &Path<'_>) -> String {
-    match path {
-        Path::Root => String::new(),
-        Path::Seq { parent, index } => format!("{}[{index}]", dotted(parent)),
-        Path::Map { parent, key } => format!("{}.{key}", dotted(parent)),
+/// Like [`Strict`], but keeps the first unknown field as data, which a deserializer's error can't carry.
+pub struct Checked<T>(pub Result<T, UnknownField>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Checked<T> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut unknown = None;
+        // A trait object, so that all types share the code for the fields that they have in common.
+        let record: &mut dyn FnMut(Path<'_>) = &mut |path| {
+            if unknown.is_none()
+                && let Path::Map { key, .. } = &path
+            {
+                unknown = Some(UnknownField { name: key.clone(), path: steps(&path) });
+            }
+        };
+        let value = serde_ignored::deserialize(from, record)?;
+        Ok(Self(unknown.map_or(Ok(value), Err)))
+    }
+}
+
+/// A field that its type doesn't have.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: unknown field `{name}`", dotted(path))]
+pub struct UnknownField {
+    name: String,
+    path: Vec<Step>,
+}
+
+impl UnknownField {
+    /// Returns the keys and indexes that lead to the field, and finally its name.
+    pub fn path(&self) -> impl Iterator<Item = String> {
+        self.path.iter().map(|step| match step {
+            Step::Index(index) => index.to_string(),
+            Step::Key(key) => key.clone(),
+        })
+    }
+}
+
+#[derive(Debug)]
+enum Step {
+    Index(usize),
+    Key(String),
+}
+
+fn steps(path: &Path<'_>) -> Vec<Step> {
+    let (parent, last) = match path {
+        Path::Root => return Vec::new(),
+        Path::Seq { parent, index } => (parent, Some(Step::Index(*index))),
+        Path::Map { parent, key } => (parent, Some(Step::Key(key.clone()))),
         Path::Some { parent }
         | Path::NewtypeStruct { parent }
-        | Path::NewtypeVariant { parent } => dotted(parent),
-    }
+        | Path::NewtypeVariant { parent } => (parent, None),
+    };
+    steps(parent).into_iter().chain(last).collect()
+}
+
+/// Formats a path like those in the parser's other errors, such as `policies[0].ignore`.
+fn dotted(path: &[Step]) -> String {
+    let parts = path.iter().enumerate().map(|(position, step)| match step {
+        Step::Index(index) => format!("[{index}]"),
+        Step::Key(key) if position == 0 => key.clone(),
+        Step::Key(key) => format!(".{key}"),
+    });
+    parts.collect()
 }
 
 #[cfg(test)]

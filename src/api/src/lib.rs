@@ -46,6 +46,7 @@ mod inbox;
 mod ingress;
 mod jobs;
 mod journal;
+mod json;
 mod keys;
 mod layers;
 mod limits;

@@ -42,6 +42,7 @@ impl<'a> QueryString<'a> {
         serde_path_to_error::deserialize(self).map_err(|error| {
             match error.path().iter().next_back() {
                 Some(Segment::Map { key }) => invalid_parameter(key, &expectation(error.inner())),
+                // The error type is `serde_urlencoded`'s choice, and names a missing field only in its text.
                 _ => match error.inner().to_string().strip_prefix("missing field ") {
                     Some(name) => invalid_parameter(name.trim_matches('`'), "is required"),
                     None => {

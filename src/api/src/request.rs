@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use axum::Json;
 use axum::body::Bytes;
-use axum::extract::rejection::JsonRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, header};
 use http_body_util::LengthLimitError;
-use peat_gateway_api_types::internal::Strict;
+use peat_gateway_api_types::internal::Checked;
 use peat_gateway_api_types::query::{ConsistencyQuery, MinIndexQuery, ReadConsistency};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::limits::BODY_BYTES_MAX;
@@ -20,10 +18,10 @@ use peat_gateway_state::record::REASON_BYTES_MAX;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 
-use super::Api;
 use super::problem::Failure;
 use super::query::{QueryString, invalid_parameter};
 use super::request_context::RequestContext;
+use super::{Api, json};
 
 /// The header with the minimum log index that a request requires.
 const MIN_INDEX: HeaderName = HeaderName::from_static("x-peat-min-index");
@@ -157,7 +155,8 @@ pub(super) struct Body<T>(pub(super) T);
 
 impl<T: DeserializeOwned> FromBody for Body<T> {
     fn read(headers: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
-        TolerantBody::read(headers, bytes).map(|TolerantBody(Strict(value))| Self(value))
+        let TolerantBody(Checked(result)) = TolerantBody::read(headers, bytes)?;
+        result.map(Self).map_err(|field| json::unknown_field(&field))
     }
 }
 
@@ -173,17 +172,7 @@ impl<T: DeserializeOwned> FromBody for TolerantBody<T> {
                 "the body must be JSON: send `Content-Type: application/json`",
             ));
         }
-        Json::from_bytes(bytes).map(|Json(value)| Self(value)).map_err(|rejection| {
-            let detail = without_found_text(cause(&rejection));
-            match rejection {
-                JsonRejection::JsonDataError(_) => {
-                    let pointer = pointer(&detail);
-                    let error = Error::new(Kind::Unprocessable, "invalid_body", detail);
-                    Error { pointer, ..error }
-                }
-                _ => Error::new(Kind::Invalid, "malformed_json", detail),
-            }
-        })
+        json::parse(bytes).map(Self)
     }
 }
 
@@ -216,32 +205,6 @@ pub(super) fn is_json(headers: &HeaderMap) -> bool {
     let essence = essence.trim().to_ascii_lowercase();
     essence == "application/json"
         || (essence.starts_with("application/") && essence.ends_with("+json"))
-}
-
-/// Returns the innermost cause, which is the parser's own message.
-fn cause(rejection: &dyn std::error::Error) -> String {
-    match rejection.source() {
-        Some(source) => source.to_string(),
-        None => rejection.to_string(),
-    }
-}
-
-/// Removes the unexpected string value from a parser error. It may be a secret in the wrong field, and
-/// clients log responses.
-fn without_found_text(detail: String) -> String {
-    let found = detail.split_once(": string \"").and_then(|(before, rest)| {
-        let (_, expected) = rest.rsplit_once("\", expected ")?;
-        Some(format!("{before}: string, expected {expected}"))
-    });
-    found.unwrap_or(detail)
-}
-
-/// Extracts the JSON pointer from a parser error such as `sink_type.Webhook.url: invalid type …`.
-fn pointer(detail: &str) -> Option<String> {
-    let (path, _) = detail.split_once(": ")?;
-    let named =
-        path != "." && path.bytes().all(|b| b.is_ascii_alphanumeric() || b"_.[]-".contains(&b));
-    named.then(|| format!("/{}", path.replace(['.', '['], "/").replace(']', "")))
 }
 
 pub(super) fn unreadable(error: &axum::Error, bytes_max: usize) -> Error {

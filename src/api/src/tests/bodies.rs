@@ -134,3 +134,13 @@ async fn types_that_are_open_in_responses_are_strict_in_requests() {
         assert_eq!(problem["errors"][0]["pointer"], pointer);
     }
 }
+
+#[tokio::test]
+async fn pointer_names_a_field_whatever_its_name_contains() {
+    let gateway = Gateway::with_acme().await;
+    for (name, pointer) in [("a.b", "/a.b"), ("a: b", "/a: b"), ("a/b~", "/a~1b~0")] {
+        let body = format!(r#"{{"org_id":"b","display_name":"B","{name}":1}}"#);
+        let response = gateway.request(Method::POST, "/orgs", &[JSON], &body).await;
+        assert_eq!(response.problem(422, "invalid_body")["errors"][0]["pointer"], pointer);
+    }
+}
