@@ -20,6 +20,10 @@ use crate::journal::Journal as _;
 const BACKLOG: u64 = 3_000;
 /// Deadline for the arrival of a write that its device didn't push.
 const SUPPRESSED_WRITE_LIMIT: Duration = Duration::from_secs(5);
+/// How long a device's counters must stay the same for it to be quiet. The probes of a change follow it sooner.
+const QUIET_TIME: Duration = Duration::from_millis(3500);
+/// The period that the limits on an idle device's load apply to. A new link gets three liveness probes in it.
+const IDLE_PERIOD: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 fn peat_mesh(dialect: Dialect) -> PeerProfile {
@@ -34,7 +38,7 @@ fn put_all(node: &MeshNode, documents: u64) {
     }
 }
 
-async fn wait(what: &str, condition: impl Fn() -> bool) {
+async fn wait(what: &str, mut condition: impl FnMut() -> bool) {
     let started = Instant::now();
     while !condition() {
         assert!(started.elapsed() < WAIT_TIMEOUT, "timed out waiting for {what}");
@@ -201,6 +205,35 @@ async fn device_with_a_wrong_secret_is_counted_until_it_is_removed() {
     outsider.stop().await;
 }
 
+/// Waits until a device is quiet, and then until it has been idle for [`IDLE_PERIOD`]. Fails as soon as its load
+/// exceeds that of an idle device.
+async fn wait_until_idle(node: &MeshNode) -> Result<(), String> {
+    let mut quiet = node.status();
+    let mut changed_at = Instant::now();
+    wait("the device to become quiet", || {
+        let status = node.status();
+        if status != quiet {
+            quiet = status;
+            changed_at = Instant::now();
+        }
+        changed_at.elapsed() >= QUIET_TIME
+    })
+    .await;
+
+    let check_load = || {
+        let status = node.status();
+        let stored = status.stored - quiet.stored;
+        let sent = status.bytes_sent - quiet.bytes_sent;
+        if stored > 5 || sent >= 10_000 {
+            return Err(format!("stored {stored} documents, sent {sent} bytes"));
+        }
+        Ok(())
+    };
+    let started = Instant::now();
+    wait("an idle period", || check_load().is_err() || started.elapsed() >= IDLE_PERIOD).await;
+    check_load()
+}
+
 /// Runs in real time, because Iroh compares Tokio's timers with the system's clock and spins if a test pauses Tokio's.
 /// The tests in `device` cover the timing of probes and checks with an injected clock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -210,26 +243,9 @@ async fn idle_mesh_puts_almost_no_load_on_its_devices() {
     put_all(&node, 300);
     let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
     observer.wait_until_synced(&node, "everything").await;
-    let mut quiet = node.status();
-    loop {
-        // Longer than the delay of the probes that follow the last change.
-        sleep(Duration::from_millis(3500)).await;
-        let before = std::mem::replace(&mut quiet, node.status());
-        if before == quiet {
-            break;
-        }
-    }
-    // The backlog is followed by one more request for all documents, which may fall into the first period.
-    for period in 0.. {
-        // Long enough for three liveness probes, which a new link gets.
-        sleep(Duration::from_secs(15)).await;
-        let before = std::mem::replace(&mut quiet, node.status());
-        let stored = quiet.stored - before.stored;
-        let sent = quiet.bytes_sent - before.bytes_sent;
-        if stored <= 5 && sent < 10_000 {
-            break;
-        }
-        assert!(period == 0, "stored {stored} documents, sent {sent} bytes");
+    // The backlog is followed by one more request for all documents, which may interrupt the first attempt.
+    if wait_until_idle(&node).await.is_err() {
+        wait_until_idle(&node).await.unwrap();
     }
     observer.stop().await;
     node.stop().await;
