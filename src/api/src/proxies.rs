@@ -57,10 +57,15 @@ impl TrustedProxies {
         let refresh = async move || {
             let mut networks = fixed.to_vec();
             let mut problem = None;
-            for found in join_all(names.iter().map(|name| resolve(name))).await {
+            let results = join_all(names.iter().map(|name| resolve(name))).await;
+            for (name, found) in names.iter().zip(results) {
                 match found {
                     Ok(addresses) => networks.extend(addresses),
-                    Err(why) => problem = Some(why),
+                    Err(error) => {
+                        problem = Some(format!(
+                            "failed to resolve {name}, so its proxies aren't trusted: {error}"
+                        ));
+                    }
                 }
             }
             *self.0.write().unwrap_or_else(PoisonError::into_inner) = networks.into();
@@ -71,12 +76,8 @@ impl TrustedProxies {
     }
 }
 
-async fn resolve(name: &str) -> Result<Vec<Network>, String> {
-    let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((name, 0))).await;
-    match found.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-        Ok(addresses) => Ok(addresses.map(|address| address.ip().into()).collect()),
-        Err(error) => {
-            Err(format!("failed to resolve {name}, so its proxies aren't trusted: {error}"))
-        }
-    }
+async fn resolve(name: &str) -> std::io::Result<Vec<Network>> {
+    let lookup = tokio::net::lookup_host((name, 0));
+    let addresses = tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await??;
+    Ok(addresses.map(|address| address.ip().into()).collect())
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use peat_gateway_cluster::membership::MembershipError;
 use peat_gateway_host::causes::chain;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::pem;
 use reqwest::StatusCode;
 use serde_json::Value;
@@ -17,13 +18,14 @@ pub(crate) trait Remedy: std::error::Error + Sized {
     /// Returns what the operator should do, if that is known.
     fn remedy(&self) -> Option<String>;
 
-    /// Returns the error with all its causes, followed by the remedy.
+    /// Returns the error with all its causes, and the remedy.
+    fn diagnosis(&self) -> Diagnosis {
+        Diagnosis { cause: chain(self), remedy: self.remedy() }
+    }
+
+    /// Returns the diagnosis as one message.
     fn describe(&self) -> String {
-        let cause = chain(self);
-        match self.remedy() {
-            Some(remedy) => format!("{cause}; {remedy}"),
-            None => cause,
-        }
+        self.diagnosis().to_string()
     }
 }
 

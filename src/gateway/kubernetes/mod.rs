@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use peat_gateway_cluster::{Handle, InitialMembers, Leadership};
 use peat_gateway_config as config;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
@@ -144,10 +145,10 @@ impl Reconciler {
         }
     }
 
-    /// Reports or clears a problem. Returns its text if it is new, so that it is logged only once.
-    fn report(&self, kind: ProblemKind, error: Option<impl Remedy>) -> Option<String> {
-        let problem = error.map(|error| error.describe());
-        let has_changed = self.problems.report(kind, problem.clone());
+    /// Reports or clears a problem. Returns it if it is new, so that it is logged only once.
+    fn report(&self, kind: ProblemKind, error: Option<impl Remedy>) -> Option<Diagnosis> {
+        let problem = error.map(|error| error.diagnosis());
+        let has_changed = self.problems.diagnose(kind, problem.clone());
         problem.filter(|_| has_changed)
     }
 }

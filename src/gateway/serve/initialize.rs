@@ -4,6 +4,7 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::{Handle, ProposeError};
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_keys::check::{self, KEY_CHECK_TEXT, MissingKeys, key_check_binding};
 use peat_gateway_keys::{KeyError, Keyring};
@@ -148,10 +149,9 @@ fn check_secrets(
 fn report_missing_keys(problems: &ProblemRegistry, missing: Option<MissingKeys>) {
     let problem = missing.map(|MissingKeys { first, secrets, .. }| {
         let cause = format!("{secrets} secrets can't be decrypted: {first}");
-        let remedy = "configure that key on this node too";
-        format!("{cause}; {remedy}")
+        Diagnosis::new(cause, "configure that key on this node too")
     });
-    problems.report(ProblemKind::KEYS, problem);
+    problems.diagnose(ProblemKind::KEYS, problem);
 }
 
 /// Decrypts the key check value, retrying until the key provider responds.

@@ -18,6 +18,7 @@ use peat_gateway_api::{Access, ApiSettings, CertificateError, ServerCertificate,
 use peat_gateway_cluster::{Handle, PeerTlsError};
 use peat_gateway_config::{Config, Secret, TokenError, check_admin_tokens, check_cluster_token};
 use peat_gateway_host::causes::chain;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_host::saved_text::decode;
 use peat_gateway_host::secret::SecretError;
@@ -52,11 +53,6 @@ enum ReloadError {
     Secret { path: PathBuf, defect: SecretError },
     #[error(transparent)]
     Token(#[from] TokenError),
-}
-
-impl ReloadError {
-    /// What the operator should know and do, which is the same for every cause.
-    const REMEDY: &str = "keeping the previous version. Fix the file";
 }
 
 /// Certificates or tokens whose files are watched.
@@ -229,8 +225,9 @@ impl Reload {
             Err(error) if failed_before => {
                 self.invalid.with_label_values(&[what]).set(1);
                 let reason = chain(&error);
-                let problem = format!("{reason}; {}", ReloadError::REMEDY);
-                if self.problems.report(kind, Some(problem)) {
+                let cause = format!("{reason}; keeping the previous version");
+                let problem = Diagnosis::new(cause, "fix the file");
+                if self.problems.diagnose(kind, Some(problem)) {
                     error!(what, reason, "failed to reload file; keeping the previous version");
                     self.reloads.with_label_values(&[what, "refused"]).inc();
                 }
