@@ -8,9 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_api_types::OpenProblem;
-use peat_gateway_cluster::{MemberResponse, NodeId};
+use peat_gateway_cluster::MemberResponse;
 use peat_gateway_host::internal::{Details, Diagnosis};
 use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry, Scope, TenantProblem};
+use peat_gateway_state::ids::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::Error;

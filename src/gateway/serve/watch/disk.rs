@@ -118,7 +118,7 @@ mod tests {
             assert!(first as u64 * SAMPLE_S <= 6 * 3600, "{period_s}: {first}");
             assert!(all[720..].iter().all(Option::is_some), "{period_s}: the warning flaps");
             assert!(
-                problem(all[2879].unwrap()).contains("about 3 days"),
+                problem(all[2879].unwrap()).cause.contains("about 3 days"),
                 "{period_s}: {:?}",
                 all[2879]
             );
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn warning_ends_when_the_growth_does() {
         let all = forecasts(|second| second.min(3600) * (2 << 20));
-        assert!(problem(all[119].unwrap()).contains("about 2 hours"));
+        assert!(problem(all[119].unwrap()).cause.contains("about 2 hours"));
         assert_eq!(all[480], None);
     }
 }
