@@ -37,6 +37,7 @@ pub mod hash;
 pub mod ids;
 pub mod internal;
 pub mod keys;
+mod memory_rows;
 pub mod outcome;
 pub mod query;
 pub mod record;

@@ -38,7 +38,7 @@ fn old_entries_go_and_the_chain_records_where_it_continues() {
     assert!(format!("{:?}", entry(6)).contains(&entry(4).unwrap().previous.to_string()));
 
     // Removing one more entry behind the gateway's back doesn't pass as retention.
-    cluster.rows.0.remove(&(Space::Audit, keys::audit(Some(&org("acme")), 4)));
+    cluster.rows.remove(&(Space::Audit, keys::audit(Some(&org("acme")), 4)));
     assert!(matches!(verdict(&cluster), AuditVerdict::Broken { number: 4, .. }));
 }
 
@@ -56,7 +56,7 @@ fn entries_stay_until_they_are_forwarded() {
 fn altered_entry_is_kept_as_evidence() {
     let mut cluster = Cluster::with_acme();
     cluster.done(retain(60_000));
-    let row = cluster.rows.0.get_mut(&(Space::Audit, keys::audit(Some(&org("acme")), 3))).unwrap();
+    let row = cluster.rows.get_mut(&(Space::Audit, keys::audit(Some(&org("acme")), 3))).unwrap();
     *row =
         codec::encode(&AuditEntry { target: "other".into(), ..codec::decode_exact(row).unwrap() });
     cluster.done(make::rename_organization("acme", "Acme"));

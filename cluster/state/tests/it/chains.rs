@@ -16,8 +16,7 @@ struct ChainEnd {
 /// Verifies acme's chain, and returns its head.
 fn end(cluster: &Cluster) -> ChainEnd {
     let acme = org("acme");
-    let has_own_row =
-        cluster.rows.0.contains_key(&(Space::AuditHead, keys::audit_head(Some(&acme))));
+    let has_own_row = cluster.rows.contains_key(&(Space::AuditHead, keys::audit_head(Some(&acme))));
     let head = query::audit_head(&cluster.rows, Some(&acme)).expect("rows are read");
     let verdict = query::verify_audit(&cluster.rows, Some(&acme)).expect("rows are read");
     assert_eq!(verdict, AuditVerdict::Intact(head));

@@ -62,7 +62,7 @@ fn request(document: &str, action: DocumentAction) -> Command {
 }
 
 fn has_secret(cluster: &Cluster) -> bool {
-    cluster.rows.0.values().any(|value| value.windows(6).any(|text| text == b"SECRET"))
+    cluster.rows.values().any(|value| value.windows(6).any(|text| text == b"SECRET"))
 }
 
 #[test]

@@ -147,7 +147,7 @@ fn full_sink_dead_letters_nothing_and_events_missed_while_paused_are_recorded() 
     );
     let key = peat_gateway_state::keys::sink(&org("acme"), &sink_id("S1"));
     let stored = Cursor { letters: Some(full), ..cursor(&cluster) };
-    cluster.rows.0.insert((Space::Cursor, key), peat_gateway_state::codec::encode(&stored));
+    cluster.rows.insert((Space::Cursor, key), peat_gateway_state::codec::encode(&stored));
     let report = DeadLetterReport { set_aside: vec![refused(7, 1, "x")], ..report() };
     let command = make::settle(cluster.fence(), report);
     assert_eq!(cluster.rejected(command), code::DEAD_LETTERS_FULL);

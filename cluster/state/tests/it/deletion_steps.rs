@@ -23,7 +23,7 @@ fn append(cluster: &Cluster, org_id: &str, numbers: std::ops::Range<usize>) -> C
 }
 
 /// Returns a cluster in which `acme` has many documents, and its neighbor in the key order has a few.
-fn populated(version: u16) -> Cluster {
+pub(crate) fn populated(version: u16) -> Cluster {
     let mut cluster = Cluster::with_acme_at(version);
     for first in (0..DOCUMENTS).step_by(100) {
         cluster.done(append(&cluster, "acme", first..first + 100));
@@ -34,20 +34,20 @@ fn populated(version: u16) -> Cluster {
     cluster
 }
 
-fn is_deleting(cluster: &Cluster) -> bool {
+pub(crate) fn is_deleting(cluster: &Cluster) -> bool {
     !deleting_organizations(&cluster.rows).expect("rows in memory are read").is_empty()
 }
 
-fn step(cluster: &Cluster) -> Command {
+pub(crate) fn step(cluster: &Cluster) -> Command {
     let step = ContinueDeletion { fence: cluster.fence(), org_id: org("acme") };
     Extension::ContinueDeletion(step).into()
 }
 
 /// Applies a command, checks that its work was bounded, and returns whether it succeeded.
 fn send_bounded(cluster: &mut Cluster, command: Command) -> bool {
-    let before: BTreeSet<_> = cluster.rows.0.keys().cloned().collect();
+    let before: BTreeSet<_> = cluster.rows.keys().cloned().collect();
     let outcome = cluster.send(command).outcome;
-    let changed = before.symmetric_difference(&cluster.rows.0.keys().cloned().collect()).count();
+    let changed = before.symmetric_difference(&cluster.rows.keys().cloned().collect()).count();
     assert!(changed <= CHANGED_ROWS_MAX, "one entry added or removed {changed} rows");
     match outcome {
         Outcome::Refused(rejection) => assert_eq!(rejection.code, DELETION_IN_PROGRESS),
@@ -98,7 +98,7 @@ fn steps_remove_exactly_the_rows_that_one_entry_did() {
             let step = step(&new);
             assert!(send_bounded(&mut new, step));
         }
-        assert!(old.rows.0.keys().eq(new.rows.0.keys()));
+        assert!(old.rows.keys().eq(new.rows.keys()));
         assert_eq!(replay(&new.log, &[3]), (new.rows, new.hash));
     }
 }

@@ -8,7 +8,7 @@ use peat_gateway_state::{Command, Outcome, Space, codec, keys, query};
 use crate::golden::all_commands;
 use crate::relocation::{arrive, hand_over, owned, stop};
 use crate::support::make::{self, org};
-use crate::support::{Cluster, enroll};
+use crate::support::{Cluster, Without, enroll};
 
 fn each_request(mut check: impl FnMut(&Command, Effect, Request<'_>)) {
     let commands = all_commands();
@@ -61,7 +61,6 @@ fn held() -> Cluster {
     let origin = ClusterOrigin { is_held: Some(true), ..ClusterOrigin::default() };
     cluster
         .rows
-        .0
         .insert((Space::Cluster, keys::cluster(ClusterKey::Origin)), codec::encode(&origin));
     cluster.hash = cluster.rows.hash();
     cluster

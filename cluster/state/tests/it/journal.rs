@@ -7,8 +7,8 @@ use peat_gateway_state::record::*;
 use peat_gateway_state::space::Space;
 use peat_gateway_state::{Command, Outcome, codec};
 
-use crate::support::Cluster;
 use crate::support::make::{self, app, doc, hash, org};
+use crate::support::{Cluster, Without};
 
 fn sequences(cluster: &Cluster) -> Vec<(u64, String, u64)> {
     let events = query::journal_events(&cluster.rows, &org("acme"), 0, 1000, 1 << 20)

@@ -44,9 +44,9 @@ proptest! {
         let mut merged: Map = base.iter().map(|(k, v)| (k.clone(), v.to_vec())).collect();
         let mut rows = Rows::default();
         for (key, value) in &merged {
-            rows.0.insert((SPACE, key.clone()), value.clone());
+            rows.insert((SPACE, key.clone()), value.clone());
             // Rows of an adjacent key space must never appear in the scan.
-            rows.0.insert((Space::OrganizationCounters, key.clone()), vec![0xee]);
+            rows.insert((Space::OrganizationCounters, key.clone()), vec![0xee]);
         }
         let mut below = Overlay::new(&rows);
         write(&mut below, &mut merged, &lower);
@@ -87,8 +87,8 @@ fn write(overlay: &mut Overlay<'_>, merged: &mut Map, writes: &[(Vec<u8>, Option
 #[test]
 fn finish_returns_only_changed_rows_and_keeps_the_hash_correct() {
     let mut rows = Rows::default();
-    rows.0.insert((SPACE, b"same".to_vec()), b"1".to_vec());
-    rows.0.insert((SPACE, b"gone".to_vec()), b"2".to_vec());
+    rows.insert((SPACE, b"same".to_vec()), b"1".to_vec());
+    rows.insert((SPACE, b"gone".to_vec()), b"2".to_vec());
     let mut hash = rows.hash();
 
     let mut overlay = Overlay::new(&rows);

@@ -107,7 +107,7 @@ fn organizations_with_journal_rows_are_found_without_the_others() {
         cluster.done(make::append(cluster.fence(), id, batches));
     }
     assert_eq!(query::journal_organizations(&cluster.rows).unwrap(), ["a", "ab", "c"].map(org));
-    cluster.rows.0.insert((Space::Journal, vec![1]), Vec::new());
+    cluster.rows.insert((Space::Journal, vec![1]), Vec::new());
     let error = query::journal_organizations(&cluster.rows).unwrap_err();
     assert!(matches!(error, ReadError::Decode { space: "journal", .. }), "{error}");
 }
@@ -134,7 +134,7 @@ fn corrupt_row_is_reported_and_stops_apply() {
     let mut cluster = Cluster::with_acme();
     let acme = org("acme");
     for space in [Space::Organization, Space::OrganizationCounters] {
-        cluster.rows.0.insert((space, keys::organization(&acme)), vec![0xff]);
+        cluster.rows.insert((space, keys::organization(&acme)), vec![0xff]);
     }
     let error = query::organization(&cluster.rows, &acme).unwrap_err();
     assert!(matches!(error, ReadError::Decode { space: "organization", .. }), "{error}");

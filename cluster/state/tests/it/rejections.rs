@@ -10,8 +10,8 @@ use peat_gateway_state::space::Space;
 use peat_gateway_state::{Command, Envelope, Outcome, RejectionKind};
 
 use crate::enrollment::rejections as enrollment;
-use crate::support::Cluster;
 use crate::support::make::{self, app, doc, hash, org};
+use crate::support::{Cluster, Without};
 
 use RejectionKind::{
     Conflict, Fenced, Invalid, NotFound, PreconditionFailed, TooMany, Unavailable,

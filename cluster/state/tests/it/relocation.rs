@@ -37,7 +37,7 @@ pub(crate) fn stop(cluster: &mut Cluster) -> Relocation {
 fn carried(source: &Cluster) -> Result<Rows, ReadError> {
     let mut rows = Rows::default();
     transit::each_row::<ReadError>(&source.rows, &org("acme"), &mut |space, key, value| {
-        rows.0.insert((space, key.to_vec()), value.to_vec());
+        rows.insert((space, key.to_vec()), value.to_vec());
         Ok(())
     })?;
     Ok(rows)
@@ -48,11 +48,8 @@ pub(crate) fn arrive(source: &Cluster, cluster_id: [u8; 16]) -> Cluster {
     let mut target =
         Cluster { rows: carried(source).expect("the organization has stopped"), ..source.clone() };
     target.hash = target.rows.hash();
-    let announced = target
-        .rows
-        .0
-        .iter()
-        .find_map(|((space, key), value)| transit::announced(*space, key, value));
+    let announced =
+        target.rows.iter().find_map(|((space, key), value)| transit::announced(*space, key, value));
     let facts = Facts {
         cluster_id,
         from_cluster: make::settings().cluster_id,
@@ -76,7 +73,7 @@ pub(crate) fn arrive(source: &Cluster, cluster_id: [u8; 16]) -> Cluster {
 pub(crate) fn owned(rows: &Rows, id: &str) -> Rows {
     let (start, end) = keys::organization_range(&org(id));
     let mut owned = rows.clone();
-    owned.0.retain(|(_, key), _| (&start..&end).contains(&key));
+    owned.retain(|(_, key), _| (&start..&end).contains(&key));
     owned
 }
 

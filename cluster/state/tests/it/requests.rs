@@ -7,7 +7,7 @@ use peat_gateway_state::space::Space;
 use peat_gateway_state::{Command, Outcome, VERSION, codec, keys};
 
 use crate::support::make::{self, app, org, sink_id};
-use crate::support::{Cluster, Rows};
+use crate::support::{Cluster, Rows, Without};
 
 fn results(cluster: &Cluster, chain: Option<&str>) -> Vec<(AuditAction, String, u32)> {
     let chain = chain.map(org);
@@ -94,31 +94,31 @@ fn verification_detects_every_kind_of_corruption() {
     }
     let key = |number| (Space::Audit, keys::audit(None, number));
     let entry =
-        |number| -> AuditEntry { codec::decode_exact(&cluster.rows.0[&key(number)]).unwrap() };
+        |number| -> AuditEntry { codec::decode_exact(&cluster.rows[&key(number)]).unwrap() };
     let verdict = |rows: &Rows| query::verify_audit(rows, None).unwrap();
     let broken = |number, fault| AuditVerdict::Broken { number, fault };
 
     let mut rows = cluster.rows.clone();
-    rows.0.remove(&key(2));
+    rows.remove(&key(2));
     assert_eq!(verdict(&rows), broken(2, AuditFault::Missing));
 
     let mut rows = cluster.rows.clone();
-    rows.0.remove(&key(5));
+    rows.remove(&key(5));
     assert_eq!(verdict(&rows), broken(5, AuditFault::Missing));
 
     let mut rows = cluster.rows.clone();
     let mut altered = entry(3);
     altered.actor.principal = "someone else".into();
-    rows.0.insert(key(3), codec::encode(&altered));
+    rows.insert(key(3), codec::encode(&altered));
     assert_eq!(verdict(&rows), broken(3, AuditFault::Altered));
 
     altered.hash = entry_hash(&altered);
-    rows.0.insert(key(3), codec::encode(&altered));
+    rows.insert(key(3), codec::encode(&altered));
     assert_eq!(verdict(&rows), broken(4, AuditFault::Unlinked));
 
     let mut rows = cluster.rows.clone();
     let head = AuditHead { number: 5, hash: make::hash("other") };
-    rows.0.insert((Space::AuditHead, keys::audit_head(None)), codec::encode(&head));
+    rows.insert((Space::AuditHead, keys::audit_head(None)), codec::encode(&head));
     assert_eq!(verdict(&rows), broken(5, AuditFault::WrongHead));
 }
 

@@ -15,7 +15,7 @@ use peat_gateway_state::space::{ReadError, Space};
 use peat_gateway_state::{Applied, Command, EntryPosition, Envelope, Outcome, apply, codec, keys};
 
 use crate::support::make::{self, app, doc, hash, org, sink_id};
-use crate::support::{Cluster, Rows, enroll};
+use crate::support::{Cluster, Rows, Without, enroll};
 
 const NEW_CLUSTER: [u8; 16] = [9; 16];
 
@@ -46,12 +46,11 @@ fn restore(rows: &Rows, facts: Facts) -> Restored {
     let mut restoration = Restoration::new(facts);
     each_row::<ReadError>(rows, &mut |space, key, value| {
         restored
-            .0
             .insert((space, key.to_vec()), restoration.convert(space, key, value)?.into_owned());
         Ok(())
     })
     .expect("rows are read");
-    assert_eq!(restored.0.len(), rows.0.len());
+    assert_eq!(restored.len(), rows.len());
     let mut hash = restored.hash();
     let index = restoration.index();
     let mut steps = 0;
@@ -237,9 +236,9 @@ fn many_cursors_are_raised_in_steps() {
         let journal_last = u64::from(number);
         let counters = OrganizationCounters { journal_last, ..OrganizationCounters::default() };
         let key = keys::organization(&org);
-        rows.0.insert((Space::OrganizationCounters, key), codec::encode(&counters));
+        rows.insert((Space::OrganizationCounters, key), codec::encode(&counters));
         let cursor = Cursor { acknowledged: journal_last, ..Cursor::default() };
-        rows.0.insert((Space::Cursor, keys::sink(&org, &sink_id("S"))), codec::encode(&cursor));
+        rows.insert((Space::Cursor, keys::sink(&org, &sink_id("S"))), codec::encode(&cursor));
     }
     let new = restore(&rows, facts(12));
     assert!(new.steps >= 3, "{} steps", new.steps);

@@ -2,7 +2,6 @@
 
 mod past;
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
 use automerge::legacy::{Key, ObjectId, Op, OpId, OpType};
@@ -12,8 +11,9 @@ use automerge::{
 };
 use peat_gateway_materialized as materialized;
 use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::internal::MemoryRows;
 use peat_gateway_state::record::{ChangeRow, DocumentCheckpoint, Floor};
-use peat_gateway_state::{ReadError, Space, codec, keys};
+use peat_gateway_state::{Space, codec, keys};
 use serde_json::{Value, json};
 
 use super::*;
@@ -36,35 +36,6 @@ enum Base {
     Trimmed(usize),
 }
 
-#[derive(Default)]
-pub(crate) struct Rows(pub(crate) BTreeMap<(Space, Vec<u8>), Vec<u8>>);
-
-impl Reader for Rows {
-    fn look(
-        &self,
-        space: Space,
-        key: &[u8],
-        see: &mut dyn FnMut(&[u8]),
-    ) -> Result<bool, ReadError> {
-        Ok(self.0.get(&(space, key.to_vec())).map(|value| see(value)).is_some())
-    }
-
-    fn scan(
-        &self,
-        space: Space,
-        start: &[u8],
-        end: &[u8],
-        reverse: bool,
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), ReadError> {
-        let mut rows = self.0.range((space, start.to_vec())..(space, end.max(start).to_vec()));
-        while let Some(((_, key), value)) = if reverse { rows.next_back() } else { rows.next() }
-            && visit(key, value)
-        {}
-        Ok(())
-    }
-}
-
 fn names() -> ((OrgId, AppId), DocumentKey) {
     ((OrgId::from_trusted("acme"), AppId::from_trusted("field")), DocumentKey::from_trusted("a:b"))
 }
@@ -75,9 +46,9 @@ fn automerge(changes: &[Change]) -> Automerge {
     document
 }
 
-fn store(changes: &[Change], layout: Layout) -> Rows {
+fn store(changes: &[Change], layout: Layout) -> MemoryRows {
     let ((org, app), key) = names();
-    let mut rows = Rows::default();
+    let mut rows = MemoryRows::default();
     let state = |count: usize| {
         materialized::Document::load(&[], changes[..count].iter().map(Change::raw_bytes))
             .expect("the changes are valid")
@@ -98,24 +69,24 @@ fn store(changes: &[Change], layout: Layout) -> Rows {
     let row = keys::document(&org, &app, &key);
     let part = keys::document_base(&org, &app, &key, 0);
     record.base_sequence = in_base as u64;
-    rows.0.insert((Space::DocumentBase, part.clone()), base);
+    rows.insert((Space::DocumentBase, part.clone()), base);
     if let Some(count) = layout.checkpoint {
         let through = count as u64;
         record.checkpoint =
             Some(DocumentCheckpoint { through, bytes: 0, later_changes: 0, later_bytes: 0 });
-        rows.0.insert((Space::DocumentCheckpoint, part), state(count).to_checkpoint());
+        rows.insert((Space::DocumentCheckpoint, part), state(count).to_checkpoint());
     }
     for (sequence, change) in (1..).zip(changes).skip(in_base) {
         let hash = Hash32(change.hash().0);
         let bytes = change.raw_bytes().to_vec();
         let value = codec::encode(&ChangeRow { hash, bytes, following: None });
-        rows.0.insert((Space::DocumentChange, keys::document_change(&row, sequence)), value);
+        rows.insert((Space::DocumentChange, keys::document_change(&row, sequence)), value);
     }
-    rows.0.insert((Space::Document, row), codec::encode(&record));
+    rows.insert((Space::Document, row), codec::encode(&record));
     rows
 }
 
-fn load(rows: &Rows) -> LoadedDocument<'_> {
+fn load(rows: &MemoryRows) -> LoadedDocument<'_> {
     let (scope, key) = names();
     let stored = peat_gateway_state::query::document_state(rows, &scope.0, &scope.1, &key)
         .expect("valid rows");
@@ -316,7 +287,7 @@ fn fields_of_a_very_long_history_are_traced_only_through_its_last_changes() {
     // Reads of the newest part don't depend on old rows.
     let ((org, app), key) = names();
     let old_row = keys::document_change(&keys::document(&org, &app, &key), 15_000);
-    rows.0.insert((Space::DocumentChange, old_row), b"corrupt".to_vec()).unwrap();
+    rows.insert((Space::DocumentChange, old_row), b"corrupt".to_vec()).unwrap();
     let loaded = load(&rows);
     let fields = &view(&loaded, &[]).unwrap()["fields"];
     assert_eq!((&fields[0]["change"]["hash"], &fields[0]["before"]), (&hash(1), &json!(COUNT - 2)));

@@ -8,7 +8,7 @@ use crate::query::{ContentCache, Source};
 
 /// Stores a history in which each change sets `step` to its number, and arrives in the event `sequence(number)`. An event
 /// arrives at ten times its sequence.
-fn observed(layout: Layout, sequence: impl Fn(u64) -> u64) -> Rows {
+fn observed(layout: Layout, sequence: impl Fn(u64) -> u64) -> MemoryRows {
     let changes = history(|device, at| device.put(ROOT, "step", at as u64 + 1).unwrap());
     let ((org, app), key) = names();
     let mut rows = store(&changes, layout);
@@ -16,12 +16,12 @@ fn observed(layout: Layout, sequence: impl Fn(u64) -> u64) -> Rows {
     for (number, change) in (1..).zip(&changes) {
         let arrival = Arrival { at: 10 * sequence(number), sender: PublicKey([1; 32]) };
         let value = [&sequence(number).to_be_bytes()[..], &codec::encode(&arrival)].concat();
-        rows.0.insert(
+        rows.insert(
             (Space::ChangeIndex, keys::change_index(&row, &Hash32(change.hash().0))),
             value,
         );
     }
-    let head = rows.0.get_mut(&(Space::Document, row)).unwrap();
+    let head = rows.get_mut(&(Space::Document, row)).unwrap();
     let mut record: Document = codec::decode_exact(head).unwrap();
     record.document_sequence = CHANGES as u64;
     record.last_modified = 10 * CHANGES as u64;
@@ -39,7 +39,7 @@ fn step_at(loaded: &LoadedDocument<'_>, at: u64) -> Option<u64> {
 }
 
 /// Lists the superseded steps in pages.
-fn steps(rows: &Rows, until: u64, limit: usize) -> Vec<u64> {
+fn steps(rows: &MemoryRows, until: u64, limit: usize) -> Vec<u64> {
     let ((org, app), key) = names();
     let mut cache = ContentCache::default();
     let source = Source::new(rows, (&org, &app), &mut cache).unwrap();
@@ -85,7 +85,7 @@ fn every_retained_version_is_found_by_its_time_and_listed_once() {
             kept.document_sequence = step;
             kept.content = json!({"step": step}).to_string().into_bytes();
             let row = keys::past_version((&org, &app), &key, kept.until, step);
-            rows.0.insert((Space::DocumentCheckpoint, row), codec::encode(&kept));
+            rows.insert((Space::DocumentCheckpoint, row), codec::encode(&kept));
         }
         for (until, newest, limit) in
             [(u64::MAX, 299, 1000), (2555, 255, 49), (1555, 155, 70), (1205, 120, 1000)]

@@ -14,6 +14,7 @@ use peat_gateway_state::command::{
 };
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, MeshNodeId, OrgId, PublicKey};
+use peat_gateway_state::internal::MemoryRows;
 use peat_gateway_state::record::{
     ClusterSettings, Document, EnrollmentPolicy, OrganizationQuotas, Peer, Revocation, SealedSecret,
 };
@@ -46,41 +47,9 @@ pub(super) enum Mode {
     Full,
 }
 
-type RowKey = (Space, Vec<u8>);
-
-/// The committed rows. A clone is a view: the first write after it copies the rows.
-#[derive(Clone, Default)]
-struct Rows(Arc<BTreeMap<RowKey, Vec<u8>>>);
-
-impl Reader for Rows {
-    fn look(
-        &self,
-        space: Space,
-        key: &[u8],
-        see: &mut dyn FnMut(&[u8]),
-    ) -> Result<bool, ReadError> {
-        Ok(self.0.get(&(space, key.to_vec())).map(|value| see(value)).is_some())
-    }
-
-    fn scan(
-        &self,
-        space: Space,
-        start: &[u8],
-        end: &[u8],
-        reverse: bool,
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), ReadError> {
-        let mut rows = self.0.range((space, start.to_vec())..(space, end.max(start).to_vec()));
-        while let Some(((_, key), value)) = if reverse { rows.next_back() } else { rows.next() }
-            && visit(key, value)
-        {}
-        Ok(())
-    }
-}
-
 #[derive(Default)]
 pub(super) struct Stored {
-    rows: Rows,
+    rows: MemoryRows,
     index: u64,
     pub events: Vec<(AppId, DocumentKey, NewEvent)>,
     pub parts: BTreeMap<(Hash32, u32), Vec<u8>>,
@@ -189,8 +158,8 @@ impl FakeJournal {
     pub(super) fn set_modified_at(&self, document: &DocumentKey, last_modified: u64) {
         if let Some(head) = self.document_head(&org(), &app(), document).unwrap() {
             let key = (Space::Document, keys::document(&org(), &app(), document));
-            let rows = &mut self.stored.lock().unwrap().rows.0;
-            Arc::make_mut(rows).insert(key, codec::encode(&Document { last_modified, ..head }));
+            let rows = &mut self.stored.lock().unwrap().rows;
+            rows.insert(key, codec::encode(&Document { last_modified, ..head }));
         }
     }
 
@@ -206,7 +175,7 @@ impl FakeJournal {
             uncertified: None,
         };
         let row = (Space::Peer, keys::peer(&org(), &app(), &peer.peer_id));
-        Arc::make_mut(&mut self.stored.lock().unwrap().rows.0).insert(row, codec::encode(&peer));
+        self.stored.lock().unwrap().rows.insert(row, codec::encode(&peer));
     }
 }
 
@@ -217,13 +186,7 @@ impl Stored {
         let mut overlay = Overlay::new(&self.rows);
         let applied = apply(&mut overlay, &position, &codec::encode(envelope)).unwrap();
         let changes = overlay.finish(&mut StateHash::default());
-        let rows = Arc::make_mut(&mut self.rows.0);
-        for (space, key, value) in changes {
-            match value {
-                Some(value) => rows.insert((space, key), value),
-                None => rows.remove(&(space, key)),
-            };
-        }
+        self.rows.write(changes);
         applied.outcome
     }
 

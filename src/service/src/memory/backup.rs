@@ -1,7 +1,5 @@
 //! Backs up, restores and moves the in-memory cluster, with the functions that the store uses for that.
 
-use std::sync::Arc;
-
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::restore::{self, Backup, Facts, Restoration};
 use peat_gateway_state::apply::transit;
@@ -62,7 +60,7 @@ impl Memory {
                 None => restoration.convert(space, key, value)?,
             };
             new.hash.add(space, key, &value);
-            Arc::make_mut(&mut new.rows.0).insert((space, key.to_vec()), value.into_owned());
+            new.rows.insert((space, key.to_vec()), value.into_owned());
             Ok::<_, ReadError>(())
         };
         match moved {

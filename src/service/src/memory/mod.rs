@@ -4,9 +4,8 @@
 
 mod backup;
 
-use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -22,11 +21,11 @@ use peat_gateway_state::apply::{Effects, Overlay};
 use peat_gateway_state::command::{ClaimEpoch, Fence, InitializeCluster};
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{Epoch, NodeId};
-use peat_gateway_state::internal::{RecoveryFact, RecoveryRecord, recovery_records};
+use peat_gateway_state::internal::{MemoryRows, RecoveryFact, RecoveryRecord, recovery_records};
 use peat_gateway_state::record::ClusterSettings;
 use peat_gateway_state::{
-    Actor, Command, EntryPosition, Envelope, Outcome, ReadError, Reader, Rejection, RejectionKind,
-    Space, VERSION, apply, codec,
+    Actor, Command, EntryPosition, Envelope, Outcome, Rejection, RejectionKind, Space, VERSION,
+    apply, codec,
 };
 use tokio::sync::watch;
 
@@ -37,47 +36,9 @@ const NODE: NodeId = NodeId(7);
 /// Placeholder bytes for a snapshot, since only the store writes real snapshots.
 pub static SNAPSHOT_BYTES: [u8; 3_000_000] = [7; 3_000_000];
 
-type RowKey = (Space, Vec<u8>);
-
-/// A clone is a view: the first write after it copies the rows.
-#[derive(Clone, Default)]
-pub(crate) struct Rows(pub(crate) Arc<BTreeMap<RowKey, Vec<u8>>>);
-
-impl Reader for Rows {
-    fn look(
-        &self,
-        space: Space,
-        key: &[u8],
-        see: &mut dyn FnMut(&[u8]),
-    ) -> Result<bool, ReadError> {
-        Ok(self.0.get(&(space, key.to_vec())).map(|value| see(value)).is_some())
-    }
-
-    fn scan(
-        &self,
-        space: Space,
-        start: &[u8],
-        end: &[u8],
-        reverse: bool,
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), ReadError> {
-        if start >= end {
-            return Ok(());
-        }
-        let mut rows = self.0.range((space, start.to_vec())..(space, end.to_vec()));
-        loop {
-            let row = if reverse { rows.next_back() } else { rows.next() };
-            match row {
-                Some(((_, key), value)) if visit(key, value) => {}
-                _ => return Ok(()),
-            }
-        }
-    }
-}
-
 #[derive(Clone, Default)]
 struct State {
-    rows: Rows,
+    rows: MemoryRows,
     hash: StateHash,
     index: u64,
     /// The commands that have succeeded.
@@ -90,13 +51,7 @@ impl State {
         let mut overlay = Overlay::new(&self.rows);
         let result = work(&mut overlay);
         let changes = overlay.finish(&mut self.hash);
-        let rows = Arc::make_mut(&mut self.rows.0);
-        for (space, key, value) in changes {
-            match value {
-                Some(value) => rows.insert((space, key), value),
-                None => rows.remove(&(space, key)),
-            };
-        }
+        self.rows.write(changes);
         result
     }
 }
@@ -172,7 +127,7 @@ impl Memory {
 
     /// Writes a row directly, bypassing `apply`, as someone with disk access could.
     pub fn put_back(&self, space: Space, key: Vec<u8>, value: Vec<u8>) {
-        Arc::make_mut(&mut self.state.lock().unwrap().rows.0).insert((space, key), value);
+        self.state.lock().unwrap().rows.insert((space, key), value);
     }
 
     fn apply(&self, envelope: &Envelope) -> Committed {
@@ -198,7 +153,7 @@ impl Memory {
 }
 
 /// Checks that an entry which adds a record to the recovery log has one of the effects that its writer waits for.
-fn assert_wakes_recovery_log(before: &[RecoveryRecord], after: &Rows, effects: Effects) {
+fn assert_wakes_recovery_log(before: &[RecoveryRecord], after: &MemoryRows, effects: Effects) {
     if effects.formations || effects.revocations || effects.settings {
         return;
     }

@@ -17,7 +17,7 @@ use proptest::test_runner::TestRunner;
 
 use self::checks::Checks;
 use self::steps::{Step, steps};
-use crate::support::{Cluster, Rows, replay};
+use crate::support::{Cluster, Rows, Without, replay};
 
 /// Rows that a rejected or retried command may change: the clock, purged idempotency records, its own
 /// idempotency record and its audit entry. A rejected command also deletes its staged parts.

@@ -3,48 +3,32 @@
 pub(crate) mod enroll;
 pub(crate) mod make;
 
-use std::collections::BTreeMap;
-
 use peat_gateway_state::apply::ApplyError;
-use peat_gateway_state::apply::{Overlay, RowChange};
+use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::{ClaimEpoch, Fence, InitializeCluster};
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{Epoch, NodeId};
+pub(crate) use peat_gateway_state::internal::MemoryRows as Rows;
 use peat_gateway_state::record::{ClusterSettings, OrganizationRow};
-use peat_gateway_state::space::{ReadError, Reader, Space};
+use peat_gateway_state::space::Space;
 use peat_gateway_state::{
     Applied, Command, EntryPosition, Envelope, Outcome, VERSION, apply, codec,
 };
 
-/// All rows of a state.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Rows(pub(crate) BTreeMap<(Space, Vec<u8>), Vec<u8>>);
-
-impl Rows {
-    /// Writes what an overlay changed.
-    pub(crate) fn write(&mut self, changes: Vec<RowChange>) {
-        for (space, key, value) in changes {
-            match value {
-                Some(value) => self.0.insert((space, key), value),
-                None => self.0.remove(&(space, key)),
-            };
-        }
-    }
-
-    /// The rows of one space.
-    pub(crate) fn of(&self, space: Space) -> Vec<(&[u8], &[u8])> {
-        let rows = self.0.iter().filter(|((row_space, _), _)| *row_space == space);
-        rows.map(|((_, key), value)| (key.as_slice(), value.as_slice())).collect()
-    }
-
+/// Leaves rows out of a comparison.
+pub(crate) trait Without {
     /// Returns a copy without some key spaces. Omitting `AuditHead` also strips the chain heads from
     /// organization rows.
-    pub(crate) fn without(&self, spaces: &[Space]) -> Rows {
+    fn without(&self, spaces: &[Space]) -> Self;
+}
+
+impl Without for Rows {
+    fn without(&self, spaces: &[Space]) -> Self {
         let mut rows = self.clone();
-        rows.0.retain(|(space, _), _| !spaces.contains(space));
+        rows.retain(|(space, _), _| !spaces.contains(space));
         if spaces.contains(&Space::AuditHead) {
             for (_, value) in
-                rows.0.iter_mut().filter(|((space, _), _)| *space == Space::Organization)
+                rows.iter_mut().filter(|((space, _), _)| *space == Space::Organization)
             {
                 let row: OrganizationRow =
                     codec::decode_exact(value).expect("an organization's row");
@@ -52,47 +36,6 @@ impl Rows {
             }
         }
         rows
-    }
-
-    /// Computes the state hash from all rows.
-    pub(crate) fn hash(&self) -> StateHash {
-        let mut hash = StateHash::default();
-        for ((space, key), value) in &self.0 {
-            hash.add(*space, key, value);
-        }
-        hash
-    }
-}
-
-impl Reader for Rows {
-    fn look(
-        &self,
-        space: Space,
-        key: &[u8],
-        see: &mut dyn FnMut(&[u8]),
-    ) -> Result<bool, ReadError> {
-        Ok(self.0.get(&(space, key.to_vec())).map(|value| see(value)).is_some())
-    }
-
-    fn scan(
-        &self,
-        space: Space,
-        start: &[u8],
-        end: &[u8],
-        reverse: bool,
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), ReadError> {
-        if start >= end {
-            return Ok(());
-        }
-        let range = self.0.range((space, start.to_vec())..(space, end.to_vec()));
-        let mut visit = |row: (&(Space, Vec<u8>), &Vec<u8>)| visit(&row.0.1, row.1);
-        if reverse {
-            let _ended = range.rev().all(&mut visit);
-        } else {
-            let _ended = range.into_iter().all(&mut visit);
-        }
-        Ok(())
     }
 }
 

@@ -9,17 +9,17 @@ use automerge::transaction::Transactable as _;
 use automerge::{AutoCommit, ROOT};
 use peat_gateway_api_types::QueryResult;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
+use peat_gateway_state::internal::MemoryRows;
 use peat_gateway_state::record::{ChangeRow, Document};
 use peat_gateway_state::{Space, codec, keys};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::tests::Rows;
 
 /// A formation's rows and a node's cache.
 #[derive(Default)]
 struct Formation {
-    rows: Rows,
+    rows: MemoryRows,
     cache: ContentCache,
     events: u64,
 }
@@ -64,12 +64,12 @@ impl Formation {
                 bytes: change.raw_bytes().to_vec(),
                 following: None,
             };
-            self.rows.0.insert(
+            self.rows.insert(
                 (Space::DocumentChange, keys::document_change(&row, sequence)),
                 codec::encode(&value),
             );
         }
-        self.rows.0.insert((Space::Document, row), codec::encode(&head));
+        self.rows.insert((Space::Document, row), codec::encode(&head));
     }
 
     /// Stores documents as peat-node does, under the keys `units:0`, `units:1` and so on.
@@ -232,7 +232,7 @@ fn cached_content_follows_changes_merges_and_replaced_histories() {
         for step in 0..40 {
             if below(10) == 0 {
                 document = AutoCommit::new();
-                formation.rows = Rows::default();
+                formation.rows = MemoryRows::default();
             }
             let mut writers = [document.fork(), document.fork()];
             for writer in writers.iter_mut().take(1 + below(2)) {
@@ -259,7 +259,6 @@ fn document_that_cannot_be_decoded_makes_the_result_incomplete() {
     let mut formation = Formation::of(&[r#"{"a":1}"#, r#"{"a":1}"#]);
     let row = formation
         .rows
-        .0
         .iter_mut()
         .find(|((space, _), _)| *space == Space::DocumentChange)
         .unwrap()

@@ -8,7 +8,7 @@ use super::*;
 use crate::query::read_ahead::ReadAhead;
 
 /// Counts the reads of a view.
-struct Counted<'r>(&'r Rows, Cell<usize>);
+struct Counted<'r>(&'r MemoryRows, Cell<usize>);
 
 impl Reader for Counted<'_> {
     fn look(
@@ -38,13 +38,13 @@ impl Reader for Counted<'_> {
 fn any_sequence_of_reads_returns_what_the_view_does() {
     for seed in 0..40 {
         let mut number = numbers(seed);
-        let mut rows = Rows::default();
+        let mut rows = MemoryRows::default();
         let spaces = [Space::Document, Space::DocumentChange, Space::Journal];
         // Short keys are prefixes of longer ones.
         let key = |at: usize| [(at / 8) as u8, 0, at as u8 % 8][..(at % 8).min(2) + 1].to_vec();
         for _ in 0..number(900) {
             let value = vec![number(256) as u8; if number(50) == 0 { 150 << 10 } else { 3 }];
-            rows.0.insert((spaces[number(3)], key(number(800))), value);
+            rows.insert((spaces[number(3)], key(number(800))), value);
         }
         let ahead = ReadAhead::new(&rows, key(700));
         let mut at = 0;
