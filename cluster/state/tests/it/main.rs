@@ -34,6 +34,7 @@ mod relocation;
 mod repairs;
 mod requests;
 mod restore;
+mod row_kinds;
 mod samples;
 mod sealing;
 mod slots;
