@@ -8,6 +8,7 @@ pub use crate::description::{
     Approval, Audit, AuditName, Change, Description, Effect, OPERATION_DETAIL, Operation,
     Permission, Proposer, RESOURCE_NAME_DETAIL, Request, Target, quoted, resource_name,
 };
+pub use crate::keys::kinds::{Bound, Owner, Removal, RowKind};
 pub use crate::memory_rows::MemoryRows;
 pub use crate::query::device_keys::{all_former_keys, current_key, device_keys, former_keys};
 pub use crate::query::formation_settings::formation_settings;

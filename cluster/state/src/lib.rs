@@ -14,7 +14,7 @@
 //!
 //! * [`ids`]: identifier types, and validation rules for user-chosen IDs.
 //! * [`space`]: the table of key spaces, and the [`space::Reader`] that the store implements.
-//! * [`keys`]: the only module that constructs row keys.
+//! * [`keys`]: the only module that constructs row keys, and the declaration of each kind of row.
 //! * [`record`]: the stored values.
 //! * [`command`]: the closed set of commands.
 //! * `version_gates`: the cluster version that enables each feature.

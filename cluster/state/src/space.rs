@@ -4,6 +4,8 @@
 //! the key documented below, which [`crate::keys`] builds. [`crate::codec::Key`] escapes and terminates
 //! each text component (`org`, `app`, `document`), so that components can't run into each other and an
 //! organization's rows form one contiguous range. Numbers are big-endian, so key order is numeric order.
+//!
+//! Several kinds of rows can share a space. `keys/kinds/table.rs` declares all of them.
 
 use thiserror::Error;
 

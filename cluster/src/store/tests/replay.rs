@@ -6,7 +6,10 @@ use std::process::Command;
 
 use openraft::RaftLogReader;
 use openraft::storage::RaftLogStorage;
+use peat_gateway_state::ReadError;
+use peat_gateway_state::apply::restore::each_row;
 use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::internal::RowKind;
 
 use super::{apply, open};
 
@@ -38,6 +41,12 @@ async fn log_of_an_earlier_build_gives_the_state_hash_that_it_recorded() {
         // newer.
         let old = open(&unpacked.path().join("data"));
         assert!(old.view().applied_index() >= index);
+        each_row::<ReadError>(&old.view(), &mut |space, key, _| {
+            let kinds = RowKind::ALL.iter().filter(|kind| kind.has(space, key));
+            assert_eq!(kinds.count(), 1, "kinds of {key:?} in {space:?}");
+            Ok(())
+        })
+        .unwrap();
         let mut reader = old.log().get_log_reader().await;
         let entries = reader.try_get_log_entries(..).await.unwrap();
         assert_eq!(entries.first().unwrap().log_id.index, 0, "the log was purged");

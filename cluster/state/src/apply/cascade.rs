@@ -1,87 +1,51 @@
-//! Cascading deletion of a record and the rows that depend on it. Quotas bound these rows. `deletion_steps` removes the
-//! documents and the journal, which can take gigabytes.
+//! Deletes the rows that [`crate::keys::kinds`] declares for an owner. Quotas bound these rows. `deletion_steps`
+//! removes the documents and the journal, which can take gigabytes.
 
 use super::overlay::Overlay;
-use crate::keys::KeyRange;
-use crate::space::{ReadError, Space};
+use crate::ids::{AppId, OrgId, ScopedId, SinkId};
+use crate::keys;
+use crate::keys::kinds::{Owner, Removal};
+use crate::space::ReadError;
 
-/// Key spaces whose keys start with `org app`, deleted with the formation. Its mesh ID and slot are keyed
-/// differently.
-const OF_FORMATION: &[Space] = &[
-    Space::Formation,
-    Space::Genesis,
-    Space::Peer,
-    Space::Certificate,
-    Space::CertificateSubject,
-    Space::Revocation,
-    Space::DelegatedCertificate,
-    Space::FormationToken,
-    Space::EnrollmentRequest,
-    Space::EnrollmentDue,
-    Space::EnrollmentCounters,
-    Space::EnrollmentSource,
-    Space::RevokedNode,
-];
-
-/// Key spaces whose keys start with `org`, deleted only with the organization.
-const OF_ORGANIZATION: &[Space] = &[
-    Space::EnrollmentToken,
-    Space::EnrollmentWindow,
-    Space::AuditMark,
-    Space::Forwarding,
-    Space::ForwardingCredentials,
-    Space::Job,
-    Space::HistoryUsage,
-    Space::IngressQueue,
-    Space::IngressLetter,
-    Space::IngressHealth,
-    Space::AdmissionRule,
-    Space::RulesRevision,
-    Space::Sink,
-    Space::SinkCredentials,
-    Space::Cursor,
-    Space::SinkHistory,
-    Space::Letter,
-    Space::Provider,
-    Space::ProviderSecret,
-    Space::Session,
-    Space::SessionSecret,
-    Space::Account,
-    Space::Directory,
-    Space::DirectoryEntry,
-    Space::DirectoryIndex,
-    Space::TwoPersonRule,
-];
-
-/// Deletes a formation's rows in `range`, except its mesh ID and slot.
-pub(super) fn delete_formation_rows(
-    rows: &mut Overlay<'_>,
-    range: &KeyRange,
-) -> Result<(), ReadError> {
-    delete(rows, OF_FORMATION, range)
+pub(super) fn delete_organization(rows: &mut Overlay<'_>, org: &OrgId) -> Result<(), ReadError> {
+    delete(rows, Owner::Organization, &[org.as_str()], Removal::Immediate)
 }
 
-/// Deletes an organization's rows in `range`, except the organization's record, counters and audit
-/// chain, and the mesh IDs and slots of its formations.
-pub(super) fn delete_organization_rows(
+pub(super) fn delete_formation(
     rows: &mut Overlay<'_>,
-    range: &KeyRange,
+    org: &OrgId,
+    app: &AppId,
 ) -> Result<(), ReadError> {
-    delete(rows, OF_FORMATION, range)?;
-    delete(rows, OF_ORGANIZATION, range)
+    delete(rows, Owner::Formation, &[org.as_str(), app.as_str()], Removal::Immediate)
 }
 
-/// Deletes a sink's dead letters.
-pub(super) fn delete_dead_letters(
+pub(super) fn delete_provider(
     rows: &mut Overlay<'_>,
-    range: &KeyRange,
+    provider: &ScopedId,
 ) -> Result<(), ReadError> {
-    delete(rows, &[Space::Letter, Space::LetterEvent], range)
+    let org = keys::scope(provider.org.as_ref());
+    delete(rows, Owner::Provider, &[org, &provider.id], Removal::Immediate)
 }
 
-fn delete(rows: &mut Overlay<'_>, spaces: &[Space], range: &KeyRange) -> Result<(), ReadError> {
-    for space in spaces {
-        rows.delete_range(*space, range, &|_| true)?;
+/// Deletes all rows of a sink. It needs no steps, because the size of its dead letters is limited.
+pub(super) fn delete_sink(
+    rows: &mut Overlay<'_>,
+    org: &OrgId,
+    sink: &SinkId,
+) -> Result<(), ReadError> {
+    let ids = [org.as_str(), sink.as_str()];
+    delete(rows, Owner::Sink, &ids, Removal::Immediate)?;
+    delete(rows, Owner::Sink, &ids, Removal::InSteps)
+}
+
+fn delete(
+    rows: &mut Overlay<'_>,
+    owner: Owner,
+    ids: &[&str],
+    removal: Removal,
+) -> Result<(), ReadError> {
+    for (space, range) in owner.ranges(ids, removal) {
+        rows.delete_range(space, &range, &|_| true)?;
     }
     Ok(())
 }

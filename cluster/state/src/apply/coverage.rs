@@ -30,8 +30,12 @@ pub(super) fn create(
     write(work, org, sink, &coverage)
 }
 
-/// Deletes the records of a sink that is being deleted.
-pub(super) fn delete(work: &mut ApplyContext<'_>, org: &OrgId, sink: &SinkId) -> Decided<()> {
+/// Remembers the format in which a sink that is about to be deleted has delivered to its destination.
+pub(super) fn record_deletion(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    sink: &SinkId,
+) -> Decided<()> {
     if !is_recorded(work)? {
         return Ok(());
     }
@@ -46,8 +50,6 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, org: &OrgId, sink: &SinkId) ->
         let key = keys::deleted_sink(org, destination);
         work.rows.put_record(Space::EventIndex, key, &(format, reformatted_through))?;
     }
-    work.rows.delete(Space::SinkHistory, key)?;
-    work.rows.delete_range(Space::SinkHistory, &keys::discarded_range(org, sink), &|_| true)?;
     Ok(())
 }
 

@@ -11,6 +11,7 @@
 use super::deleted_formations;
 use super::work::{ApplyContext, Decided, echo, reject};
 use crate::ids::{AppId, OrgId};
+use crate::keys::kinds::{Owner, Removal};
 use crate::keys::{self, KeyRange, OwnedRow};
 use crate::outcome::Outcome;
 use crate::query;
@@ -19,19 +20,6 @@ use crate::record::pending_deletion::PendingDeletion;
 use crate::rejection::Message;
 use crate::space::Space;
 use crate::version_gates::DELETION_STEPS_FROM;
-
-/// The key spaces of documents, in the order of their removal. A document whose head remains is therefore whole.
-const OF_FORMATION: [Space; 7] = [
-    Space::Document,
-    Space::DocumentChange,
-    Space::DocumentBase,
-    Space::DocumentCheckpoint,
-    Space::ChangeIndex,
-    Space::EventIndex,
-    Space::ChangePart,
-];
-/// The further key spaces of an organization.
-const OF_ORGANIZATION: [Space; 2] = [Space::LetterEvent, Space::Journal];
 
 /// Maximum number of rows that one entry removes, and of deletions that it journals.
 const STEP_ROWS_MAX: u64 = 2_048;
@@ -49,7 +37,8 @@ pub(super) fn begin(work: &mut ApplyContext<'_>, org: &OrgId, app: Option<&AppId
     if app.is_none() {
         work.rows.delete(Space::Cluster, OwnedRow::Deletions.key(Some(org)))?;
     }
-    advance(work, org, app, |deletion| deletion.rows = Some((OF_FORMATION[0].byte(), Vec::new())))
+    let first_space = ranges(org, app).first().map(|(space, _)| space.byte());
+    advance(work, org, app, |deletion| deletion.rows = first_space.map(|space| (space, Vec::new())))
 }
 
 /// Starts to journal the deletions of a deleted formation's documents.
@@ -156,12 +145,9 @@ fn remove_rows(
     mut after: Vec<u8>,
     budget: &mut Budget,
 ) -> Decided<Option<(u8, Vec<u8>)>> {
-    let whole =
-        app.map_or_else(|| keys::organization_range(org), |app| keys::formation_range(org, app));
-    let spaces =
-        OF_FORMATION.into_iter().chain(OF_ORGANIZATION.into_iter().filter(|_| app.is_none()));
-    for space in spaces.skip_while(|space| space.byte() != first_space) {
-        let range = resume(whole.clone(), &std::mem::take(&mut after));
+    let left = ranges(org, app).into_iter().skip_while(|(space, _)| space.byte() != first_space);
+    for (space, whole) in left {
+        let range = resume(whole, &std::mem::take(&mut after));
         if space == Space::Document
             && let Some(app) = app
         {
@@ -180,6 +166,14 @@ fn remove_rows(
         }
     }
     Ok(None)
+}
+
+/// Returns the ranges of an organization, or of its formation `app`, in the order of their removal.
+fn ranges(org: &OrgId, app: Option<&AppId>) -> Vec<(Space, KeyRange)> {
+    match app {
+        Some(app) => Owner::Formation.ranges(&[org.as_str(), app.as_str()], Removal::InSteps),
+        None => Owner::Organization.ranges(&[org.as_str()], Removal::InSteps),
+    }
 }
 
 /// Skips the part of a range that is done. A scan would otherwise walk over all of its tombstones again.

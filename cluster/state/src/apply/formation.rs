@@ -124,14 +124,10 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> 
     super::access::delete_rules(work, org_id, app_id)?;
     super::access::delete_grants(work, org_id, Some(app_id))?;
     if query::application_key(&work.rows, org_id, app_id)?.is_some() {
-        work.rows.delete(Space::Genesis, keys::application_key(org_id, app_id))?;
         sink_row::reopen_decrypting(work, org_id)?;
     }
-    if query::previous_genesis(&work.rows, org_id, app_id)?.is_some() {
-        work.rows.delete(Space::Genesis, keys::previous_genesis(org_id, app_id))?;
-    }
     deletion_steps::begin(work, org_id, Some(app_id))?;
-    cascade::delete_formation_rows(&mut work.rows, &keys::formation_range(org_id, app_id))?;
+    cascade::delete_formation(&mut work.rows, org_id, app_id)?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.formations = counters.formations.saturating_sub(1);
     work.rows.put_record(Space::OrganizationCounters, keys::organization(org_id), &counters)?;

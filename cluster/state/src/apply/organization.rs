@@ -126,21 +126,11 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteOrganization) 
         slots::free(&mut work.rows, &formation)?;
     }
     super::access::delete_grants(work, org, None)?;
-    cascade::delete_organization_rows(&mut work.rows, &keys::organization_range(org))?;
+    cascade::delete_organization(&mut work.rows, org)?;
     deletion_steps::begin(work, org, None)?;
-    for row in [
-        keys::OwnedRow::Erasures,
-        keys::OwnedRow::VersionLimit,
-        keys::OwnedRow::RestoredHead,
-        keys::OwnedRow::Successors,
-    ] {
-        work.rows.delete(Space::Cluster, row.key(Some(org)))?;
-    }
     if !work.has_version(RETENTION_FROM)? {
         work.rows.delete(Space::Cluster, keys::OwnedRow::AuditRetention.key(Some(org)))?;
     }
-    work.rows.delete_range(Space::Cluster, &keys::notifier_range(Some(org)), &|_| true)?;
-    work.rows.delete(Space::Organization, keys::organization(org))?;
     let name = keys::organization_name(org);
     if work.rows.get(Space::OrganizationName, &name)?.as_deref() == Some(org.as_str().as_bytes()) {
         work.rows.delete(Space::OrganizationName, name)?;

@@ -168,12 +168,8 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteSink) -> Decid
     let DeleteSink { org_id, sink_id, expected_revision } = command;
     let sink = sink_row::existing(work, org_id, sink_id)?;
     check_revision(*expected_revision, sink.revision)?;
-    for space in [Space::Sink, Space::SinkCredentials, Space::Cursor, Space::SinkHistory] {
-        work.rows.delete(space, keys::sink(org_id, sink_id))?;
-    }
-    work.rows.delete(Space::SinkHistory, keys::sink_decoding(org_id, sink_id))?;
-    coverage::delete(work, org_id, sink_id)?;
-    cascade::delete_dead_letters(&mut work.rows, &keys::dead_letter_range(org_id, sink_id))?;
+    coverage::record_deletion(work, org_id, sink_id)?;
+    cascade::delete_sink(&mut work.rows, org_id, sink_id)?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.sinks = counters.sinks.saturating_sub(1);
     work.rows.put_record(Space::OrganizationCounters, keys::organization(org_id), &counters)?;

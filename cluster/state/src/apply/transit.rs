@@ -8,9 +8,10 @@ use super::audit::{self, DONE, NewEntry};
 use super::overlay::Overlay;
 use super::restore::{Facts, Visit};
 use super::work::Entry;
-use crate::codec::{self, take_text};
+use crate::codec;
 use crate::ids::OrgId;
-use crate::keys::{self, KeyRange, OwnedRow};
+use crate::keys::kinds::RowKind;
+use crate::keys::{self, OwnedRow};
 use crate::query;
 use crate::query::restore::restore_state;
 use crate::record::recovery::RestoreState;
@@ -45,7 +46,7 @@ pub fn each_row<E: From<ReadError>>(
         .into_iter()
         .flat_map(|family| Space::ALL.iter().filter(move |space| space.family() == family));
     for &space in spaces {
-        for (start, end) in ranges(space, org) {
+        for (start, end) in space.exported_ranges(org) {
             let mut result = Ok(());
             reader.scan(space, &start, &end, false, &mut |key, value| {
                 let value =
@@ -62,86 +63,14 @@ pub fn each_row<E: From<ReadError>>(
     Ok(())
 }
 
-/// Returns the ranges of a key space that may have rows to carry, in order. Every space is listed, so that a new one
-/// needs a decision.
-fn ranges(space: Space, org: &OrgId) -> Vec<KeyRange> {
-    use Space::*;
-    let own = keys::organization_range(org);
-    let of_platform = keys::audit_range(None);
-    match space {
-        // Stored responses belong to callers, and may describe other organizations.
-        RemovedNode | NodeKeys | Idempotency | IdempotencyExpiry | Session | SessionSecret
-        | Approval => Vec::new(),
-        Cluster | MeshId | MeshSlot | OrganizationName | UsedProof | Expiry => {
-            vec![keys::full_range()]
-        }
-        SharedPortKey | AuditKey => vec![of_platform],
-        Provider | ProviderSecret | RoleBinding | GranteeRole | ApiToken | Sponsors | Account
-        | Directory | DirectoryEntry | DirectoryIndex => vec![of_platform, own],
-        Organization
-        | OrganizationCounters
-        | Formation
-        | Genesis
-        | Peer
-        | Certificate
-        | CertificateSubject
-        | Revocation
-        | DelegatedCertificate
-        | EnrollmentToken
-        | FormationToken
-        | EnrollmentRequest
-        | EnrollmentDue
-        | EnrollmentCounters
-        | EnrollmentWindow
-        | EnrollmentSource
-        | RevokedNode
-        | Sink
-        | SinkCredentials
-        | Cursor
-        | Letter
-        | LetterEvent
-        | SinkHistory
-        | TwoPersonRule
-        | AdmissionRule
-        | RulesRevision
-        | Audit
-        | AuditHead
-        | AuditMark
-        | Forwarding
-        | ForwardingCredentials
-        | Job
-        | HistoryUsage
-        | Imported
-        | Journal
-        | IngressCursor
-        | IngressQueue
-        | IngressLetter
-        | IngressHealth
-        | Document
-        | DocumentChange
-        | DocumentBase
-        | ChangeIndex
-        | EventIndex
-        | ChangePart
-        | DocumentCheckpoint => vec![own],
-    }
-}
-
-/// Whether a row in one of the [`ranges`] is carried.
+/// Whether a row in one of the exported ranges is carried.
 fn is_carried(space: Space, org: &OrgId, key: &[u8], value: &[u8]) -> Result<bool, ReadError> {
     let corrupt = |error| query::corrupt(space, error);
     Ok(match space {
-        Space::Cluster
-            if [OwnedRow::ClockJump, OwnedRow::PurgedCredentials, OwnedRow::RestoreState]
-                .iter()
-                .any(|row| row.key(None) == key) =>
-        {
-            true
-        }
-        Space::Cluster => match take_text(key) {
-            Some((_, owned @ [_, ..])) => keys::organization_id(owned).as_ref() == Some(org),
-            _ => true,
-        },
+        // The range of the cluster's own rows covers every kind in this space.
+        Space::Cluster => RowKind::of(space, key).is_none_or(|kind| {
+            kind.exported_prefixes(org).iter().any(|prefix| key.starts_with(prefix))
+        }),
         Space::MeshId | Space::MeshSlot => {
             codec::decode_exact::<MeshIdOwner>(value).map_err(corrupt)?.org_id == *org
         }

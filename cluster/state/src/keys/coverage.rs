@@ -1,12 +1,12 @@
 //! Keys of the records of what sinks lack, and of what deleted formations have left in them.
 
-use super::{KeyRange, of_organization};
+use super::{KeyRange, kinds};
 use crate::codec::Key;
 use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
 
 /// Returns the key of a sink's [`crate::record::Coverage`] in [`crate::Space::SinkHistory`].
 pub fn sink_coverage(org: &OrgId, sink: &SinkId) -> Vec<u8> {
-    of_organization(org).text(sink.as_str()).text("coverage").into_bytes()
+    kinds::SINK_COVERAGE.prefix(&[org.as_str(), sink.as_str()]).into_bytes()
 }
 
 /// Returns the key in [`crate::Space::SinkHistory`] of a document's newest discarded event: its sequence, and when it
@@ -21,47 +21,42 @@ pub fn discarded_range(org: &OrgId, sink: &SinkId) -> KeyRange {
 }
 
 fn discarded(org: &OrgId, sink: &SinkId) -> Key {
-    of_organization(org).text(sink.as_str()).text("discarded")
+    kinds::DISCARDED_EVENT.prefix(&[org.as_str(), sink.as_str()])
 }
 
 /// Returns the key of [`crate::query::bound_ids_from`] in [`crate::Space::Cluster`].
 pub fn bound_ids_from() -> Vec<u8> {
-    Key::new().text("bound_ids_from").into_bytes()
+    kinds::BOUND_IDS_FROM.prefix(&[]).into_bytes()
 }
 
 /// Returns the key of [`crate::internal::proxied_sinks_from`] in [`crate::Space::Cluster`].
 pub(crate) fn proxied_sinks_from() -> Vec<u8> {
-    Key::new().text("proxied_sinks_from").into_bytes()
+    kinds::PROXIED_SINKS_FROM.prefix(&[]).into_bytes()
 }
 
 /// Returns the key in [`crate::Space::EventIndex`] of the `format` and `reformatted_through` of the sink that was last
 /// deleted with this [`crate::record::Coverage::destination`].
 pub fn deleted_sink(org: &OrgId, destination: u32) -> Vec<u8> {
-    without_formation(org, "sinks").part(destination).into_bytes()
+    kinds::DELETED_SINK.prefix(&[org.as_str()]).part(destination).into_bytes()
 }
 
 /// Returns the key in [`crate::Space::EventIndex`] of the time at which a formation was deleted.
 pub fn deleted_formation(org: &OrgId, app: &AppId) -> Vec<u8> {
-    without_formation(org, "formations").text(app.as_str()).into_bytes()
+    kinds::DELETED_FORMATION.in_formation(org, app).into_bytes()
 }
 
 /// Returns the range of an organization's [`deleted_formation`] rows.
 pub fn deleted_formation_range(org: &OrgId) -> KeyRange {
-    without_formation(org, "formations").range()
+    kinds::DELETED_FORMATION.prefix(&[org.as_str()]).range()
 }
 
 /// Returns the key in [`crate::Space::EventIndex`] of the last document sequence of a deleted formation's document,
 /// whose deletion the sinks haven't been sent.
 pub fn leftover(org: &OrgId, app: &AppId, key: &DocumentKey) -> Vec<u8> {
-    without_formation(org, "leftovers").text(app.as_str()).text(key.as_str()).into_bytes()
+    kinds::LEFTOVER_DOCUMENT.in_formation(org, app).text(key.as_str()).into_bytes()
 }
 
 /// Returns the range of a formation's [`leftover`] rows.
 pub fn leftover_range(org: &OrgId, app: &AppId) -> KeyRange {
-    without_formation(org, "leftovers").text(app.as_str()).range()
-}
-
-/// No formation has an empty ID, so these rows are deleted only with their organization.
-fn without_formation(org: &OrgId, kind: &str) -> Key {
-    of_organization(org).text("").text(kind)
+    kinds::LEFTOVER_DOCUMENT.in_formation(org, app).range()
 }

@@ -1,6 +1,6 @@
 //! Keys of accounts and SCIM directories.
 
-use super::{KeyRange, of_scoped};
+use super::{KeyRange, kinds, of_scoped, scope};
 use crate::codec::Key;
 use crate::ids::ScopedId;
 use crate::record::{DirectoryIndex, EntryKind};
@@ -54,15 +54,19 @@ fn of_index(provider: &ScopedId, index: DirectoryIndex, value: &str) -> Key {
 
 /// Returns the key of a provider's [`crate::record::DirectoryTrust`] in [`crate::Space::DirectoryIndex`].
 pub fn directory_trust(provider: &ScopedId) -> Vec<u8> {
-    of_scoped(provider).fixed(&[7]).into_bytes()
+    kinds::DIRECTORY_TRUST.prefix(&ids(provider)).into_bytes()
 }
 
 /// Returns the key in [`crate::Space::DirectoryIndex`] that marks a name or external ID that a group no longer has.
 pub fn former_group(provider: &ScopedId, name: &str) -> Vec<u8> {
-    of_scoped(provider).fixed(&[8]).text(&name.to_ascii_lowercase()).into_bytes()
+    kinds::FORMER_GROUP.prefix(&ids(provider)).text(&name.to_ascii_lowercase()).into_bytes()
 }
 
 /// Returns the key in [`crate::Space::DirectoryIndex`] of the log index at which a user last stopped being active.
 pub fn deactivation(provider: &ScopedId, user: &str) -> Vec<u8> {
-    of_scoped(provider).fixed(&[9]).text(user).into_bytes()
+    kinds::DEACTIVATION.prefix(&ids(provider)).text(user).into_bytes()
+}
+
+fn ids(provider: &ScopedId) -> [&str; 2] {
+    [scope(provider.org.as_ref()), &provider.id]
 }

@@ -1,6 +1,6 @@
 //! The keys of a document's rows.
 
-use super::{KeyRange, of_formation};
+use super::{KeyRange, kinds, of_formation};
 use crate::codec::{Key, take_text};
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 
@@ -58,7 +58,7 @@ pub fn document_event(document: &[u8], event_id: &Hash32) -> Vec<u8> {
 /// Returns a deleted document's key in the queue of deletions, by the journal sequence of its latest event. The queue is
 /// in [`crate::Space::ChangeIndex`], under the empty document key, which no document has.
 pub fn deletion(org: &OrgId, app: &AppId, sequence: u64) -> Vec<u8> {
-    of_formation(org, app).text("").number(sequence).into_bytes()
+    kinds::DELETION.in_formation(org, app).number(sequence).into_bytes()
 }
 
 /// Returns the key of a staged part.
@@ -99,21 +99,23 @@ pub fn past_version(
     document_sequence: u64,
 ) -> Vec<u8> {
     let (org, app) = formation;
-    of_past(org, app).text(document.as_str()).number(until).number(document_sequence).into_bytes()
+    kinds::PAST_VERSION
+        .in_formation(org, app)
+        .text(document.as_str())
+        .number(until)
+        .number(document_sequence)
+        .into_bytes()
 }
 
 /// Returns the range of a document's [`past_version`] rows, or of a formation's.
 pub fn past_version_range(formation: (&OrgId, &AppId), document: Option<&DocumentKey>) -> KeyRange {
     let (org, app) = formation;
-    document.into_iter().map(DocumentKey::as_str).fold(of_past(org, app), Key::text).range()
+    let start = kinds::PAST_VERSION.in_formation(org, app);
+    document.into_iter().map(DocumentKey::as_str).fold(start, Key::text).range()
 }
 
 /// Returns the document key within a [`past_version`] key; `None` if the key is malformed.
 pub fn past_version_document(key: &[u8]) -> Option<DocumentKey> {
     let rest = (0..3).try_fold(key, |rest, _| Some(take_text(rest)?.1))?;
     Some(DocumentKey::from_trusted(take_text(rest)?.0))
-}
-
-fn of_past(org: &OrgId, app: &AppId) -> Key {
-    of_formation(org, app).text("")
 }

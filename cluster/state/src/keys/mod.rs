@@ -1,4 +1,5 @@
-//! Key construction for all rows. [`crate::space`] documents which key space holds which rows.
+//! Key construction for all rows. [`crate::space`] documents which key space holds which rows, and
+//! `kinds` declares each kind of row, with the markers that tell it from the others in its space.
 //!
 //! ```text
 //!   org 00 01 │ app 00 01 │ document 00 01 │ be64 document sequence
@@ -11,12 +12,13 @@ mod coverage;
 pub(crate) mod device_keys;
 mod directory;
 mod documents;
-mod kinds;
+pub(crate) mod kinds;
 mod notification;
 mod presence;
 pub(crate) mod recovery;
 mod rotation;
 
+use self::kinds::RowKind;
 use crate::codec::{Key, take_text};
 use crate::ids::{AppId, MeshNodeId, NodeId, OrgId, PublicKey, ScopedId, SinkId, TokenId};
 use crate::record::{AuditMark, ClusterKey, Due, Grantee, ImportKey, ImportSource, RoleBinding};
@@ -77,12 +79,12 @@ pub enum OwnedRow {
 impl OwnedRow {
     /// Returns the key of an owner's row. The owner `None` is the cluster.
     pub fn key(self, owner: Option<&OrgId>) -> Vec<u8> {
-        self.prefix().fixed(&audit_head(owner)).into_bytes()
+        self.kind().prefix(&[scope(owner)]).into_bytes()
     }
 
     /// Returns the range of all owners' rows.
     pub fn range(self) -> KeyRange {
-        self.prefix().range()
+        self.kind().prefix(&[]).range()
     }
 
     /// Extracts the organization from a key; `None` for the cluster's row.
@@ -90,23 +92,23 @@ impl OwnedRow {
         organization_id(take_text(key)?.1).filter(|org| !org.as_str().is_empty())
     }
 
-    fn prefix(self) -> Key {
-        Key::new().text(match self {
-            Self::Erasures => "erasures",
-            Self::AuditRetention => "audit_retention",
-            Self::AuditFloor => "audit_floor",
-            Self::RestoredHead => "restored_head",
-            Self::Notifiers => "notifiers",
-            Self::Relocation => "relocation",
-            Self::Successors => "successors",
-            Self::Deletions => "deletions",
-            Self::ClockJump => "clock_jump",
-            Self::PurgedCredentials => "purged_credentials",
-            Self::ErasedDocuments => "erased_documents",
-            Self::VersionLimit => "version_limit",
-            Self::RestoreState => "restore_state",
-            Self::RecoveryDestinations => "recovery_destinations",
-        })
+    fn kind(self) -> &'static RowKind {
+        match self {
+            Self::Erasures => &kinds::ERASURES,
+            Self::AuditRetention => &kinds::AUDIT_RETENTION,
+            Self::AuditFloor => &kinds::AUDIT_FLOOR,
+            Self::RestoredHead => &kinds::RESTORED_HEAD,
+            Self::Notifiers => &kinds::NOTIFIER,
+            Self::Relocation => &kinds::MOVE,
+            Self::Successors => &kinds::SUCCESSORS,
+            Self::Deletions => &kinds::PENDING_DELETIONS,
+            Self::ClockJump => &kinds::CLOCK_JUMP,
+            Self::PurgedCredentials => &kinds::PURGED_CREDENTIALS,
+            Self::ErasedDocuments => &kinds::ERASED_DOCUMENT,
+            Self::VersionLimit => &kinds::VERSION_LIMIT,
+            Self::RestoreState => &kinds::RESTORE_STATE,
+            Self::RecoveryDestinations => &kinds::RECOVERY_DESTINATIONS,
+        }
     }
 }
 
@@ -211,9 +213,6 @@ pub fn peer(org: &OrgId, app: &AppId, peer_id: &str) -> Vec<u8> {
     of_formation(org, app).text(peer_id).into_bytes()
 }
 
-/// The component after the formation in the keys of links. It sorts after every peer ID, which is hexadecimal.
-const LINKS: &str = "links";
-
 /// Returns the range of a formation's mesh nodes.
 pub fn peer_range(org: &OrgId, app: &AppId) -> KeyRange {
     (formation(org, app), link_settings(org, app))
@@ -221,42 +220,42 @@ pub fn peer_range(org: &OrgId, app: &AppId) -> KeyRange {
 
 /// Returns the key of a formation's [`crate::record::LinkSettings`].
 pub fn link_settings(org: &OrgId, app: &AppId) -> Vec<u8> {
-    of_formation(org, app).text(LINKS).into_bytes()
+    kinds::LINK_SETTINGS.in_formation(org, app).into_bytes()
 }
 
 /// Returns the key of a device's [`crate::record::LinkReport`].
 pub fn link_report(org: &OrgId, app: &AppId, device: &PublicKey) -> Vec<u8> {
-    of_formation(org, app).text(LINKS).fixed(&device.0).into_bytes()
+    kinds::LINK_REPORT.in_formation(org, app).fixed(&device.0).into_bytes()
 }
 
-/// Returns the key of a formation's [`crate::record::CollectionPolicies`]. Like the next two, it follows the links.
+/// Returns the key of a formation's [`crate::record::CollectionPolicies`].
 pub fn collection_policies(org: &OrgId, app: &AppId) -> Vec<u8> {
-    of_formation(org, app).text("policies").into_bytes()
+    kinds::COLLECTION_POLICIES.in_formation(org, app).into_bytes()
 }
 
 /// Returns the key of a formation's settings, by name.
 pub(crate) fn formation_settings(org: &OrgId, app: &AppId) -> Vec<u8> {
-    of_formation(org, app).text("settings").into_bytes()
+    kinds::FORMATION_SETTINGS.in_formation(org, app).into_bytes()
 }
 
 /// Returns the key of a formation's [`crate::record::DocumentRequests`].
 pub fn document_requests(org: &OrgId, app: &AppId) -> Vec<u8> {
-    of_formation(org, app).text("requests").into_bytes()
+    kinds::DOCUMENT_REQUESTS.in_formation(org, app).into_bytes()
 }
 
 /// Returns the key of a formation's [`crate::record::DocumentTotals`].
 pub fn document_totals(org: &OrgId, app: &AppId) -> Vec<u8> {
-    of_formation(org, app).text("totals").into_bytes()
+    kinds::DOCUMENT_TOTALS.in_formation(org, app).into_bytes()
 }
 
 /// Returns the record ID to which a formation's encrypted application key is bound. No formation has this ID.
 pub fn application_key_record(app: &AppId) -> String {
-    format!("{app}/application-key")
+    kinds::APPLICATION_KEY.record_id(app.as_str())
 }
 
 /// Returns the key of a formation's application key in [`crate::Space::Genesis`].
 pub fn application_key(org: &OrgId, app: &AppId) -> Vec<u8> {
-    of_organization(org).text(&application_key_record(app)).into_bytes()
+    kinds::APPLICATION_KEY.in_formation(org, app).into_bytes()
 }
 
 /// Returns the key of a mesh node's certificate, and of the revoked key recorded for its node ID.
@@ -339,7 +338,7 @@ pub fn sink(org: &OrgId, sink: &SinkId) -> Vec<u8> {
 
 /// Returns the key of a sink's [`crate::record::Decoding`] in [`crate::Space::SinkHistory`].
 pub fn sink_decoding(org: &OrgId, sink: &SinkId) -> Vec<u8> {
-    of_organization(org).text(sink.as_str()).text("decoding").into_bytes()
+    kinds::SINK_DECODING.prefix(&[org.as_str(), sink.as_str()]).into_bytes()
 }
 
 /// Returns the key of a sink's dead letter, and of its event.
@@ -372,12 +371,12 @@ pub fn idempotency_of_expiry(key: &[u8]) -> Option<(u64, &[u8])> {
 
 /// Returns the key of an audit chain's head; `None` selects the cluster's chain.
 pub fn audit_head(chain: Option<&OrgId>) -> Vec<u8> {
-    of_chain(chain).into_bytes()
+    of_owner(chain).into_bytes()
 }
 
 /// Returns the key of an audit entry.
 pub fn audit(chain: Option<&OrgId>, number: u64) -> Vec<u8> {
-    of_chain(chain).number(number).into_bytes()
+    of_owner(chain).number(number).into_bytes()
 }
 
 /// The record ID to which the gateway's encrypted key on the shared port is bound.
@@ -385,7 +384,7 @@ pub const SHARED_PORT_SECRET: &str = "shared_port";
 
 /// Returns the key of the only row in [`crate::Space::SharedPortKey`]. No organization owns it.
 pub fn shared_port_key() -> Vec<u8> {
-    of_chain(None).text(SHARED_PORT_SECRET).into_bytes()
+    kinds::SHARED_PORT_KEY.prefix(&[]).into_bytes()
 }
 
 /// The record ID to which the encrypted secrets of the audit log are bound.
@@ -395,12 +394,12 @@ const FORWARDED: &str = "forwarded";
 
 /// Returns the key of audit forwarding credentials, and of the cluster's checkpoint signing key.
 pub fn audit_secret(owner: Option<&OrgId>) -> Vec<u8> {
-    of_chain(owner).text(AUDIT_SECRET).into_bytes()
+    kinds::FORWARDING_CREDENTIALS.prefix(&[scope(owner)]).into_bytes()
 }
 
 /// Returns the key of an audit mark.
 pub fn audit_mark(owner: Option<&OrgId>, mark: AuditMark<'_>) -> Vec<u8> {
-    let key = of_chain(owner);
+    let key = of_owner(owner);
     match mark {
         AuditMark::Checkpoint => key.text("checkpoint"),
         AuditMark::Policy(app) => key.text("policy").text(app.as_str()),
@@ -414,12 +413,12 @@ pub fn audit_mark(owner: Option<&OrgId>, mark: AuditMark<'_>) -> Vec<u8> {
 
 /// Returns the range of an owner's audit forwarding positions.
 pub fn forwarded_range(owner: Option<&OrgId>) -> KeyRange {
-    of_chain(owner).text(FORWARDED).range()
+    of_owner(owner).text(FORWARDED).range()
 }
 
 /// Returns the key of a job.
 pub fn job(owner: Option<&OrgId>, index: u64) -> Vec<u8> {
-    of_chain(owner).number(index).into_bytes()
+    of_owner(owner).number(index).into_bytes()
 }
 
 /// Returns the key of a queued ingress command, and of its dead letter.
@@ -456,7 +455,7 @@ pub fn formation_range(org: &OrgId, app: &AppId) -> KeyRange {
 
 /// Returns the range of an audit chain's entries.
 pub fn audit_range(chain: Option<&OrgId>) -> KeyRange {
-    of_chain(chain).range()
+    of_owner(chain).range()
 }
 
 /// Returns the same range without the keys up to and including `last`.
@@ -466,8 +465,13 @@ pub fn after(range: KeyRange, last: &[u8]) -> KeyRange {
     (start.max(range.0), range.1)
 }
 
+/// The platform and the cluster's chain use the empty component, which is never a valid organization ID.
+pub(crate) fn scope(owner: Option<&OrgId>) -> &str {
+    owner.map_or("", OrgId::as_str)
+}
+
 fn of_owner(owner: Option<&OrgId>) -> Key {
-    Key::new().text(owner.map_or("", OrgId::as_str))
+    Key::new().text(scope(owner))
 }
 
 fn of_scoped(id: &ScopedId) -> Key {
@@ -484,9 +488,4 @@ fn of_organization(org: &OrgId) -> Key {
 
 fn of_formation(org: &OrgId, app: &AppId) -> Key {
     of_organization(org).text(app.as_str())
-}
-
-/// The cluster's chain uses the empty component, which is never a valid organization ID.
-fn of_chain(chain: Option<&OrgId>) -> Key {
-    Key::new().text(chain.map_or("", OrgId::as_str))
 }

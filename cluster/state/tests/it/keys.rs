@@ -51,25 +51,6 @@ proptest! {
 }
 
 #[test]
-fn a_row_that_shares_a_key_space_has_its_own_kind() {
-    use peat_gateway_state::Space;
-
-    use crate::support::make::{app, org, sink_id};
-    let org = org("acme");
-    let app = app("links");
-    let sink = sink_id("S1");
-    for (space, key, kind) in [
-        (Space::Peer, keys::collection_policies(&org, &app), "collection_policies"),
-        (Space::Genesis, keys::application_key(&org, &app), "application_key"),
-        (Space::Genesis, keys::formation(&org, &app), Space::Genesis.name()),
-        (Space::SinkHistory, keys::sink_decoding(&org, &sink), "sink_decoding"),
-        (Space::SinkHistory, keys::sink(&org, &sink), Space::SinkHistory.name()),
-    ] {
-        assert_eq!(space.row_kind(&key), kind);
-    }
-}
-
-#[test]
 fn the_end_of_a_prefix_carries_over_full_bytes() {
     assert_eq!(after_prefix(&[1, 0xff, 0xff]), vec![2]);
     assert_eq!(after_prefix(&[0xff]), Vec::<u8>::new());

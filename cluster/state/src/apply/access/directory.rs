@@ -34,16 +34,11 @@ pub(super) fn enable(
 
 pub(super) fn disable(work: &mut ApplyContext<'_>, provider: &ScopedId) -> Decided<()> {
     rows::existing::<Directory>(work, provider)?;
-    delete_rows(work, provider)?;
-    if work.has_version(RECOVERY_FROM)? {
-        directory_trust::record_disabled(work, provider)?;
-    }
-    Ok(())
-}
-
-pub(super) fn delete_rows(work: &mut ApplyContext<'_>, provider: &ScopedId) -> Decided<()> {
     for space in [Space::Directory, Space::DirectoryEntry, Space::DirectoryIndex] {
         work.rows.delete_range(space, &keys::provider_range(provider), &|_| true)?;
+    }
+    if work.has_version(RECOVERY_FROM)? {
+        directory_trust::record_disabled(work, provider)?;
     }
     Ok(())
 }

@@ -111,14 +111,12 @@ fn offboard_by_name(work: &mut ApplyContext<'_>, provider: &ScopedId, name: &str
     Ok(Outcome::Offboarded(revoked))
 }
 
-/// Deletes a provider's accounts, its directory and its people's API tokens, so that the people of a later
-/// provider with the same ID inherit nothing.
-pub(super) fn delete_all(work: &mut ApplyContext<'_>, provider: &ScopedId) -> Decided<()> {
+/// Deletes the API tokens of a provider's people, which a later provider with the same ID must not inherit.
+pub(super) fn delete_tokens(work: &mut ApplyContext<'_>, provider: &ScopedId) -> Decided<()> {
     for token in within_reach::<ApiToken>(work, provider)? {
         if matches!(&token.creator, Some(Identity::Person(id)) if id.provider == *provider) {
             api_tokens::delete(work, &token.id)?;
         }
     }
-    work.rows.delete_range(Space::Account, &keys::provider_range(provider), &|_| true)?;
-    directory::delete_rows(work, provider)
+    Ok(())
 }

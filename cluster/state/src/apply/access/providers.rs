@@ -1,6 +1,7 @@
 //! Adding, updating and deleting identity providers.
 
 use super::{accounts, lifecycle, roles, rows, sessions};
+use crate::apply::cascade;
 use crate::apply::work::{ApplyContext, Decided, check_revision, reject};
 use crate::command::{Actor, EndProviderSessions, PutProvider};
 use crate::ids::ScopedId;
@@ -69,9 +70,10 @@ pub(super) fn delete(
         roles::revoke(work, &binding.id())?;
     }
     revoke_sessions(work, name)?;
-    lifecycle::delete_all(work, name)?;
-    work.rows.delete(Space::ProviderSecret, keys::scoped(name))?;
-    rows::delete::<Provider>(work, name)
+    lifecycle::delete_tokens(work, name)?;
+    rows::delete::<Provider>(work, name)?;
+    cascade::delete_provider(&mut work.rows, name)?;
+    Ok(Outcome::Done)
 }
 
 /// Revokes the sessions of one or all of an organization's providers, and gives each a new revision, which

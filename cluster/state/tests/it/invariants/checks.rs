@@ -37,6 +37,7 @@ impl Checks {
         let repeated = applied.index + 1 < cluster.next_index();
         nothing_is_newer_than_the_cluster(before, envelope, repeated, applied, rows);
         idempotency_records_and_expiries_match(rows);
+        crate::row_kinds::rows_match_their_declarations(rows);
         mesh_ids_match_formations(rows);
         slots_match_formations(before, rows);
         enrolling::no_token_outlives_its_formation(rows);

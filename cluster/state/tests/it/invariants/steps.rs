@@ -13,7 +13,7 @@ use crate::support::make::{self, app, doc, org, sink_id};
 /// Organizations, formations, sinks and documents use small pools of names, so that steps interact.
 pub(crate) const ORGS: [&str; 2] = ["acme", "acmf"];
 pub(crate) const APPS: [&str; 2] = ["alpha", "alphb"];
-const SINKS: [&str; 2] = ["S1", "S2"];
+pub(crate) const SINKS: [&str; 2] = ["S1", "S2"];
 const DOCUMENTS: [&str; 3] = ["a", "ab", "b:1"];
 
 /// An idempotency key and a body, each from a small pool.

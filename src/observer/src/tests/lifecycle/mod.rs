@@ -24,7 +24,6 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use peat_gateway_host::internal::VirtualClock;
-use peat_gateway_state::Space;
 use proptest::test_runner::{Config, RngSeed, TestCaseError, TestRunner};
 
 use self::field::Device;
@@ -44,12 +43,8 @@ struct World {
     model: Model,
 }
 
-/// What the sequences of a run have exercised.
-#[derive(Default)]
-struct Coverage {
-    commands: BTreeSet<String>,
-    rows: BTreeSet<&'static str>,
-}
+/// The names of the commands that the sequences of a run have exercised.
+type Coverage = BTreeSet<String>;
 
 fn run(steps: &[Step], coverage: &Mutex<Coverage>) -> Verdict {
     let clock = VirtualClock::new(START_MS);
@@ -65,9 +60,9 @@ fn run(steps: &[Step], coverage: &Mutex<Coverage>) -> Verdict {
             let verdict = Box::pin(world.take(*step)).await;
             verdict.map_err(|violation| format!("{violation} (step {number}: {step:?})"))?;
             let applied = world.site.take_applied();
-            coverage.lock().unwrap().commands.extend(applied.iter().map(commands::name));
+            coverage.lock().unwrap().extend(applied.iter().map(commands::name));
         }
-        coverage.lock().unwrap().rows.extend(world.site.row_kinds());
+        world.site.assert_rows_are_declared();
         Ok(())
     })
 }
@@ -97,16 +92,9 @@ fn explore(seed: u64, cases: u32) -> Coverage {
 #[test]
 fn responses_last_and_absence_deletes_nothing_whatever_operators_and_devices_do() {
     let coverage = explore(80, 48);
-    let unused = Vec::from_iter(
-        commands::DRAWN.split_whitespace().filter(|name| !coverage.commands.contains(*name)),
-    );
+    let unused =
+        Vec::from_iter(commands::DRAWN.split_whitespace().filter(|name| !coverage.contains(*name)));
     assert!(unused.is_empty(), "no sequence has used {unused:?}");
-
-    let limits = include_str!("../../../../../docs/reference/limits.md");
-    let kinds = Space::ALL.iter().map(|space| space.name()).chain(coverage.rows);
-    let unbounded =
-        BTreeSet::from_iter(kinds.filter(|kind| !limits.contains(&format!("`{kind}`"))));
-    assert!(unbounded.is_empty(), "docs/reference/limits.md doesn't say what bounds {unbounded:?}");
 }
 
 /// Each of these sequences occurs once in thousands.

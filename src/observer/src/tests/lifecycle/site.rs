@@ -1,6 +1,6 @@
 //! The product under test: one cluster with its service, and its leader's observation of the formation.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -16,6 +16,7 @@ use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::apply::restore::each_row;
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
+use peat_gateway_state::internal::RowKind;
 use peat_gateway_state::record::{Peer, Revocation};
 use peat_gateway_state::{Actor, Command, Outcome, ReadError, Reader, VERSION, query};
 use prometheus::Registry;
@@ -168,14 +169,12 @@ impl Site {
         [std::mem::take(&mut self.applied), self.journal.cluster.take_applied()].concat()
     }
 
-    pub(super) fn row_kinds(&self) -> BTreeSet<&'static str> {
-        let mut kinds = BTreeSet::new();
+    pub(super) fn assert_rows_are_declared(&self) {
         each_row::<ReadError>(&*self.view(), &mut |space, key, _| {
-            kinds.insert(space.row_kind(key));
+            assert!(RowKind::of(space, key).is_some(), "no kind in {space:?} has the key {key:?}");
             Ok(())
         })
         .unwrap();
-        kinds
     }
 }
 
