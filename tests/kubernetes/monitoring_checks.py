@@ -196,11 +196,9 @@ CASES = {
         {'peat_problems{kind="pending_enrollments"}': 2, 'peat_problems{kind="no_backups"}': 1},
         Problem=("Problems of the kind pending_enrollments: 2.", {"kind": "pending_enrollments"})),
     "an upgrade has just begun": case({UPGRADE: 1}, minutes=HOUR),
-    "an upgrade was forgotten": case(
-        {UPGRADE: 1} | {series: None for series in HEALTHY if series.endswith("_timestamp_seconds") or series == TOKEN},
-        minutes=3 * 24 * 60, UpgradePending=("An upgrade has been pending for three days.", {})),
     "the ingress is down": case({"peat_ingress_up": 0}, IngressDown=("The leader is not consuming commands from NATS.", {})),
 }
+FORGOTTEN_UPGRADE = case({UPGRADE: 1}, minutes=3 * 24 * 60, UpgradePending=("An upgrade has been pending for three days.", {}))
 
 
 def rendered_rules(**values):
@@ -245,9 +243,12 @@ class Monitoring(unittest.TestCase):
             run("promtool", "test", "rules", Path(folder, "tests.yaml"))
 
     def test_alerts_fire_in_their_cases_and_in_no_others(self):
-        tested = {f"PeatGateway{alert}" for *_, firing in CASES.values() for alert in firing}
+        tested = {f"PeatGateway{alert}" for *_, firing in [*CASES.values(), FORGOTTEN_UPGRADE] for alert in firing}
         self.assertEqual(tested, {alert["alert"] for alert in self.alerts})
         self.promtool(self.groups, [unit_test(name, *case, self.alerts) for name, case in CASES.items()])
+        # Evaluating every rule for three days would take most of a minute.
+        upgrade = [alert for alert in self.alerts if alert["alert"] == "PeatGatewayUpgradePending"]
+        self.promtool([{"name": "upgrade", "rules": upgrade}], [unit_test("upgrade", *FORGOTTEN_UPGRADE, upgrade)])
 
     def test_panels_are_valid_and_name_sinks(self):
         panels = json.loads((CHART / "files/dashboard.json").read_text())["panels"]
