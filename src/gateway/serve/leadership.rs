@@ -6,9 +6,9 @@
 use std::future::Future;
 use std::time::Duration;
 
+#[cfg(feature = "mutants")]
 use peat_gateway_cluster::bugs::{Bug, is_injected};
 use peat_gateway_cluster::{Handle, Leadership as Part};
-#[cfg(feature = "mutants")]
 use peat_gateway_host::causes::chain;
 use peat_gateway_keys::Keyring;
 use peat_gateway_leader::LeaderWork;
