@@ -61,9 +61,8 @@ fn clock_reads(source: &Source) -> Vec<usize> {
 
 #[test]
 fn sans_io_code_reads_no_clock() {
-    let mut sources = sources::all();
-    sources.retain(|one| one.path.starts_with(SANS_IO_FOLDER) && !one.path.ends_with("tests.rs"));
-    assert!(!sources.is_empty(), "{SANS_IO_FOLDER} has moved");
+    let mut sources = sources::in_folder(SANS_IO_FOLDER);
+    sources.retain(|one| !one.path.ends_with("tests.rs"));
     let mut findings = Vec::new();
     for source in &sources {
         for line in clock_reads(source) {

@@ -31,11 +31,18 @@ impl Source {
 
 /// Returns every handwritten Rust file, including tests, ordered by path.
 pub(crate) fn all() -> Vec<Source> {
+    in_folder("")
+}
+
+/// Like [`all`], for one folder of the repository.
+pub(crate) fn in_folder(folder: &str) -> Vec<Source> {
     let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("Cargo runs the test");
     let root = Path::new(&package).join("../..");
     let is_ours = |entry: &DirEntry| FOREIGN_FOLDERS.iter().all(|name| entry.file_name() != *name);
     let mut sources = Vec::new();
-    for entry in WalkDir::new(&root).sort_by_file_name().into_iter().filter_entry(is_ours) {
+    for entry in
+        WalkDir::new(root.join(folder)).sort_by_file_name().into_iter().filter_entry(is_ours)
+    {
         let path = entry.expect("a readable folder").into_path();
         if path.extension().is_some_and(|extension| extension == "rs") {
             let text = std::fs::read_to_string(&path).expect("a readable file");
@@ -43,7 +50,7 @@ pub(crate) fn all() -> Vec<Source> {
             sources.push(Source::parse(relative, &text));
         }
     }
-    assert!(!sources.is_empty(), "found no Rust files under {}", root.display());
+    assert!(!sources.is_empty(), "found no Rust files under {}", root.join(folder).display());
     sources
 }
 
