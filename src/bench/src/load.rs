@@ -10,7 +10,7 @@
 //! clients' next requests in one batch. The load generator therefore uses little of the CPU time that it
 //! shares with the servers.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -214,7 +214,7 @@ pub(super) async fn create_records(
     for number in 0..CONNECTIONS_MAX {
         let records = (number..count).step_by(CONNECTIONS_MAX).collect();
         let host = hosts[number % hosts.len()].clone();
-        let mut creator = Creator { records, in_flight: Vec::new(), name, value_bytes };
+        let mut creator = Creator { records, in_flight: BTreeMap::new(), name, value_bytes };
         tasks.push(tokio::spawn(async move { creator.run(&host).await }));
     }
     for task in tasks {
@@ -227,8 +227,8 @@ pub(super) async fn create_records(
 struct Creator {
     /// Records that haven't been sent yet, or must be retried.
     records: VecDeque<usize>,
-    /// Streams and their records.
-    in_flight: Vec<(u32, usize)>,
+    /// The record of each stream.
+    in_flight: BTreeMap<u32, usize>,
     name: fn(usize) -> String,
     value_bytes: usize,
 }
@@ -246,7 +246,7 @@ impl Creator {
                 let path = "/orgs";
                 let body = body.as_bytes();
                 let request = Request { method: Method::Post, path, grpc: false, body };
-                self.in_flight.push((connection.send(request)?, record));
+                self.in_flight.insert(connection.send(request)?, record);
             }
             if self.in_flight.is_empty() {
                 return Ok(());
@@ -255,9 +255,7 @@ impl Creator {
             connection.fill().await?;
             let mut wait = false;
             while let Some(response) = connection.next_response()? {
-                let index = self.in_flight.iter().position(|sent| sent.0 == response.stream);
-                let Some(index) = index else { continue };
-                let (_, record) = self.in_flight.swap_remove(index);
+                let Some(record) = self.in_flight.remove(&response.stream) else { continue };
                 match response.end {
                     // 409 means that an earlier attempt with an unknown outcome already created it.
                     StreamOutcome::Completed(Some(201 | 409)) => {}

@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Instant;
 
 use peat_gateway_host::causes::chain;
 
@@ -18,7 +17,7 @@ pub(crate) async fn run(worker: Arc<Worker>) {
         let Err(error) = Box::pin(consume(&worker)).await;
         let error = chain(&error);
         tracing::debug!(org = %worker.org, error, "restarting an ingress worker");
-        worker.status().error.get_or_insert_with(|| (Instant::now(), String::new())).1 = error;
+        worker.status().record_failure(error);
         tokio::time::sleep(RESTART_DELAY).await;
     }
 }

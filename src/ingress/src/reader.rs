@@ -53,7 +53,7 @@ pub(crate) async fn run(worker: &Worker, copies: &Copies) -> Result<Infallible, 
                 info.num_pending
             }
         };
-        worker.status().error = None;
+        worker.status().outage = None;
         worker.set_pending(pending);
         if pending == 0 {
             Box::pin(copies.relay_unstored(worker, began)).await?;

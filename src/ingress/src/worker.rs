@@ -35,15 +35,27 @@ pub(crate) struct Worker {
     pub(crate) status: Mutex<Status>,
 }
 
+/// A worker's consecutive failures.
+pub(crate) struct Outage {
+    pub(crate) since: Instant,
+    pub(crate) latest_error: String,
+}
+
 /// What the supervisor reports about a worker.
 #[derive(Default)]
 pub(crate) struct Status {
-    /// Since when the worker has been failing, and the latest reason.
-    pub(crate) error: Option<(Instant, String)>,
+    pub(crate) outage: Option<Outage>,
     /// Since when commands have been waiting in the stream.
     pub(crate) behind_since: Option<Instant>,
     /// Since when the first command of the queue has been running or backing off.
     pub(crate) busy_since: Option<Instant>,
+}
+
+impl Status {
+    pub(crate) fn record_failure(&mut self, latest_error: String) {
+        let since = self.outage.as_ref().map_or_else(Instant::now, |outage| outage.since);
+        self.outage = Some(Outage { since, latest_error });
+    }
 }
 
 impl Worker {
@@ -66,8 +78,8 @@ impl Worker {
         let is_late = [status.behind_since, status.busy_since]
             .into_iter()
             .any(|since| since.is_some_and(|since| since.elapsed() > LAG_MAX));
-        let error = status.error.clone().filter(|(since, _)| since.elapsed() > ERROR_GRACE);
-        error.map(|(_, error)| error).or_else(|| {
+        let outage = status.outage.as_ref().filter(|outage| outage.since.elapsed() > ERROR_GRACE);
+        outage.map(|outage| outage.latest_error.clone()).or_else(|| {
             is_late.then(|| {
                 format!("commands have been waiting for more than {} s", LAG_MAX.as_secs())
             })

@@ -185,7 +185,8 @@ impl<J: Journal> Organization<J> {
             created_at: formation.created_at,
             static_peers: formation.static_peers.clone(),
             mesh_slot: formation.mesh_slot,
-            rotation: rotation.ok().map(|one| (one.generation, one.accepts_previous_secret())),
+            generation: rotation.as_ref().ok().map(|one| one.generation),
+            accepts_previous_secret: rotation.is_ok_and(|one| one.accepts_previous_secret()),
         }
     }
 }
@@ -206,6 +207,7 @@ struct Identity {
     created_at: u64,
     static_peers: Vec<String>,
     mesh_slot: Option<u16>,
-    /// The generation of the genesis, and whether the previous secret is accepted. `None` if the read failed.
-    rotation: Option<(u64, bool)>,
+    /// The generation of the genesis; `None` if the read failed.
+    generation: Option<u64>,
+    accepts_previous_secret: bool,
 }

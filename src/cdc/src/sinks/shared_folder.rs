@@ -10,11 +10,13 @@ use super::{Settings, SinkType, server_url};
 /// Returns a warning if another of the organization's `sinks` shares the folder of `sink`. Rejecting such a sink would
 /// break those that exist.
 pub(crate) fn shared_folder_warning(sink: &Sink, sinks: &[Sink]) -> Option<String> {
-    let (own, by_collection) = folder(sink)?;
+    let own = folder(sink)?;
     let mut mixing = None;
     for other in sinks.iter().filter(|other| other.sink_id != sink.sink_id) {
-        let Some((_, also)) = folder(other).filter(|(theirs, _)| *theirs == own) else { continue };
-        let is_apart = by_collection && also && are_apart(sink, other);
+        let Some(theirs) = folder(other).filter(|theirs| theirs.identity == own.identity) else {
+            continue;
+        };
+        let is_apart = own.is_by_collection && theirs.is_by_collection && are_apart(sink, other);
         if keeps_longer(other, sink) {
             let mix = if is_apart { "" } else { "their lines mix, and " };
             let effect = format!(
@@ -43,8 +45,14 @@ fn keeps_longer(one: &Sink, other: &Sink) -> bool {
     retention_ms(one) > retention_ms(other)
 }
 
-/// Identifies a sink's folder, and returns whether each collection has its own below that.
-fn folder(sink: &Sink) -> Option<(String, bool)> {
+struct Folder {
+    /// Equal for sinks that write to the same folder.
+    identity: String,
+    /// Whether each collection has its own subfolder.
+    is_by_collection: bool,
+}
+
+fn folder(sink: &Sink) -> Option<Folder> {
     let Settings { sink_type: SinkType::File(file), options } =
         Settings::read(&sink.sink_type).ok()?
     else {
@@ -57,9 +65,9 @@ fn folder(sink: &Sink) -> Option<(String, bool)> {
         }
         None => String::new(),
     };
-    let by_collection =
+    let is_by_collection =
         is_partitioned(&options) && options.partition_by != Some(Partitioning::Date);
-    Some((format!("{place} {}", file.name), by_collection))
+    Some(Folder { identity: format!("{place} {}", file.name), is_by_collection })
 }
 
 /// Whether no collection can pass both sinks' filters.

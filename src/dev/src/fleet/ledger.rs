@@ -59,8 +59,15 @@ impl Ledger {
     }
 }
 
-/// Returns the device and the number of the write that a line of the sink delivers, if any.
-pub(super) fn delivery(line: &str) -> Option<(usize, u64)> {
+/// A write that has reached the sink.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Delivery {
+    pub(super) device: usize,
+    pub(super) number: u64,
+}
+
+/// Returns the write that a line of the sink delivers, if any.
+pub(super) fn delivery(line: &str) -> Option<Delivery> {
     let event: Value = serde_json::from_str(line).ok()?;
     let (collection, name) = event["document_id"].as_str()?.split_once(':')?;
     if event["app_id"] != FORMATION || collection != COLLECTION {
@@ -72,7 +79,7 @@ pub(super) fn delivery(line: &str) -> Option<(usize, u64)> {
     };
     // A new history starts with a snapshot, and the user may have switched the sink to the `state` payload.
     let whole = ["patches", "after"].iter().find_map(|field| event[field]["sequence"].as_u64());
-    Some((index_of(name)?, whole.or_else(patched)?))
+    Some(Delivery { device: index_of(name)?, number: whole.or_else(patched)? })
 }
 
 impl Sum for Tally {
@@ -118,10 +125,13 @@ mod tests {
     fn only_the_events_of_the_fleet_are_deliveries() {
         let line = r#"{"app_id":"field","document_id":"units:truck-2","sequence":99,
             "patches":[{"path":["lat"],"value":48},{"path":["sequence"],"value":7}]}"#;
-        assert_eq!(delivery(line), Some((1, 7)));
+        assert_eq!(delivery(line), Some(Delivery { device: 1, number: 7 }));
         let state = r#"{"app_id":"field","document_id":"units:truck-1","after":{"sequence":3}}"#;
-        assert_eq!(delivery(state), Some((0, 3)));
-        assert_eq!(delivery(&state.replace("after", "patches")), Some((0, 3)));
+        assert_eq!(delivery(state), Some(Delivery { device: 0, number: 3 }));
+        assert_eq!(
+            delivery(&state.replace("after", "patches")),
+            Some(Delivery { device: 0, number: 3 })
+        );
         for (from, to) in [("field", "other"), ("units", "tracks"), ("truck-2", "x"), ("]}", "")] {
             assert_eq!(delivery(&line.replace(from, to)), None, "{to}");
         }

@@ -143,9 +143,9 @@ impl Fleet {
 
     /// Accounts for a line of the file sink.
     pub(crate) fn record_event(&self, line: &str) {
-        if let Some((index, number)) = ledger::delivery(line) {
-            let device = &mut self.shared.lock().devices[index];
-            device.ledger.record_delivered(number);
+        if let Some(delivery) = ledger::delivery(line) {
+            let device = &mut self.shared.lock().devices[delivery.device];
+            device.ledger.record_delivered(delivery.number);
             device.delivered_at = Some(Instant::now());
         }
     }

@@ -44,8 +44,14 @@ pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
 struct Forecast {
     /// Free bytes, newest first.
     samples: VecDeque<u64>,
-    /// The latest rate that gave a forecast, in bytes per second, and the number of samples since.
-    held: Option<(f64, u32)>,
+    held: Option<HeldRate>,
+}
+
+/// The latest rate that gave a forecast.
+#[derive(Clone, Copy)]
+struct HeldRate {
+    bytes_per_second: f64,
+    samples_since: u32,
 }
 
 impl Forecast {
@@ -59,14 +65,17 @@ impl Forecast {
             rate(samples.get(..window)?).filter(|rate| full_in_s(*rate) <= reach_s)
         });
         self.held = match (rates.reduce(f64::max), self.held) {
-            (Some(rate), _) => Some((rate, 0)),
+            (Some(rate), _) => Some(HeldRate { bytes_per_second: rate, samples_since: 0 }),
             // Freeing much space ends the warning at once.
-            (None, Some((rate, age))) if age < HOLD_SAMPLES && full_in_s(rate) <= 2 * HORIZON_S => {
-                Some((rate, age + 1))
+            (None, Some(held))
+                if held.samples_since < HOLD_SAMPLES
+                    && full_in_s(held.bytes_per_second) <= 2 * HORIZON_S =>
+            {
+                Some(HeldRate { samples_since: held.samples_since + 1, ..held })
             }
             (None, _) => None,
         };
-        self.held.map(|(rate, _)| full_in_s(rate))
+        self.held.map(|held| full_in_s(held.bytes_per_second))
     }
 }
 

@@ -32,10 +32,15 @@ pub(crate) struct Output {
     budget: MemoryBudget,
     /// Counts the uncommitted items, including those that the pipeline has taken.
     charge: Charge,
-    /// The tickets and sizes of those items.
-    uncommitted: VecDeque<(u64, usize)>,
+    uncommitted: VecDeque<Uncommitted>,
     waiting: PendingReplies,
     ready: Vec<SyncReply>,
+}
+
+/// The memory to release when an item is committed.
+struct Uncommitted {
+    ticket: u64,
+    bytes: usize,
 }
 
 impl Output {
@@ -67,7 +72,7 @@ impl Output {
     pub(super) fn push(&mut self, item: Item) {
         self.newest_ticket = item.ticket;
         self.charge.add(item.bytes);
-        self.uncommitted.push_back((item.ticket, item.bytes));
+        self.uncommitted.push_back(Uncommitted { ticket: item.ticket, bytes: item.bytes });
         self.items.push_back(item);
     }
 
@@ -105,7 +110,8 @@ impl Output {
     /// Releases the replies that were waiting for `ticket`.
     pub(super) fn commit(&mut self, ticket: u64) {
         self.committed = self.committed.max(ticket);
-        while let Some((_, bytes)) = self.uncommitted.pop_front_if(|(queued, _)| *queued <= ticket)
+        while let Some(Uncommitted { bytes, .. }) =
+            self.uncommitted.pop_front_if(|item| item.ticket <= ticket)
         {
             self.charge.subtract(bytes);
         }
