@@ -4,7 +4,7 @@ use syn::visit::{self, Visit};
 
 use crate::sources::{self, Source, visit_macro_arguments};
 
-const SANS_IO_FOLDER: &str = "src/observer/src/observation";
+const SANS_IO_FOLDERS: [&str; 2] = ["src/observer/src/device", "src/observer/src/observation"];
 /// The functions and methods that read a clock.
 const CLOCK_READERS: [&str; 4] = ["now", "elapsed", "unix_ms", "retention_time"];
 
@@ -61,7 +61,7 @@ fn clock_reads(source: &Source) -> Vec<usize> {
 
 #[test]
 fn sans_io_code_reads_no_clock() {
-    let mut sources = sources::in_folder(SANS_IO_FOLDER);
+    let mut sources = Vec::from_iter(SANS_IO_FOLDERS.into_iter().flat_map(sources::in_folder));
     sources.retain(|one| !one.path.ends_with("tests.rs"));
     let mut findings = Vec::new();
     for source in &sources {

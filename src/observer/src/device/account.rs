@@ -1,6 +1,5 @@
-//! Counts a device's traffic, and holds it to the operator's budget.
+//! Counts a device's traffic, and holds it to the operator's budget. Times are Unix times in ms.
 
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::link::LinkStats;
 use peat_gateway_state::record::{DeviceLinkSettings, LinkReport};
 
@@ -17,10 +16,16 @@ pub(super) struct Account {
 
 impl Account {
     /// Adds a link's traffic between two samples. If it `is_charged`, it counts against the budget.
-    pub(super) fn record(&mut self, (before, after): (&LinkStats, &LinkStats), is_charged: bool) {
+    pub(super) fn record(
+        &mut self,
+        before: &LinkStats,
+        after: &LinkStats,
+        is_charged: bool,
+        now: u64,
+    ) {
         let received = after.received_bytes.saturating_sub(before.received_bytes);
         let sent = after.sent_bytes.saturating_sub(before.sent_bytes);
-        let (report, now) = (&mut self.report, unix_ms());
+        let report = &mut self.report;
         report.received_bytes += received;
         report.sent_bytes += sent;
         report.sent_packets += after.sent_packets.saturating_sub(before.sent_packets);
@@ -45,14 +50,14 @@ impl Account {
     }
 
     /// Returns what is left of this hour's budget; `None` if there is no budget.
-    pub(super) fn remaining_bytes(&self) -> Option<u64> {
+    pub(super) fn remaining_bytes(&self, now: u64) -> Option<u64> {
         let budget = self.settings.hourly_budget_bytes?;
-        Some(budget.saturating_sub(self.report.spent_bytes_at(unix_ms())))
+        Some(budget.saturating_sub(self.report.spent_bytes_at(now)))
     }
 
     /// Returns what new requests may cost; `None` if there is no budget.
-    pub(super) fn available_bytes(&self) -> Option<u64> {
-        Some(self.remaining_bytes()?.saturating_sub(self.reserved_bytes))
+    pub(super) fn available_bytes(&self, now: u64) -> Option<u64> {
+        Some(self.remaining_bytes(now)?.saturating_sub(self.reserved_bytes))
     }
 
     /// Returns the time of an operator's request for a check, unless a check has covered it.

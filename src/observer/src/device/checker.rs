@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::clock::unix_ms;
-
 use super::Action;
 use super::check::{Check, Index, Limits, Outcome, Response};
 use super::meter::{Meter, Sample};
 use super::schedule::{Need, Schedule};
 use super::timing::{POLL_INTERVAL, REORDER_WINDOW};
 use crate::memory::MemoryBudget;
+use crate::moment::Moment;
 
 /// How long a device may take to send a list after it has processed the request.
 const RESPONSE_TIMEOUT: Duration = POLL_INTERVAL.saturating_add(REORDER_WINDOW);
@@ -129,16 +128,16 @@ impl Checker {
     }
 
     /// Returns the current check, and starts a partial one if there is none.
-    pub(super) fn check_or_start(&mut self) -> &mut Check {
-        &mut self.pass().check
+    pub(super) fn check_or_start(&mut self, now: Moment) -> &mut Check {
+        &mut self.pass(now).check
     }
 
-    fn pass(&mut self) -> &mut Pass {
+    fn pass(&mut self, now: Moment) -> &mut Pass {
         self.pass.get_or_insert_with(|| Pass {
             check: Check::new(&self.memory),
             cause: None,
-            started_at: unix_ms(),
-            restarted_at: unix_ms(),
+            started_at: now.unix_ms,
+            restarted_at: now.unix_ms,
             is_new: false,
             covers_loss: false,
             covers_cooldowns: false,
@@ -172,9 +171,9 @@ impl Checker {
     }
 
     /// Starts over on a new link, on which `requests` have already ended.
-    pub(super) fn connect(&mut self, requests: u64, now: Instant) {
+    pub(super) fn connect(&mut self, requests: u64, now: Moment) {
         (self.flight, self.requests) = (None, requests);
-        self.not_pushing = self.not_pushing.map(|_| now);
+        self.not_pushing = self.not_pushing.map(|_| now.instant);
         self.start(Cause::Connect, false, now);
     }
 
@@ -204,16 +203,17 @@ impl Checker {
     }
 
     /// Starts or restarts a full check. With `is_unlimited`, a device whose size is known lists everything at once.
-    pub(super) fn start(&mut self, cause: Cause, is_unlimited: bool, now: Instant) {
+    pub(super) fn start(&mut self, cause: Cause, is_unlimited: bool, now: Moment) {
         self.pass.take_if(|pass| pass.check.is_keys_only());
-        self.pass().covers_loss |= self.schedule.start_check(cause == Cause::Connect, now);
+        self.pass(now).covers_loss |=
+            self.schedule.start_check(cause == Cause::Connect, now.instant);
         let (documents, ignores_fingerprints) =
             (self.schedule.documents, self.ignores_fingerprints);
-        let pass = self.pass();
+        let pass = self.pass(now);
         pass.restarted_at = match cause {
             // The replicated clock may be ahead of this node's.
-            Cause::Request(at) => unix_ms().max(at),
-            _ => unix_ms(),
+            Cause::Request(at) => now.unix_ms.max(at),
+            _ => now.unix_ms,
         };
         if pass.cause.is_none() || !pass.check.has_reports() {
             pass.started_at = pass.restarted_at;
@@ -226,10 +226,15 @@ impl Checker {
     }
 
     /// Starts a check of the documents whose writes a list may have suppressed.
-    pub(super) fn list_again(&mut self, positions: &BTreeSet<u64>, is_unlimited: bool) {
+    pub(super) fn list_again(
+        &mut self,
+        positions: &BTreeSet<u64>,
+        is_unlimited: bool,
+        now: Moment,
+    ) {
         let is_most = 2 * positions.len() as u64 >= self.schedule.documents;
         let lists_all = self.ignores_fingerprints || is_unlimited && is_most;
-        let pass = self.pass();
+        let pass = self.pass(now);
         pass.covers_cooldowns = true;
         positions.iter().for_each(|position| pass.check.refetch(*position, false));
         if lists_all {
@@ -238,10 +243,10 @@ impl Checker {
     }
 
     /// Starts to find out which documents the device has. `digest` is that of the last time.
-    pub(super) fn compare_keys(&mut self, digest: Option<u64>) {
+    pub(super) fn compare_keys(&mut self, digest: Option<u64>, now: Moment) {
         match self.ignores_fingerprints {
             true => self.schedule.raise(Need::Precaution),
-            false => self.pass().check.start_keys_only(digest),
+            false => self.pass(now).check.start_keys_only(digest),
         }
     }
 
@@ -251,8 +256,8 @@ impl Checker {
     }
 
     /// Starts the check that is due, if any. Call it only between requests.
-    pub(super) fn start_if_due(&mut self, is_unlimited: bool, now: Instant) {
-        match self.schedule.due(is_unlimited, now) {
+    pub(super) fn start_if_due(&mut self, is_unlimited: bool, now: Moment) {
+        match self.schedule.due(is_unlimited, now.instant) {
             Need::Owed => self.start(Cause::Loss, is_unlimited, now),
             Need::Precaution if self.cause().is_none() => {
                 self.start(Cause::Precaution, is_unlimited, now);
@@ -262,14 +267,14 @@ impl Checker {
                     let factor = (sentinel.bytes / SPOT_CHECK_BYTES + 1) as u32;
                     // A device that has restarted may push everything before it is asked for a list.
                     self.not_pushing.is_some()
-                        || now - self.listed_at > SPOT_CHECK_INTERVAL * factor
+                        || now.instant - self.listed_at > SPOT_CHECK_INTERVAL * factor
                 };
                 // If the device still has the document, fetching it makes it the sentinel again.
                 if self.pass.is_none()
                     && !self.ignores_fingerprints
                     && let Some(sentinel) = self.sentinel.take_if(is_due)
                 {
-                    self.check_or_start().refetch(sentinel.position, false);
+                    self.check_or_start(now).refetch(sentinel.position, false);
                 }
             }
         }

@@ -18,10 +18,10 @@ impl Devices {
     }
 
     /// Like [`Devices::dismiss`] for a revoked device, whose report keeps what it has never delivered.
-    pub(crate) fn abandon(&mut self, key: &PublicKey) {
+    pub(crate) fn abandon(&mut self, key: &PublicKey, now: Instant) {
         if let Some(tracker) = self.trackers.get_mut(key).filter(|tracker| tracker.links.is_empty())
         {
-            let DeviceSummary { outstanding, report, .. } = tracker.summary(Instant::now());
+            let DeviceSummary { outstanding, report, .. } = tracker.summary(now);
             if outstanding > 0 {
                 tracker.account.report.undelivered = Some(outstanding);
                 tracker.account.report.outstanding_sample = report.outstanding_sample;

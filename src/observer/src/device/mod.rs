@@ -34,13 +34,13 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use automerge::ChangeHash;
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::frame::Frame;
 use peat_gateway_mesh::link::LinkStats;
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::record::{LinkSettings, PEERS_PER_FORMATION_MAX};
 
 use crate::memory::MemoryBudget;
+use crate::moment::Moment;
 use crate::reply::LinkId;
 use check::Check;
 pub(crate) use check::{Index, Response, position_of};
@@ -136,27 +136,25 @@ pub(crate) struct Devices {
 }
 
 impl Devices {
-    pub(crate) fn new(memory: MemoryBudget) -> Self {
-        let (trackers, keys, absent, progressed, index, settings, tracks_held, vanished) =
-            Default::default();
+    pub(crate) fn new(memory: MemoryBudget, now: Moment) -> Self {
         Self {
             identities: Identities::default(),
             memory,
-            trackers,
-            keys,
-            absent,
-            progressed,
-            index,
-            settings,
-            tracks_held,
-            vanished,
-            started_at: unix_ms(),
+            trackers: HashMap::new(),
+            keys: HashMap::new(),
+            absent: BTreeSet::new(),
+            progressed: BTreeSet::new(),
+            index: None,
+            settings: None,
+            tracks_held: false,
+            vanished: Vec::new(),
+            started_at: now.unix_ms,
         }
     }
 
-    fn tracker(&mut self, key: PublicKey) -> &mut Tracker {
+    fn tracker(&mut self, key: PublicKey, now: Instant) -> &mut Tracker {
         self.trackers.entry(key).or_insert_with(|| {
-            let mut tracker = Tracker::new(&self.memory, key.0[0], Instant::now());
+            let mut tracker = Tracker::new(&self.memory, key.0[0], now);
             tracker.account.settings =
                 self.settings.as_ref().map(|all| all.of(&key)).unwrap_or_default();
             tracker.held.is_tracked = self.tracks_held;
@@ -169,9 +167,10 @@ impl Devices {
     }
 
     /// Restores a device from an earlier leader's summary, in which `is_checking` marks a device that was connected.
-    pub(crate) fn restore(&mut self, key: PublicKey, summary: DeviceSummary) {
-        let (tracker, is_awaited) = (self.tracker(key), summary.report.is_checking);
-        tracker.awaited_until = is_awaited.then(|| Instant::now() + RECONNECT_TIME);
+    pub(crate) fn restore(&mut self, key: PublicKey, summary: DeviceSummary, now: Instant) {
+        let tracker = self.tracker(key, now);
+        let is_awaited = summary.report.is_checking;
+        tracker.awaited_until = is_awaited.then(|| now + RECONNECT_TIME);
         (tracker.outstanding.unnamed, tracker.account.report) =
             (summary.outstanding, summary.report);
         tracker.account.heard_at = summary.heard_at;
@@ -207,23 +206,17 @@ impl Devices {
     }
 
     /// Registers a new link.
-    pub(crate) fn connect(&mut self, link: LinkId, key: PublicKey) {
+    pub(crate) fn connect(&mut self, link: LinkId, key: PublicKey, now: Moment) {
         self.keys.insert(link, key);
         self.absent.remove(&key);
-        let tracker = self.tracker(key);
+        let tracker = self.tracker(key, now.instant);
         tracker.links.push(link);
         tracker.account.report.connections += 1;
-        tracker.account.heard_at = unix_ms();
+        tracker.account.heard_at = now.unix_ms;
     }
 
     /// Requests the device's documents on this link from now on.
-    pub(crate) fn attach(
-        &mut self,
-        link: LinkId,
-        traits: LinkTraits,
-        sample: Sample,
-        now: Instant,
-    ) {
+    pub(crate) fn attach(&mut self, link: LinkId, traits: LinkTraits, sample: Sample, now: Moment) {
         if let Some(tracker) = self.of(link) {
             tracker.attach(link, traits, sample, now);
         }
@@ -370,7 +363,7 @@ impl Devices {
         link: LinkId,
         response: &Response,
         load: impl FnOnce(&mut Index) -> Result<(), E>,
-        now: Instant,
+        now: Moment,
     ) -> Result<(), E> {
         let tracker = self.keys.get(&link).and_then(|key| self.trackers.get_mut(key));
         let Some(tracker) = tracker.filter(|one| one.primary() == Some(link)) else {
@@ -378,12 +371,15 @@ impl Devices {
         };
         let Some(check) = tracker.checker.check() else { return Ok(()) };
         let mut index = Index::new(&self.memory);
-        if self.index.is_none() && !check.ignores_index(response, tracker.is_unlimited()) {
+        if self.index.is_none() && !check.ignores_index(response, tracker.is_unlimited(now)) {
             load(&mut index)?;
-            tracker.take_response(response, &self.index.insert((index, now)).0);
+            tracker.take_response(response, &self.index.insert((index, now.instant)).0, now);
         } else {
-            tracker
-                .take_response(response, self.index.as_ref().map_or(&index, |(loaded, _)| loaded));
+            tracker.take_response(
+                response,
+                self.index.as_ref().map_or(&index, |(loaded, _)| loaded),
+                now,
+            );
         }
         self.progressed.insert(link);
         Ok(())
@@ -395,7 +391,7 @@ impl Devices {
     }
 
     /// Moves a link's check on between rounds.
-    pub(crate) fn advance(&mut self, link: LinkId, sample: &Sample, now: Instant) -> Vec<Action> {
+    pub(crate) fn advance(&mut self, link: LinkId, sample: &Sample, now: Moment) -> Vec<Action> {
         let (mut actions, index) = (Vec::new(), self.index.as_ref().map(|(index, _)| index));
         let tracker = self.keys.get(&link).and_then(|key| self.trackers.get_mut(key));
         if let Some(tracker) = tracker.filter(|one| one.primary() == Some(link)) {
@@ -408,34 +404,42 @@ impl Devices {
     pub(crate) fn run_round(
         &mut self,
         link: LinkId,
-        (before, sample): (&LinkStats, &Sample),
-        now: Instant,
+        before: &LinkStats,
+        sample: &Sample,
+        now: Moment,
     ) -> (Pace, Vec<Action>) {
         let (mut actions, index) = (Vec::new(), self.index.as_ref().map(|(index, _)| index));
         let tracker = self.keys.get(&link).and_then(|key| self.trackers.get_mut(key));
         let Some(tracker) = tracker else { return (Pace::UNLIMITED, actions) };
-        let (is_primary, is_charged) = (tracker.primary() == Some(link), tracker.is_charged(link));
+        let (is_primary, is_charged) =
+            (tracker.primary() == Some(link), tracker.is_charged(link, now));
         if is_primary {
             tracker.run_round(*sample, now, &mut actions);
         }
-        tracker.account.record((before, &sample.stats), is_charged);
+        tracker.account.record(before, &sample.stats, is_charged, now.unix_ms);
         if is_primary {
             tracker.advance(index, sample, now, &mut actions);
         }
-        (tracker.pace(), actions)
+        (tracker.pace(now), actions)
     }
 
     /// Adds the last traffic of a link that is closing.
-    pub(crate) fn record_traffic(&mut self, link: LinkId, stats: (&LinkStats, &LinkStats)) {
+    pub(crate) fn record_traffic(
+        &mut self,
+        link: LinkId,
+        before: &LinkStats,
+        after: &LinkStats,
+        now: Moment,
+    ) {
         if let Some(tracker) = self.of(link) {
-            let is_charged = tracker.is_charged(link);
-            tracker.account.record(stats, is_charged);
+            let is_charged = tracker.is_charged(link, now);
+            tracker.account.record(before, after, is_charged, now.unix_ms);
         }
     }
 
     /// Returns how fast a link may be sent replies.
-    pub(crate) fn pace(&mut self, link: LinkId) -> Pace {
-        self.of(link).map_or(Pace::UNLIMITED, |tracker| tracker.pace())
+    pub(crate) fn pace(&mut self, link: LinkId, now: Moment) -> Pace {
+        self.of(link).map_or(Pace::UNLIMITED, |tracker| tracker.pace(now))
     }
 
     /// Records that [`Action::Probe`] found no document to probe.

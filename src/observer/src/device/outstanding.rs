@@ -147,13 +147,13 @@ impl Outstanding {
     }
 
     /// Removes the documents that a finished check didn't find on the device, and returns them.
-    pub(super) fn remove_refetched(&mut self) -> Vec<DocumentKey> {
+    pub(super) fn remove_refetched(&mut self) -> BTreeSet<DocumentKey> {
         let removed = self
             .entries
             .iter()
             .filter(|(_, entry)| entry.is_refetched)
             .map(|(key, _)| key.clone())
-            .collect();
+            .collect::<BTreeSet<_>>();
         self.remove_where(|entry| entry.is_refetched);
         removed
     }
@@ -189,7 +189,7 @@ impl Outstanding {
         }
     }
 
-    /// Returns the documents that were requested at or before `time`, each with its link.
+    /// Returns the documents that were requested at or before `time`, each with its link, in order.
     pub(super) fn requested_until(
         &self,
         time: Instant,
@@ -199,7 +199,8 @@ impl Outstanding {
                 && entry.updated_at <= time
                 && !entry.is_refetched
         });
-        due.map(|(document, entry)| (entry.source.link, document))
+        let due = due.map(|(document, entry)| (entry.source.link, document));
+        BTreeSet::from_iter(due).into_iter()
     }
 
     /// Returns the number of documents with an entry. While `is_connected`, live writes count only once they are late.

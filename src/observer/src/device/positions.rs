@@ -2,8 +2,6 @@
 
 use std::collections::HashSet;
 
-use peat_gateway_host::clock::unix_ms;
-
 use super::check::{Check, KeysOnly};
 use crate::memory::{Charge, MemoryBudget, Usage};
 
@@ -40,14 +38,14 @@ impl Held {
     }
 
     /// Records the result of a check that has covered all documents.
-    pub(super) fn record_check(&mut self, check: &Check) {
+    pub(super) fn record_check(&mut self, check: &Check, now_ms: u64) {
         if check.keys_only != Some(KeysOnly::Unchanged) {
             self.set(Some(check.positions().collect()));
         }
         if let Some(KeysOnly::Changed(digest)) = check.keys_only {
             self.digest = digest;
         }
-        self.checked_at = unix_ms();
+        self.checked_at = now_ms;
         self.is_due = false;
     }
 

@@ -12,16 +12,16 @@ const LINK: LinkId = 1;
 struct Fixture {
     devices: Devices,
     sample: Sample,
-    now: Instant,
+    now: Moment,
 }
 
 impl Fixture {
     fn new() -> Self {
-        let (mut devices, mut sample) =
-            (Devices::new(MemoryBudget::of_bytes(1 << 30)), Sample::default());
-        let now = Instant::now();
+        let now = Moment::now();
+        let mut devices = Devices::new(MemoryBudget::of_bytes(1 << 30), now);
+        let mut sample = Sample::default();
         sample.stats.round_trip = Duration::from_millis(300);
-        devices.connect(LINK, KEY);
+        devices.connect(LINK, KEY, now);
         devices.attach(LINK, LinkTraits::default(), sample, now);
         let mut fixture = Self { devices, sample, now };
         // The device has no documents yet.
@@ -38,8 +38,8 @@ impl Fixture {
         let before = self.sample.stats;
         self.sample.stats.received_bytes += bytes;
         self.sample.stats.received_datagrams += u64::from(bytes > 0);
-        self.now += Duration::from_secs(1);
-        self.devices.run_round(LINK, (&before, &self.sample), self.now).0
+        self.now.instant += Duration::from_secs(1);
+        self.devices.run_round(LINK, &before, &self.sample, self.now).0
     }
 
     fn push(&mut self, key: &str, pending: Option<Pending>) -> Handling {
@@ -52,14 +52,18 @@ impl Fixture {
         let handling = self.devices.classify(LINK, &document, mention).unwrap();
         let has_events = pending.is_none();
         let effect = Effect { pending, has_events, is_change: true, is_irregular: false };
-        self.devices.record_message(&document, (mention, handling), effect, self.now);
+        self.devices.record_message(&document, (mention, handling), effect, self.now.instant);
         handling
     }
 
     /// Returns the outstanding documents, and whether the device is being checked.
     fn status(&mut self) -> (u64, bool) {
-        let summary =
-            self.devices.summarize(0, self.now).pop().map(|(_, one)| one).unwrap_or_default();
+        let summary = self
+            .devices
+            .summarize(0, self.now.instant)
+            .pop()
+            .map(|(_, one)| one)
+            .unwrap_or_default();
         (summary.outstanding, summary.report.is_checking)
     }
 }
@@ -90,7 +94,7 @@ fn whatever_was_not_stored_survives_a_disconnect_until_another_device_delivers_i
         fixture.push(&format!("tracks:{number}"), Some(pending));
     }
     fixture.round(60);
-    fixture.devices.disconnect(LINK, &fixture.sample, fixture.now);
+    fixture.devices.disconnect(LINK, &fixture.sample, fixture.now.instant);
     assert_eq!(fixture.status(), (4, false));
     fixture.devices.record_stored(&DocumentKey::from_trusted("tracks:0"), |known| *known == hash);
     assert_eq!(fixture.status(), (3, false));
@@ -101,13 +105,13 @@ fn whatever_was_not_stored_survives_a_disconnect_until_another_device_delivers_i
 #[test]
 fn round_trip_time_outlasts_the_connection_and_the_leader() {
     let Fixture { mut devices, sample, now } = Fixture::new();
-    devices.disconnect(LINK, &sample, now);
-    let (_, mut summary) = devices.summarize(0, now).remove(0);
+    devices.disconnect(LINK, &sample, now.instant);
+    let (_, mut summary) = devices.summarize(0, now.instant).remove(0);
     assert_eq!(summary.report.round_trip_ms, Some(300));
     summary.outstanding = 1;
-    let mut successor = Devices::new(MemoryBudget::of_bytes(1 << 30));
-    successor.restore(KEY, summary);
-    assert_eq!(successor.summarize(0, now)[0].1.report.round_trip_ms, Some(300));
+    let mut successor = Devices::new(MemoryBudget::of_bytes(1 << 30), now);
+    successor.restore(KEY, summary, now.instant);
+    assert_eq!(successor.summarize(0, now.instant)[0].1.report.round_trip_ms, Some(300));
 }
 
 #[test]
@@ -120,7 +124,7 @@ fn burst_that_ends_in_silence_is_cut_short() {
         }
         (0..10).for_each(|_| _ = fixture.round(last_bytes));
         assert_eq!(fixture.status().0, outstanding);
-        fixture.devices.disconnect(LINK, &fixture.sample, fixture.now);
+        fixture.devices.disconnect(LINK, &fixture.sample, fixture.now.instant);
         assert_eq!(fixture.status().0, outstanding);
     }
 }
@@ -140,7 +144,7 @@ fn burst_stays_outstanding_until_a_check_has_looked_for_the_rest() {
             fixture.round(60);
             assert!(fixture.status().0 > 0, "round {round}, connect check: {is_connect_check}");
         }
-        fixture.devices.disconnect(LINK, &fixture.sample, fixture.now);
+        fixture.devices.disconnect(LINK, &fixture.sample, fixture.now.instant);
         assert!(fixture.status().0 > 0, "after {rounds} rounds, connect check: {is_connect_check}");
     }
 }
@@ -180,7 +184,7 @@ fn every_change_outside_a_list_is_followed_by_a_probe_or_a_list() {
             assert!(!fixture.push("tracks:live", None).source.needs_probe);
         }
         if is_requested {
-            let account = &mut fixture.devices.tracker(KEY).account;
+            let account = &mut fixture.devices.tracker(KEY, fixture.now.instant).account;
             account.settings.check_requested_at = Some(account.report.checked_at.unwrap() + 1);
         }
         let mut is_covered = false;
@@ -247,9 +251,9 @@ fn device_that_was_never_asked_for_a_list_gets_a_spot_check() {
     let mut fixture = Fixture::new();
     fixture.push("reports:1", None);
     let requests = (0..1000).filter(|_| {
-        fixture.now += Duration::from_secs(1);
-        let stats = (&fixture.sample.stats, &fixture.sample);
-        let (_, actions) = fixture.devices.run_round(LINK, stats, fixture.now);
+        fixture.now.instant += Duration::from_secs(1);
+        let sample = &fixture.sample;
+        let (_, actions) = fixture.devices.run_round(LINK, &sample.stats, sample, fixture.now);
         matches!(actions[..], [Action::Request(_)])
     });
     assert_eq!(requests.count(), 1);
@@ -267,9 +271,9 @@ fn request_times_out_unless_its_response_may_be_queued_behind_other_traffic() {
             let stats = &mut fixture.sample.stats;
             stats.received_bytes += if round % 5 < busy_rounds_of_five { 1200 } else { 60 };
             stats.received_datagrams += 1;
-            fixture.now += Duration::from_secs(1);
+            fixture.now.instant += Duration::from_secs(1);
             let (_, actions) =
-                fixture.devices.run_round(LINK, (&before, &fixture.sample), fixture.now);
+                fixture.devices.run_round(LINK, &before, &fixture.sample, fixture.now);
             let is_request = actions.iter().any(|action| matches!(action, Action::Request(_)));
             fixture.sample.stats.reconciliations =
                 u64::from(is_request).max(before.reconciliations);
@@ -292,11 +296,11 @@ fn request_times_out_unless_its_response_may_be_queued_behind_other_traffic() {
 
 #[test]
 fn new_leader_is_not_complete_until_the_devices_of_its_predecessor_could_have_returned() {
-    let (mut devices, mut summary) =
-        (Devices::new(MemoryBudget::of_bytes(1 << 30)), DeviceSummary::default());
+    let mut devices = Devices::new(MemoryBudget::of_bytes(1 << 30), Moment::now());
+    let mut summary = DeviceSummary::default();
     summary.report.is_checking = true;
-    devices.restore(KEY, summary);
     let now = Instant::now();
+    devices.restore(KEY, summary, now);
     assert!(devices.summarize(0, now)[0].1.report.is_checking);
     assert!(!devices.summarize(0, now + RECONNECT_TIME)[0].1.report.is_checking);
     assert!(!devices.is_active());

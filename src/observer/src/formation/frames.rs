@@ -1,7 +1,6 @@
 //! Passes the frames from a formation's links to its observation.
 
 use std::collections::{HashSet, VecDeque};
-use std::time::Instant;
 
 use peat_gateway_mesh::frame::FrameKind;
 use peat_gateway_state::space::ReadError;
@@ -39,16 +38,17 @@ pub(crate) fn observe<J: Journal>(
     observation: &mut Observation<J>,
     frames: &mut VecDeque<Arrival>,
     metrics: &Metrics,
+    clock: impl Fn() -> Moment,
 ) -> Result<(), ReadError> {
-    observation.process_deferred(Moment::now())?;
-    observation.finish_event(Instant::now());
+    observation.process_deferred(clock())?;
+    observation.finish_event(clock().instant);
     while observation.output.has_room()
         && let Some(arrival) = frames.pop_front()
     {
         let (link, mut messages, receipt) = match arrival {
             Arrival::Frame { link, frame, .. } if frame.kind == FrameKind::NegentropyResponse => {
                 metrics.frames.inc();
-                observation.take_response(link, &frame.payload, Moment::now())?;
+                observation.take_response(link, &frame.payload, clock())?;
                 continue;
             }
             Arrival::Frame { link, frame, is_listed, receipt } => {
@@ -59,7 +59,7 @@ pub(crate) fn observe<J: Journal>(
             }
             Arrival::Partial { link, messages, receipt } => (link, messages, receipt),
             Arrival::Malformed { link, reason } => {
-                observation.take(link, DocumentMessage::Malformed(reason), Moment::now())?;
+                observation.take(link, DocumentMessage::Malformed(reason), clock())?;
                 continue;
             }
             Arrival::Connected { .. } | Arrival::Closed { .. } => continue,
@@ -67,8 +67,8 @@ pub(crate) fn observe<J: Journal>(
         while observation.output.has_room()
             && let Some(message) = messages.pop_front()
         {
-            observation.take(link, message, Moment::now())?;
-            observation.finish_event(Instant::now());
+            observation.take(link, message, clock())?;
+            observation.finish_event(clock().instant);
         }
         if !messages.is_empty() {
             frames.push_front(Arrival::Partial { link, messages, receipt });

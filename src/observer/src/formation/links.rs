@@ -1,6 +1,6 @@
 //! A formation's open links. Carries out what the observation and its devices want sent or closed.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -14,9 +14,9 @@ use crate::device::timing::IDLE_TIMEOUT;
 use crate::device::{Action, Devices};
 use crate::journal::Journal;
 use crate::link::connection::{CloseReason, LinkHandle};
-use crate::link::peers::ConnectedPeer;
+use crate::link::peers::{ConnectedPeer, Peers};
+use crate::metrics::Metrics;
 use crate::moment::Moment;
-use crate::node_state::NodeState;
 use crate::observation::Observation;
 use crate::reply::{LinkId, SyncReply};
 
@@ -27,7 +27,7 @@ const DUPLICATE_IDLE_TIME: Duration = IDLE_TIMEOUT.saturating_mul(2);
 pub(super) type Roster = HashMap<LinkId, LinkHandle>;
 
 /// The documents whose changes must be requested again, each with its link.
-pub(super) type Reminders = Vec<(LinkId, DocumentKey)>;
+pub(crate) type Reminders = Vec<(LinkId, DocumentKey)>;
 
 struct OpenLink {
     handle: LinkHandle,
@@ -45,10 +45,11 @@ struct OpenLink {
 
 /// The open links of one formation. Dropping the value subtracts the links from the gauge.
 pub(crate) struct Links {
-    observer: NodeState,
+    metrics: Metrics,
+    peers: Peers,
     org: OrgId,
     app: AppId,
-    open: HashMap<LinkId, OpenLink>,
+    open: BTreeMap<LinkId, OpenLink>,
     roster: watch::Sender<Roster>,
     /// The gateway's certificate, if devices require one.
     announcement: watch::Receiver<Option<Frame>>,
@@ -57,13 +58,14 @@ pub(crate) struct Links {
 impl Links {
     /// Creates an empty set of links.
     pub(crate) fn new(
-        observer: NodeState,
+        metrics: Metrics,
+        peers: Peers,
         org: OrgId,
         app: AppId,
         announcement: watch::Receiver<Option<Frame>>,
     ) -> Self {
         let (open, roster) = Default::default();
-        Self { observer, org, app, open, roster, announcement }
+        Self { metrics, peers, org, app, open, roster, announcement }
     }
 
     /// Returns a view of the open links that stays current.
@@ -79,6 +81,7 @@ impl Links {
         peer: ConnectedPeer,
         handle: LinkHandle,
         observation: &mut Observation<J>,
+        now: Moment,
     ) {
         // A link to another address stays, because the key may have been copied. It times out if it wasn't. Devices that
         // use peat-protocol close one of two links themselves.
@@ -87,15 +90,14 @@ impl Links {
                 open.successor = Some(link);
             }
         }
-        let now = Moment::now();
         observation.connect(link, PublicKey(*handle.id.as_bytes()), now);
         let sample = handle.sample();
         let mut stats = LinkStats::default();
         // A dial goes unanswered until the device is reachable, which says nothing about the link's loss.
         stats.sent_packets = sample.stats.sent_packets;
         stats.lost_packets = sample.stats.lost_packets;
-        observation.devices.attach(link, handle.traits, sample, now.instant);
-        handle.outbox.set_pace(observation.devices.pace(link));
+        observation.devices.attach(link, handle.traits, sample, now);
+        handle.outbox.set_pace(observation.devices.pace(link, now));
         self.roster.send_modify(|roster| drop(roster.insert(link, handle.clone())));
         let open = OpenLink {
             handle,
@@ -106,45 +108,49 @@ impl Links {
             sent_announcement: None,
         };
         self.open.insert(link, open);
-        self.observer.peers.add(&self.org, &self.app, link, peer);
-        self.observer.metrics.links.inc();
+        self.peers.add(&self.org, &self.app, link, peer);
+        self.metrics.links.inc();
     }
 
     /// Removes a closed link.
-    pub(super) fn remove<J: Journal>(&mut self, link: LinkId, observation: &mut Observation<J>) {
+    pub(crate) fn remove<J: Journal>(
+        &mut self,
+        link: LinkId,
+        observation: &mut Observation<J>,
+        now: Moment,
+    ) {
         let Some(closed) = self.open.remove(&link) else { return };
         self.roster.send_modify(|roster| drop(roster.remove(&link)));
-        self.observer.peers.remove(&self.org, &self.app, link);
-        self.observer.metrics.links.dec();
+        self.peers.remove(&self.org, &self.app, link);
+        self.metrics.links.dec();
         let sample = closed.handle.sample();
-        observation.devices.record_traffic(link, (&closed.stats, &sample.stats));
-        let now = Moment::now();
+        observation.devices.record_traffic(link, &closed.stats, &sample.stats, now);
         if let Some(successor) = observation.disconnect(link, &sample, now)
             && let Some(OpenLink { handle, .. }) = self.open.get(&successor)
         {
-            observation.devices.attach(successor, handle.traits, handle.sample(), now.instant);
+            observation.devices.attach(successor, handle.traits, handle.sample(), now);
             observation.devices.suspect(successor, now.instant);
         }
     }
 
     /// Sets each link's pace without waiting for the next round.
-    pub(super) fn update_paces(&self, devices: &mut Devices) {
+    pub(super) fn update_paces(&self, devices: &mut Devices, now: Moment) {
         for (link, open) in &self.open {
-            open.handle.outbox.set_pace(devices.pace(*link));
+            open.handle.outbox.set_pace(devices.pace(*link, now));
         }
     }
 
     /// Sends the observation's replies and the next requests of its checks, and closes the links that it wants closed.
-    pub(super) fn dispatch<J: Journal>(&mut self, observation: &mut Observation<J>) {
+    pub(crate) fn dispatch<J: Journal>(&mut self, observation: &mut Observation<J>, now: Moment) {
         for SyncReply { link, document, payload, urgency } in observation.output.take_replies() {
             if let Some(open) = self.open.get(&link) {
-                self.observer.metrics.answers.inc();
-                open.handle.outbox.reply(document, payload, urgency);
+                self.metrics.answers.inc();
+                open.handle.outbox.reply(document, payload, urgency, now.instant);
             }
         }
         for link in observation.devices.take_progressed() {
             if let Some(OpenLink { handle, .. }) = self.open.get(&link) {
-                for action in observation.devices.advance(link, &handle.sample(), Instant::now()) {
+                for action in observation.devices.advance(link, &handle.sample(), now) {
                     self.perform(link, action, observation);
                 }
             }
@@ -158,8 +164,12 @@ impl Links {
     }
 
     /// Runs each link's periodic work. Returns the reminders, which have to read documents.
-    pub(crate) fn run_round<J: Journal>(&mut self, observation: &mut Observation<J>) -> Reminders {
-        let now = Instant::now();
+    pub(crate) fn run_round<J: Journal>(
+        &mut self,
+        observation: &mut Observation<J>,
+        moment: Moment,
+    ) -> Reminders {
+        let now = moment.instant;
         let announcement = self.announcement.borrow().clone();
         observation.links.trim_exchanges(observation.output.committed(), now);
         let mut actions = Vec::new();
@@ -170,7 +180,7 @@ impl Links {
             if sample.stats.events != before.events || sample.stats.frames_expected > 0 {
                 open.active_at = now;
             }
-            let (pace, due) = observation.devices.run_round(*link, (&before, &sample), now);
+            let (pace, due) = observation.devices.run_round(*link, &before, &sample, moment);
             tracing::trace!(link, ?sample, ?pace, "sampled link");
             actions.extend(due.into_iter().map(|action| (*link, action)));
             let outbox = &open.handle.outbox;
@@ -236,7 +246,7 @@ impl Links {
                 let org = &self.org;
                 let app = &self.app;
                 tracing::info!(%org, %app, peer = %id, "timed out waiting for the device; reconnecting");
-                self.observer.metrics.links_unanswered.inc();
+                self.metrics.links_unanswered.inc();
                 close.close(CloseReason::TimedOut);
             }
         }
@@ -246,6 +256,6 @@ impl Links {
 
 impl Drop for Links {
     fn drop(&mut self) {
-        self.observer.metrics.links.sub(self.open.len() as i64);
+        self.metrics.links.sub(self.open.len() as i64);
     }
 }

@@ -46,11 +46,11 @@ pub(crate) use admission::Admission;
 pub(crate) use context::FormationContext;
 #[cfg(test)]
 pub(crate) use frames::observe;
-use links::Links;
+pub(crate) use links::Links;
 use membership::Membership;
 use observation_task::ObservationTask;
 use opening::{Opened, open_with_retries};
-use progress::{Progress, Summaries};
+pub(crate) use progress::{Progress, Summaries};
 use stored_peers::PeerWriter;
 use triggers::Triggers;
 
@@ -159,8 +159,12 @@ pub(crate) async fn run<J: Journal>(
     };
     let persisting =
         tokio::spawn(links_shutdown.clone().run_until_cancelled_owned(writer.run(stored_peers)));
-    let links = Links::new(context.observer.clone(), org.clone(), app.clone(), announcement);
-    let progress = Progress::new(context.observer.clone(), org.clone(), app.clone(), summaries);
+    let metrics = &context.observer.metrics;
+    let connected = &context.observer.peers;
+    let links =
+        Links::new(metrics.clone(), connected.clone(), org.clone(), app.clone(), announcement);
+    let progress =
+        Progress::new(metrics.clone(), connected.clone(), org.clone(), app.clone(), summaries);
     let journal = context.proposer.journal.clone();
     let triggers = Triggers::new(links.roster(), context.observer.settings.subscribe());
     let announcing = revocations::announce(

@@ -94,15 +94,13 @@ impl<J: Journal> ObservationTask<J> {
         arrivals: mpsc::Receiver<Arrival>,
     ) -> Box<Self> {
         let proposer = context.proposer.clone();
-        let mut observation = Observation::new(
-            proposer.org,
-            app.clone(),
-            proposer.journal,
-            proposer.metrics,
-            Moment::now(),
-        );
-        stored.into_iter().for_each(|(key, summary)| observation.devices.restore(key, summary));
-        progress.publish(observation.devices.summarize(0, Instant::now()));
+        let now = Moment::now();
+        let mut observation =
+            Observation::new(proposer.org, app.clone(), proposer.journal, proposer.metrics, now);
+        for (key, summary) in stored {
+            observation.devices.restore(key, summary, now.instant);
+        }
+        progress.publish(observation.devices.summarize(0, now.instant), now.instant);
         let (notify, notices) = mpsc::channel(NOTICES_MAX);
         Box::new(Self {
             context,
@@ -179,7 +177,7 @@ impl<J: Journal> ObservationTask<J> {
         }
         let jobs = self.context.jobs.clone();
         loop {
-            self.links.dispatch(&mut self.observation);
+            self.links.dispatch(&mut self.observation, Moment::now());
             let has_room = self.observation.output.has_room();
             if !has_room {
                 // Other formations can use the permission in the meantime.
@@ -252,7 +250,7 @@ impl<J: Journal> ObservationTask<J> {
         drop_superseded_snapshots(&mut frames);
         let before = self.observation.output.uncommitted_bytes();
         let has_frames = !frames.is_empty();
-        observe(&mut self.observation, &mut frames, &self.context.observer.metrics)?;
+        observe(&mut self.observation, &mut frames, &self.context.observer.metrics, Moment::now)?;
         if has_frames {
             self.has_large_output =
                 self.observation.output.uncommitted_bytes() >= before + LARGE_OUTPUT_BYTES_MIN;
@@ -270,9 +268,11 @@ impl<J: Journal> ObservationTask<J> {
     }
 
     fn run_round(&mut self) -> Reminders {
-        let reminders = self.links.run_round(&mut self.observation);
+        let now = Moment::now();
+        let reminders = self.links.run_round(&mut self.observation, now);
         let committed = self.observation.output.committed();
-        self.progress.publish(self.observation.devices.summarize(committed, Instant::now()));
+        self.progress
+            .publish(self.observation.devices.summarize(committed, now.instant), now.instant);
         reminders
     }
 
@@ -296,15 +296,15 @@ impl<J: Journal> ObservationTask<J> {
         // The counter is read before the view, so the view has every change that the counter counts.
         self.settings_counter = Some(journal.settings_counter());
         let view = journal.view();
+        let now = Moment::now();
         let devices = &mut self.observation.devices;
         devices.set_settings(query::link_settings(&*view, org, &self.app)?);
         for key in devices.absent().collect::<Vec<_>>() {
             if query::revocation(&*view, org, &self.app, &key)?.is_some() {
-                devices.abandon(&key);
+                devices.abandon(&key, now.instant);
             }
         }
-        self.links.update_paces(devices);
-        let now = Moment::now();
+        self.links.update_paces(devices, now);
         self.observation.read_identities(now)?;
         self.observation.read_policies(now)
     }
@@ -348,7 +348,7 @@ impl<J: Journal> ObservationTask<J> {
                     if !self.observation.devices.is_active() {
                         self.rounds.resume();
                     }
-                    self.links.add(link, peer, *handle, &mut self.observation);
+                    self.links.add(link, peer, *handle, &mut self.observation, Moment::now());
                     self.progress.record_link_change();
                 }
                 Arrival::Closed { .. } if !frames.is_empty() => {
@@ -357,7 +357,7 @@ impl<J: Journal> ObservationTask<J> {
                     break;
                 }
                 Arrival::Closed { link } => {
-                    self.links.remove(link, &mut self.observation);
+                    self.links.remove(link, &mut self.observation, Moment::now());
                     self.has_closed_link = true;
                     self.progress.record_link_change();
                 }

@@ -58,7 +58,7 @@ pub(super) async fn open_with_retries<J: Journal>(
     loop {
         match context.shutdown.run_until_cancelled(open(context, formation)).await? {
             Ok(opened) => {
-                gaps.opened();
+                gaps.opened(Instant::now());
                 return Some(opened);
             }
             Err(error) => {

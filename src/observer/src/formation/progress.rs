@@ -9,7 +9,8 @@ use tokio::sync::Notify;
 
 use crate::device::DeviceSummary;
 use crate::gaps::FormationGaps;
-use crate::node_state::NodeState;
+use crate::link::peers::Peers;
+use crate::metrics::Metrics;
 
 /// How often a changing number of outstanding documents is logged and written to the state.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -36,7 +37,8 @@ impl Summaries {
 
 /// The progress of one formation. Dropping the value subtracts its documents from the gauge.
 pub(crate) struct Progress {
-    observer: NodeState,
+    metrics: Metrics,
+    peers: Peers,
     org: OrgId,
     app: AppId,
     gaps: FormationGaps,
@@ -48,9 +50,15 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(crate) fn new(observer: NodeState, org: OrgId, app: AppId, summaries: Summaries) -> Self {
-        let gaps = observer.metrics.gaps.of(&org, &app);
-        Self { observer, org, app, gaps, summaries, outstanding: 0, reported: None }
+    pub(crate) fn new(
+        metrics: Metrics,
+        peers: Peers,
+        org: OrgId,
+        app: AppId,
+        summaries: Summaries,
+    ) -> Self {
+        let gaps = metrics.gaps.of(&org, &app);
+        Self { metrics, peers, org, app, gaps, summaries, outstanding: 0, reported: None }
     }
 
     /// Has the state written soon, because a device has connected or disconnected.
@@ -59,12 +67,12 @@ impl Progress {
     }
 
     /// Publishes the summaries of all connected devices, and of all that have outstanding documents.
-    pub(crate) fn publish(&mut self, summaries: Vec<(PublicKey, DeviceSummary)>) {
+    pub(crate) fn publish(&mut self, summaries: Vec<(PublicKey, DeviceSummary)>, now: Instant) {
         let outstanding = summaries.iter().map(|(_, summary)| summary.outstanding).sum();
         let is_checking = summaries.iter().any(|(_, summary)| summary.report.is_checking);
         self.gaps.record_outstanding(outstanding, is_checking);
         let before = std::mem::replace(&mut self.outstanding, outstanding);
-        self.observer.metrics.documents_behind.add(outstanding as i64 - before as i64);
+        self.metrics.documents_behind.add(outstanding as i64 - before as i64);
         let mut is_urgent = false;
         let mut published = self.summaries.lock();
         for (key, summary) in summaries {
@@ -73,17 +81,16 @@ impl Progress {
             is_urgent |=
                 published.insert(key, summary).is_some_and(|before| check(&before) != current);
         }
-        self.observer.peers.record_lag(&self.org, &self.app, |key| {
+        self.peers.record_lag(&self.org, &self.app, |key| {
             published.get(key).map_or(0, |summary| summary.outstanding)
         });
         drop(published);
-        let (reported, is_due) = self
-            .reported
-            .map_or((0, true), |(count, at)| (count, at.elapsed() >= PROGRESS_INTERVAL));
+        let (reported, is_due) =
+            self.reported.map_or((0, true), |(count, at)| (count, now - at >= PROGRESS_INTERVAL));
         // A leader may fail at any time, and its successor must at least know whether anything was outstanding.
         let has_flipped = (outstanding == 0) != (reported == 0);
         if has_flipped || (is_due && (outstanding != reported || is_checking)) {
-            self.reported = Some((outstanding, Instant::now()));
+            self.reported = Some((outstanding, now));
             is_urgent = true;
             if outstanding != reported && reported.max(outstanding) >= LOGGED_LAG_MIN {
                 let org = &self.org;
@@ -99,6 +106,6 @@ impl Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        self.observer.metrics.documents_behind.sub(self.outstanding as i64);
+        self.metrics.documents_behind.sub(self.outstanding as i64);
     }
 }

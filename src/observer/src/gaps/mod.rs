@@ -162,7 +162,7 @@ impl Gaps {
         self.report_at(Instant::now(), |org, app| peers.connected(org, app))
     }
 
-    fn report_at(
+    pub(crate) fn report_at(
         &self,
         now: Instant,
         connected: impl Fn(&OrgId, &AppId) -> Vec<ConnectedPeer>,
@@ -366,16 +366,15 @@ impl FormationGaps {
     }
 
     /// Records that the formation's endpoint is open.
-    pub(super) fn opened(&self) {
+    pub(super) fn opened(&self, now: Instant) {
         self.update(|tracked| {
             tracked.gaps.remove(&GapReason::FormationUnavailable);
-            tracked.listing_until = Some(Instant::now() + LISTING_TIME);
+            tracked.listing_until = Some(now + LISTING_TIME);
         });
     }
 
     /// Records that a device was admitted. It is checked, so gaps that don't recur are fixed.
-    pub(super) fn connected(&self, device: PublicKey) {
-        let now = Instant::now();
+    pub(super) fn connected(&self, device: PublicKey, now: Instant) {
         self.update(|tracked| {
             tracked.listing_until = Some(now + LISTING_TIME);
             for (reason, gaps) in &mut tracked.gaps {
@@ -439,7 +438,7 @@ mod tests {
         let (all, gaps, _tracked) = formation();
         let too_large = |key| gaps.record(GapReason::DocumentTooLarge, Some(key), Some(DEVICE), "");
         assert!(too_large("photos:fixed") && too_large("photos:still"));
-        gaps.connected(DEVICE);
+        gaps.connected(DEVICE, Instant::now());
         assert!(!too_large("photos:still"));
         assert_eq!(report_after(&all, Duration::ZERO).gap_count, 2);
         let later = report_after(&all, RECHECK_TIME);
@@ -460,7 +459,7 @@ mod tests {
     fn documents_outstanding_from_devices_mean_catching_up() {
         let (all, gaps, tracked) = formation();
         assert_eq!(report_after(&all, LISTING_TIME).status, CompletenessStatus::Unknown);
-        gaps.opened();
+        gaps.opened(Instant::now());
         assert_eq!(report_after(&all, Duration::ZERO).status, CompletenessStatus::CatchingUp);
         assert_eq!(report_after(&all, LISTING_TIME).status, CompletenessStatus::Complete);
         for (documents, is_checking) in [(7, false), (0, true)] {

@@ -14,7 +14,7 @@ use peat_gateway_mesh::endpoint::{CLOSE_CERTIFICATE_REQUIRED, KEEP_ALIVE_INTERVA
 use peat_gateway_mesh::frame::Frame;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_mesh::internal::{RESERVED_BYTES_MIN, Reservation, Reserve};
-use peat_gateway_mesh::link::{Link, LinkEvent, LinkSender, SendError};
+use peat_gateway_mesh::link::{Link, LinkEvent, LinkSender, LinkStats, SendError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -105,6 +105,25 @@ pub(crate) enum Direction {
     },
 }
 
+/// The connection beneath a link, which the simulation replaces with a model.
+pub(crate) trait Transport: Send + Sync {
+    /// See [`LinkSender::stats`].
+    fn stats(&self) -> LinkStats;
+
+    /// See [`LinkSender::limit_peer_streams`].
+    fn limit_peer_streams(&self, count: u32);
+}
+
+impl Transport for LinkSender {
+    fn stats(&self) -> LinkStats {
+        Self::stats(self)
+    }
+
+    fn limit_peer_streams(&self, count: u32) {
+        Self::limit_peer_streams(self, count);
+    }
+}
+
 /// The formation's side of a link. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct LinkHandle {
@@ -115,11 +134,40 @@ pub(crate) struct LinkHandle {
     pub(crate) id: EndpointId,
     pub(crate) address: Option<SocketAddr>,
     started: Instant,
-    sender: LinkSender,
+    transport: Arc<dyn Transport>,
     inbound: Arc<Inbound>,
 }
 
 impl LinkHandle {
+    /// Returns the handle of a link that has no tasks.
+    #[cfg(test)]
+    pub(crate) fn new(
+        id: EndpointId,
+        address: SocketAddr,
+        traits: LinkTraits,
+        transport: Arc<dyn Transport>,
+    ) -> Self {
+        Self {
+            outbox: Outbox::default(),
+            close: Closer { token: CancellationToken::new(), reason: Arc::default() },
+            traits,
+            id,
+            address: Some(address),
+            started: Instant::now(),
+            transport,
+            inbound: Arc::default(),
+        }
+    }
+
+    /// Returns the receipt for one of this link's frames.
+    pub(crate) fn receipt(
+        &self,
+        permit: OwnedSemaphorePermit,
+        reservation: Option<Reservation>,
+    ) -> Receipt {
+        Receipt { permit, reservation, inbound: Arc::clone(&self.inbound) }
+    }
+
     /// Returns the link's key, address and timestamps, for duplicate key detection.
     pub(crate) fn key_usage(&self) -> KeyUsage {
         let elapsed_ms = self.inbound.last_received.load(Ordering::Relaxed).checked_sub(1);
@@ -129,13 +177,13 @@ impl LinkHandle {
 
     /// See [`LinkSender::limit_peer_streams`].
     pub(crate) fn limit_peer_streams(&self, count: u32) {
-        self.sender.limit_peer_streams(count);
+        self.transport.limit_peer_streams(count);
     }
 
     /// Returns the link's current state.
     pub(crate) fn sample(&self) -> Sample {
         let processed = self.inbound.processed.load(Ordering::Relaxed);
-        let stats = self.sender.stats();
+        let stats = self.transport.stats();
         let OutboxCounts { queued_replies, frames_sent } = self.outbox.counts();
         Sample {
             stats,
@@ -173,6 +221,11 @@ impl Closer {
     pub(crate) fn close(&self, reason: CloseReason) {
         self.reason.get_or_init(|| reason);
         self.token.cancel();
+    }
+
+    /// Returns why the formation has closed the link; `None` if it hasn't.
+    pub(crate) fn reason(&self) -> Option<CloseReason> {
+        self.reason.get().copied()
     }
 }
 
@@ -250,7 +303,7 @@ impl LinkServer {
             id: link.peer_id(),
             address: link.remote_address(),
             started: Instant::now(),
-            sender: sender.clone(),
+            transport: Arc::new(sender.clone()),
             inbound: Arc::new(Inbound { processed, ..Inbound::default() }),
         };
         let connected = Arrival::Connected { link: number, peer, handle: Box::new(handle.clone()) };
@@ -260,14 +313,14 @@ impl LinkServer {
             () = self.read(number, link, received, &handle) => {}
             never = write(number, &sender, &outbox) => match never {},
         }
-        match close.reason.get() {
+        match close.reason() {
             Some(CloseReason::Rejected) => reject_link(&sender),
             _ => sender.close(CLOSE_CODE, ""),
         }
         // Sending fails only if the formation has already stopped.
         let sent = self.arrivals.send(Arrival::Closed { link: number }).await;
         drop(sent);
-        close.reason.get().copied()
+        close.reason()
     }
 
     async fn read(
@@ -296,8 +349,7 @@ impl LinkServer {
                         as u32;
                     let permit = Arc::clone(&self.in_flight).acquire_many_owned(permits).await;
                     let Ok(permit) = permit else { return };
-                    let receipt =
-                        Receipt { permit, reservation, inbound: Arc::clone(&handle.inbound) };
+                    let receipt = handle.receipt(permit, reservation);
                     Arrival::Frame { link: number, frame, is_listed, receipt }
                 }
                 LinkEvent::Malformed(error) => {

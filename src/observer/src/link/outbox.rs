@@ -10,13 +10,13 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_state::ids::DocumentKey;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::sleep_until;
 
 use crate::device::Pace;
 use crate::reply::Urgency;
@@ -73,7 +73,7 @@ struct Queue {
     /// Optional acks that were sent from a congested queue, oldest first.
     echoing: VecDeque<(DocumentKey, Instant)>,
     burst_remaining: u32,
-    next_optional_ack: Instant,
+    next_optional_ack: Option<Instant>,
     /// The number of frames dequeued so far.
     taken: u64,
 }
@@ -89,7 +89,7 @@ impl Default for Outbox {
             pace: Pace::UNLIMITED,
             echoing: VecDeque::new(),
             burst_remaining: OPTIONAL_ACK_BURST,
-            next_optional_ack: Instant::now(),
+            next_optional_ack: None,
             taken: 0,
         };
         Self { inner: Arc::new(Inner { queue: Mutex::new(queue), filled: Notify::new() }) }
@@ -110,10 +110,16 @@ impl Outbox {
 
     /// Queues a document's reply. It replaces any queued reply for the same document, and the higher urgency
     /// applies.
-    pub(crate) fn reply(&self, document: DocumentKey, payload: Bytes, urgency: Urgency) {
+    pub(crate) fn reply(
+        &self,
+        document: DocumentKey,
+        payload: Bytes,
+        urgency: Urgency,
+        now: Instant,
+    ) {
         let mut queue = self.queue();
         let echo_window = queue.echo_window();
-        let is_echo = |(sent, at): &(_, Instant)| *sent == document && at.elapsed() < echo_window;
+        let is_echo = |(sent, at): &(_, Instant)| *sent == document && now - *at < echo_window;
         if urgency == Urgency::Optional && queue.echoing.iter().any(is_echo) {
             return;
         }
@@ -143,20 +149,27 @@ impl Outbox {
     pub(crate) async fn pop(&self, load: &mut watch::Receiver<usize>) -> Frame {
         loop {
             let current = *load.borrow_and_update();
-            let next = self.queue().next(current, Instant::now());
+            let next = self.try_pop(current, tokio::time::Instant::now().into_std());
             let filled = self.inner.filled.notified();
             match next {
-                Next::Frame(frame) => {
-                    self.queue().taken += 1;
-                    return frame;
-                }
+                Next::Frame(frame) => return frame,
                 Next::Nothing => filled.await,
                 Next::Blocked => {
                     tokio::select! { () = filled => {}, Ok(()) = load.changed() => {} }
                 }
-                Next::Later(at) => tokio::select! { () = filled => {}, () = sleep_until(at) => {} },
+                Next::Later(at) => {
+                    tokio::select! { () = filled => {}, () = sleep_until(at.into()) => {} }
+                }
             }
         }
+    }
+
+    /// Takes the next frame that a link with this `load` allows, or returns what it waits for.
+    pub(crate) fn try_pop(&self, load: usize, now: Instant) -> Next {
+        let mut queue = self.queue();
+        let next = queue.next(load, now);
+        queue.taken += u64::from(matches!(next, Next::Frame(_)));
+        next
     }
 
     /// Sets how fast replies leave. Called every round, so the tables don't keep the size of a past backlog.
@@ -181,7 +194,8 @@ impl Outbox {
     }
 }
 
-enum Next {
+/// What an [`Outbox`] has for its link.
+pub(crate) enum Next {
     Frame(Frame),
     /// Only an optional ack is queued, and it is due at this time.
     Later(Instant),
@@ -220,9 +234,11 @@ impl Queue {
             return Next::Blocked;
         }
         while let Some(document) = self.order(Urgency::Optional).pop_front() {
-            if self.burst_remaining == 0 && now < self.next_optional_ack {
+            if self.burst_remaining == 0
+                && let Some(due) = self.next_optional_ack.filter(|due| now < *due)
+            {
                 self.order(Urgency::Optional).push_front(document);
-                return Next::Later(self.next_optional_ack);
+                return Next::Later(due);
             }
             if let Some(frame) = self.take(document.clone(), Urgency::Optional) {
                 let echo_window = self.echo_window();
@@ -232,7 +248,7 @@ impl Queue {
                     self.echoing.push_back((document, now));
                 }
                 self.burst_remaining = self.burst_remaining.saturating_sub(1);
-                self.next_optional_ack = now + OPTIONAL_ACK_INTERVAL;
+                self.next_optional_ack = Some(now + OPTIONAL_ACK_INTERVAL);
                 return Next::Frame(frame);
             }
         }
@@ -267,6 +283,10 @@ mod tests {
         DocumentKey::from_trusted(format!("docs:{number}"))
     }
 
+    fn now() -> Instant {
+        tokio::time::Instant::now().into_std()
+    }
+
     /// Waits for the next frame on an idle link.
     async fn next(outbox: &Outbox) -> Frame {
         outbox.pop(&mut watch::channel(0).1).await
@@ -279,9 +299,9 @@ mod tests {
     #[test]
     fn only_the_newest_reply_per_document_is_queued() {
         let outbox = Outbox::default();
-        outbox.reply(key(1), "old".into(), Urgency::Optional);
-        outbox.reply(key(2), "other".into(), Urgency::Backlog);
-        outbox.reply(key(1), "new".into(), Urgency::Backlog);
+        outbox.reply(key(1), "old".into(), Urgency::Optional, now());
+        outbox.reply(key(2), "other".into(), Urgency::Backlog, now());
+        outbox.reply(key(1), "new".into(), Urgency::Backlog, now());
         assert_eq!(pop(&outbox), Some(("docs:2".into(), "other".into())));
         assert_eq!(pop(&outbox), Some(("docs:1".into(), "new".into())));
         assert_eq!(pop(&outbox), None);
@@ -291,7 +311,7 @@ mod tests {
     fn overflow_is_dropped() {
         let outbox = Outbox::default();
         for number in 0..=REPLIES_MAX {
-            outbox.reply(key(number), Bytes::new(), Urgency::Backlog);
+            outbox.reply(key(number), Bytes::new(), Urgency::Backlog, now());
         }
         for number in 0..REPLIES_MAX {
             assert_eq!(pop(&outbox).unwrap().0, format!("docs:{number}"));
@@ -306,7 +326,7 @@ mod tests {
         outbox.set_pace(Pace { window: Some(2), ..Pace::UNLIMITED });
         for (number, urgency) in [(1, Urgency::Backlog), (2, Urgency::Critical), (3, Urgency::Live)]
         {
-            outbox.reply(key(number), Bytes::new(), urgency);
+            outbox.reply(key(number), Bytes::new(), urgency, now());
         }
         assert_eq!(outbox.pop(&mut watched).await.key, "docs:3");
         let mut blocked = Box::pin(outbox.pop(&mut watched));
@@ -323,10 +343,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn echo_of_an_optional_ack_from_a_congested_queue_is_not_acked() {
         let outbox = Outbox::default();
-        (0..200).for_each(|number| outbox.reply(key(number), Bytes::new(), Urgency::Optional));
+        (0..200)
+            .for_each(|number| outbox.reply(key(number), Bytes::new(), Urgency::Optional, now()));
         for number in 0..100 {
             assert_eq!(next(&outbox).await.key, key(number).as_str());
-            outbox.reply(key(number), Bytes::new(), Urgency::Optional);
+            outbox.reply(key(number), Bytes::new(), Urgency::Optional, now());
         }
         assert_eq!(outbox.queue().replies.len(), 100);
     }
@@ -334,9 +355,10 @@ mod tests {
     #[test]
     fn oldest_optional_acks_are_dropped_but_urgent_replies_are_kept() {
         let outbox = Outbox::default();
-        outbox.reply(key(0), Bytes::new(), Urgency::Optional);
-        outbox.reply(key(0), Bytes::new(), Urgency::Backlog);
-        (1..=1000).for_each(|number| outbox.reply(key(number), Bytes::new(), Urgency::Optional));
+        outbox.reply(key(0), Bytes::new(), Urgency::Optional, now());
+        outbox.reply(key(0), Bytes::new(), Urgency::Backlog, now());
+        (1..=1000)
+            .for_each(|number| outbox.reply(key(number), Bytes::new(), Urgency::Optional, now()));
         assert_eq!(pop(&outbox).unwrap().0, key(0).as_str());
         assert_eq!(pop(&outbox).unwrap().0, key(1001 - OPTIONAL_ACKS_MAX).as_str());
     }
@@ -346,23 +368,23 @@ mod tests {
         let outbox = Outbox::default();
         let optional_acks = OPTIONAL_ACK_BURST as usize + 2;
         for number in 0..optional_acks {
-            outbox.reply(key(number), Bytes::new(), Urgency::Optional);
+            outbox.reply(key(number), Bytes::new(), Urgency::Optional, now());
         }
-        outbox.reply(key(99), Bytes::new(), Urgency::Backlog);
+        outbox.reply(key(99), Bytes::new(), Urgency::Backlog, now());
         assert_eq!(next(&outbox).await.key, "docs:99");
-        let started = Instant::now();
+        let started = now();
         for _ in 0..optional_acks {
             next(&outbox).await;
         }
-        assert_eq!(started.elapsed(), 2 * OPTIONAL_ACK_INTERVAL);
+        assert_eq!(now() - started, 2 * OPTIONAL_ACK_INTERVAL);
     }
 
     #[test]
     fn only_queued_urgent_replies_count_as_a_backlog() {
         let outbox = Outbox::default();
-        outbox.reply(key(9), Bytes::new(), Urgency::Optional);
+        outbox.reply(key(9), Bytes::new(), Urgency::Optional, now());
         for number in [0, 1, 1] {
-            outbox.reply(key(number), Bytes::new(), Urgency::Backlog);
+            outbox.reply(key(number), Bytes::new(), Urgency::Backlog, now());
         }
         assert_eq!(outbox.counts().queued_replies, 2);
         pop(&outbox).unwrap();

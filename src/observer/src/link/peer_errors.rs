@@ -158,7 +158,7 @@ impl FormationPeerErrors {
 
     /// Records that a device is connected.
     pub(crate) fn record_connected(&self, peer: EndpointId) {
-        self.gaps.connected(key(peer));
+        self.gaps.connected(key(peer), std::time::Instant::now());
         let node = (self.org.clone(), self.app.clone(), peer);
         self.all.change(|known| known.remove(&node));
     }

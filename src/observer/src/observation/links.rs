@@ -1,6 +1,6 @@
 //! What an observation keeps for each link: its exchanges, its probes and its rejected documents.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use peat_gateway_mesh::frame::{Frame, FrameKind};
@@ -35,7 +35,7 @@ pub(super) struct LinkState {
 
 /// The states of a formation's links.
 pub(crate) struct LinkStates {
-    states: HashMap<LinkId, LinkState>,
+    states: BTreeMap<LinkId, LinkState>,
     /// The links that must be closed.
     closing: Vec<LinkId>,
     budget: MemoryBudget,
@@ -46,7 +46,7 @@ pub(crate) struct LinkStates {
 impl LinkStates {
     pub(super) fn new(budget: MemoryBudget, now: Instant) -> Self {
         Self {
-            states: HashMap::new(),
+            states: BTreeMap::new(),
             closing: Vec::new(),
             orphan_budget: OrphanBudget::new(budget.clone()),
             budget,

@@ -92,7 +92,7 @@ impl<J: Journal> Observation<J> {
             store: Store::new(org, app, journal),
             output: Output::new(budget.clone()),
             links: LinkStates::new(budget.clone(), now.instant),
-            devices: Devices::new(budget.clone()),
+            devices: Devices::new(budget.clone(), now),
             replicas: Replicas::new(budget.clone()),
             device_versions: DeviceVersions::new(budget, now.instant),
             deferred: DeferredSnapshots::new(budget.clone(), now.instant),
@@ -116,7 +116,7 @@ impl<J: Journal> Observation<J> {
             self.forget_link(closed);
         }
         self.links.insert(link, peer, device, now.instant);
-        self.devices.connect(link, peer);
+        self.devices.connect(link, peer, now);
     }
 
     /// Removes a closed link and its pending replies. Returns as [`Devices::disconnect`].
@@ -307,7 +307,7 @@ impl<J: Journal> Observation<J> {
             self.replicas.uncommitted_documents().for_each(|key| _ = index.insert(key));
             Ok(())
         };
-        self.devices.take_response(link, &response, load, self.now.instant)
+        self.devices.take_response(link, &response, load, now)
     }
 
     /// Processes a message with its document's replica. Only a sync message needs its `handling`.

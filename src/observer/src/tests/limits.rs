@@ -99,7 +99,7 @@ async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
     let mut seen = Vec::new();
     let mut rounds = 0;
     while !frames.is_empty() {
-        observe(&mut harness.observation, &mut frames, &metrics).unwrap();
+        observe(&mut harness.observation, &mut frames, &metrics, Moment::now).unwrap();
         assert_eq!(permits.available_permits(), 100 - frames.len());
         while let Some(item) = harness.observation.output.next_item() {
             seen.push(item.document.to_string());

@@ -5,7 +5,6 @@ mod summary;
 
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::DocumentKey;
 
 use super::account::Account;
@@ -21,6 +20,7 @@ use super::schedule::Need;
 use super::timing::{IDLE_TIMEOUT, POLL_INTERVAL, PUSH_COOLDOWN, SPREAD_TIME};
 use super::{Action, Effect, Handling, Mention, expires};
 use crate::memory::MemoryBudget;
+use crate::moment::Moment;
 use crate::reply::LinkId;
 pub(crate) use summary::DeviceSummary;
 
@@ -108,11 +108,12 @@ impl Tracker {
         link: LinkId,
         traits: LinkTraits,
         sample: Sample,
-        now: Instant,
+        moment: Moment,
     ) {
+        let now = moment.instant;
         (self.awaited_until, self.account.report.outstanding_sample) = (None, None);
         self.meter.connect(sample.stats.round_trip);
-        self.checker.connect(sample.stats.reconciliations, now);
+        self.checker.connect(sample.stats.reconciliations, moment);
         self.connection = Some(Connection {
             link,
             opened_at: now,
@@ -240,24 +241,25 @@ impl Tracker {
     }
 
     /// Whether a request may be as large as the device likes.
-    pub(super) fn is_unlimited(&self) -> bool {
-        self.meter.is_local() && self.account.remaining_bytes().is_none()
+    pub(super) fn is_unlimited(&self, now: Moment) -> bool {
+        self.meter.is_local() && self.account.remaining_bytes(now.unix_ms).is_none()
     }
 
     /// Handles a reconciliation response.
-    pub(super) fn take_response(&mut self, response: &Response, index: &Index) {
-        self.checker.take_response(response, index, self.is_unlimited());
+    pub(super) fn take_response(&mut self, response: &Response, index: &Index, now: Moment) {
+        self.checker.take_response(response, index, self.is_unlimited(now));
     }
 
     /// Whether a link's latest traffic counts against the budget.
-    pub(super) fn is_charged(&self, link: LinkId) -> bool {
-        self.primary() == Some(link) && self.is_transferring()
+    pub(super) fn is_charged(&self, link: LinkId, now: Moment) -> bool {
+        self.primary() == Some(link) && self.is_transferring(now)
     }
 
     /// Whether the link has carried a backlog or a check since the last round.
-    fn is_transferring(&self) -> bool {
+    fn is_transferring(&self, now: Moment) -> bool {
         let has_backlog = |connection: &Connection| {
-            connection.last.0.queued_replies > 0 && self.account.remaining_bytes() != Some(0)
+            connection.last.0.queued_replies > 0
+                && self.account.remaining_bytes(now.unix_ms) != Some(0)
         };
         self.checker.is_waiting()
             || self.account.has_reservation()
@@ -265,9 +267,10 @@ impl Tracker {
     }
 
     /// Runs the periodic work of the primary link.
-    pub(super) fn run_round(&mut self, sample: Sample, now: Instant, actions: &mut Vec<Action>) {
-        let is_transferring = self.is_transferring();
-        self.judge_traffic(&sample, now);
+    pub(super) fn run_round(&mut self, sample: Sample, moment: Moment, actions: &mut Vec<Action>) {
+        let now = moment.instant;
+        let is_transferring = self.is_transferring(moment);
+        self.judge_traffic(&sample, moment);
         let Some(connection) = &mut self.connection else { return };
         let (before, sampled_at) = std::mem::replace(&mut connection.last, (sample, now));
         let (meter, schedule) = (&mut self.meter, &mut self.checker.schedule);
@@ -319,15 +322,15 @@ impl Tracker {
 
     /// Compares a round's traffic with the device's changes. A check that is owed explains any, and a local network
     /// can afford any.
-    fn judge_traffic(&mut self, sample: &Sample, now: Instant) {
+    fn judge_traffic(&mut self, sample: &Sample, now: Moment) {
         let Some(Connection { last: (before, at), .. }) = &self.connection else { return };
         let total = |one: &Sample| one.stats.received_bytes + one.stats.sent_bytes;
         let is_explained = self.meter.is_local() || self.checker.cause() >= Some(Cause::Loss);
         let bytes = if is_explained { 0 } else { total(sample).saturating_sub(total(before)) };
         let list_bytes = self.checker.schedule.documents * self.meter.entry_bytes;
-        let is_raised = self.excess.record_round(bytes, now - *at, list_bytes);
+        let is_raised = self.excess.record_round(bytes, now.instant - *at, list_bytes);
         let since = &mut self.account.report.excess_since;
-        *since = is_raised.then(|| since.unwrap_or_else(unix_ms));
+        *since = is_raised.then(|| since.unwrap_or(now.unix_ms));
     }
 
     /// Records that no probe was sent, because the device has no document to probe.
@@ -342,9 +345,10 @@ impl Tracker {
         &mut self,
         index: Option<&Index>,
         sample: &Sample,
-        now: Instant,
+        moment: Moment,
         actions: &mut Vec<Action>,
     ) {
+        let now = moment.instant;
         let Some(connection) = self.connection.as_ref().filter(|one| one.may_request) else {
             return;
         };
@@ -365,7 +369,7 @@ impl Tracker {
         let is_complete =
             |check: &&Check| self.held.is_tracked && check.is_full && check.is_finished();
         if let Some(check) = self.checker.check().filter(is_complete) {
-            self.held.record_check(check);
+            self.held.record_check(check, moment.unix_ms);
         }
         if let Some(checked_at) = self.checker.finish() {
             self.vanished.extend(self.outstanding.remove_refetched());
@@ -374,13 +378,13 @@ impl Tracker {
             self.meter.is_unreliable &= checked_at.is_none();
         }
         if self.connection.as_mut().is_some_and(|one| std::mem::take(&mut one.has_new_round)) {
-            self.start_due_work(now);
+            self.start_due_work(moment);
         }
         // A page waits until the previous one's documents have been requested, and a frame's rest has arrived.
         let is_backed_up = self.meter.window().is_some_and(|window| {
             sample.queued_replies >= window as u64 || sample.stats.frames_expected > 0
         });
-        let available = self.account.available_bytes();
+        let available = self.account.available_bytes(moment.unix_ms);
         let is_pushing_backlog = self.is_pushing_backlog();
         let Some(connection) = &mut self.connection else { return };
         let is_yielding = is_pushing_backlog && now - connection.requested_at < BACKLOG_WAIT_MAX;
@@ -396,8 +400,8 @@ impl Tracker {
         }
     }
 
-    fn start_due_work(&mut self, now: Instant) {
-        let is_unlimited = self.is_unlimited();
+    fn start_due_work(&mut self, now: Moment) {
+        let is_unlimited = self.is_unlimited(now);
         match self.account.requested_check().map(Cause::Request) {
             Some(cause) if self.checker.cause() < Some(cause) => {
                 self.checker.start(cause, is_unlimited, now);
@@ -408,30 +412,30 @@ impl Tracker {
             return;
         }
         self.outstanding.refetch_due(
-            now,
+            now.instant,
             |link| !self.links.contains(&link),
             |document, was_dropped| {
-                self.checker.check_or_start().refetch(position_of(document), !was_dropped);
+                self.checker.check_or_start(now).refetch(position_of(document), !was_dropped);
             },
         );
         let Some(connection) = self.connection.as_mut().filter(|_| self.checker.check().is_none())
         else {
             return;
         };
-        let exposed = connection.cooldowns.take_due(self.checker.schedule.patience(), now);
+        let exposed = connection.cooldowns.take_due(self.checker.schedule.patience(), now.instant);
         if !exposed.is_empty() {
-            self.checker.list_again(&exposed, is_unlimited);
+            self.checker.list_again(&exposed, is_unlimited, now);
         } else if std::mem::take(&mut self.held.is_due) {
-            self.checker.compare_keys(self.held.digest);
+            self.checker.compare_keys(self.held.digest, now);
         }
     }
 
     /// Returns how fast the device may be sent replies.
-    pub(super) fn pace(&self) -> Pace {
+    pub(super) fn pace(&self, now: Moment) -> Pace {
         Pace {
             window: self.meter.window(),
             round_trip: self.meter.round_trip(),
-            is_over_budget: self.account.remaining_bytes() == Some(0),
+            is_over_budget: self.account.remaining_bytes(now.unix_ms) == Some(0),
             is_congested: self.meter.is_congested(),
         }
     }

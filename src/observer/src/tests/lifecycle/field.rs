@@ -176,7 +176,7 @@ impl World {
             // Without packets, the observation knows only when the link opened.
             let key = public_key(self.devices[at].key);
             let summary = DeviceSummary { heard_at: unix_ms(), ..Default::default() };
-            observation.devices.restore(key, summary.clone());
+            observation.devices.restore(key, summary.clone(), Moment::now().instant);
             self.site.summaries.insert(key, summary);
         }
     }

@@ -115,7 +115,7 @@ impl Site {
         let mut observation =
             Observation::new(org(), app(), self.journal.clone(), metrics, Moment::now());
         for (key, summary) in &self.summaries {
-            observation.devices.restore(*key, summary.clone());
+            observation.devices.restore(*key, summary.clone(), Moment::now().instant);
         }
         self.relearned = Some(observation.watch_revocations());
         observation.read_policies(Moment::now()).unwrap();
