@@ -21,6 +21,7 @@ pub(crate) mod random;
 mod relays;
 mod released_versions;
 mod retention;
+mod simulation;
 mod snapshots;
 mod stock_peers;
 mod young_documents;

@@ -1,0 +1,171 @@
+//! A simulation of devices, their links and the observer, on a virtual clock. A seed replays exactly. (INV-13, INV-18)
+//!
+//! ```text
+//!   workload ──► script ──► devices ◄──► network ◄──► leader: links, outboxes, observation ──► journal
+//!                              │                         │                                        │
+//!                              └─── writes ──► ledger ◄──┴─ status ◄──────── stored versions ─────┘
+//! ```
+//!
+//! The leader is the product's own code, down to `apply`. The devices and the network are models. Consensus and dialing
+//! are reduced to their delays. docs/testing.md says how to replay a seed.
+
+mod agenda;
+mod device;
+mod leader;
+mod ledger;
+mod network;
+mod report;
+mod script;
+mod workloads;
+mod world;
+
+use std::panic::catch_unwind;
+use std::time::Duration;
+
+use device::Kind;
+use network::Path;
+use report::{Report, TABLE_HEADER};
+use script::{Script, Step};
+use world::{ELECTION_TIME, World};
+
+type Workload = fn(u64) -> Script;
+
+/// The longest time for which a formation may be complete without a write of a connected device. (INV-13)
+const HIDDEN_TIME_MAX: Duration = Duration::from_secs(6 * 3600);
+
+fn variable(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|text| text.parse().expect("a number"))
+}
+
+/// Runs a workload's first seeds, and prints its figures. `check` adds to what holds in every run.
+fn explore(name: &str, workload: Workload, seeds: u64, check: fn(&Report)) {
+    let traced = variable("PEAT_TEST_FLEET_SEED");
+    let seeds = variable("PEAT_TEST_FLEET_SEEDS").unwrap_or(seeds);
+    let mut total = Report::default();
+    let mut failed = Vec::new();
+    for seed in traced.map_or(0..seeds, |seed| seed..seed + 1) {
+        let run = || {
+            let script = workload(seed);
+            // Its second offer of all documents comes sooner than a slow link's replies, whatever the peer does.
+            let may_open_breaker = script.members.iter().any(|one| one.kind == Kind::PeatProtocol);
+            let report = World::run(script, traced.is_some());
+            assert!(report.hidden_max <= HIDDEN_TIME_MAX, "{report:?}");
+            assert!(report.open_breakers == 0 || may_open_breaker, "{report:?}");
+            check(&report);
+            report
+        };
+        match catch_unwind(run) {
+            Ok(report) => total.add(&report),
+            Err(_) => failed.push(seed),
+        }
+    }
+    println!(
+        "
+{TABLE_HEADER}
+{}",
+        total.row(name)
+    );
+    assert!(failed.is_empty(), "set PEAT_TEST_FLEET_SEED to trace one of the seeds {failed:?}");
+}
+
+/// For the workloads in which a write can fall into a cooldown that nothing reveals.
+fn may_miss(_: &Report) {}
+
+fn misses_nothing(report: &Report) {
+    assert_eq!(report.missed, 0, "{report:?}");
+}
+
+fn is_steady(report: &Report) {
+    misses_nothing(report);
+    assert!(report.complete_percent() >= 95.0, "{report:?}");
+}
+
+fn reconnects_once(report: &Report) {
+    misses_nothing(report);
+    assert!(report.redials <= 1, "{report:?}");
+}
+
+/// Declares two tests for each workload: with a few seeds, and with many for `./task test --long`.
+macro_rules! explore_all {
+    ($($workload:ident: $few:literal, $many:literal, $check:ident;)*) => {
+        mod few_seeds {
+            $(#[test]
+            fn $workload() {
+                super::explore(stringify!($workload), super::workloads::$workload, $few, super::$check);
+            })*
+        }
+
+        mod many_seeds {
+            $(#[test]
+            fn $workload() {
+                super::explore(stringify!($workload), super::workloads::$workload, $many, super::$check);
+            })*
+        }
+    };
+}
+
+explore_all! {
+    idle: 1, 20, is_steady;
+    steady: 2, 50, is_steady;
+    check_while_writing: 2, 50, misses_nothing;
+    check_without_a_pause: 1, 20, misses_nothing;
+    write_during_list: 2, 100, may_miss;
+    coincidences: 10, 600, may_miss;
+    bursts: 2, 100, misses_nothing;
+    slow_first_contact: 1, 50, misses_nothing;
+    short_contacts: 3, 200, may_miss;
+    loss: 2, 100, misses_nothing;
+    deletions: 5, 300, misses_nothing;
+    failover: 3, 200, reconnects_once;
+    polls: 2, 100, misses_nothing;
+    echoes: 2, 100, misses_nothing;
+    mission: 1, 40, misses_nothing;
+}
+
+/// The check that follows a connect skips the documents that the device has offered, unless a burst comes after them.
+#[test]
+fn burst_right_after_a_reconnect_is_found_although_its_documents_were_offered() {
+    for (seed, delay_ms) in (0..).zip([100, 300, 500, 700, 900, 1100]) {
+        let mut script = Script::new(seed, 2);
+        let unit = script.add(Kind::PeatNode, Some(Path::MBIT_1));
+        let keys = script.documents(unit, "reports", 100);
+        script.at(0, Step::KillLeader);
+        let connected_at = (ELECTION_TIME + Path::MBIT_1.handshake_time()).as_millis() as u64;
+        script.burst(connected_at + delay_ms, unit, &keys, 1);
+        let report = World::run(script, false);
+        assert_eq!(report.late, 0, "{delay_ms} ms: {report:?}");
+    }
+}
+
+#[test]
+fn seed_replays_exactly() {
+    let run = |seed| {
+        let mut script = workloads::mission(seed);
+        // A condensed mission, with a tenth of its writes.
+        script.steps.iter_mut().for_each(|(time, _)| *time /= 10);
+        script.steps.retain(|(time, step)| time.as_secs() < 5 || !matches!(step, Step::Write(..)));
+        script.duration = Duration::from_secs(120);
+        World::run(script, false)
+    };
+    let first = run(1);
+    assert_eq!(first, run(1));
+    assert_ne!(first.digest, run(2).digest);
+}
+
+/// What a check adds to the traffic of the writes is a few lists, however often the writes disturb them.
+#[test]
+fn no_rhythm_of_writes_makes_a_check_recur() {
+    const LISTS_MAX: u64 = 5;
+    for seed in 0..3 {
+        let bytes = |has_writes: bool, has_check: bool| {
+            let mut script = workloads::check_while_writing(seed);
+            script.steps.retain(|(_, step)| {
+                if matches!(step, Step::RequestCheck) { has_check } else { has_writes }
+            });
+            World::run(script, false).bytes
+        };
+        let list = bytes(false, true) - bytes(false, false);
+        let added = bytes(true, true) - bytes(true, false);
+        assert!(added <= LISTS_MAX * list, "seed {seed}: {added} bytes, and one list takes {list}");
+    }
+}
