@@ -4,18 +4,21 @@
 //!  formation ─┐
 //!  formation ─┼─► bounded queue ──► group ──► stage large events ───► AppendChanges ──► notices
 //!  formation ─┘                       ▲             one proposal in flight      │
-//!                                     └────────── meanwhile others queue ◄──────┘
+//!                                     └────────── meanwhile the next fills ◄────┘
 //! ```
 //!
 //! Having only one proposal in flight preserves order without sequence numbers: an event's ancestors are
-//! either already committed or earlier in the same command. Items that queue up in the meantime go into the
-//! next proposal. A proposal that isn't full also waits for the node's next group commit (ADR 0046).
+//! either already committed or earlier in the same command. The items that arrive in the meantime fill the
+//! next proposal, so a round trip between the nodes commits as much as a command holds. A proposal that isn't full also waits for the node's next group commit (ADR 0046).
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, IDENTITY_FROM, NewEvent, RowForm, SequencedEvent,
 };
-use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::ids::{DocumentKey, PublicKey};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::{Command, Outcome, Rejection, codec};
 use peat_gateway_trace::scoped;
@@ -36,12 +39,14 @@ pub(crate) const ITEM_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of items queued for the pipeline. At the limit, formations block, which applies
 /// backpressure to their devices.
 pub(crate) const QUEUE_ITEMS_MAX: usize = 64;
+/// Maximum number of items that are proposed one by one because of one rejected item. Each takes a round trip.
+const RETRIED_ITEMS_MAX: usize = 32;
 /// The number of items from one device at which a proposal stops waiting for the group commit. A peat-mesh device
 /// stops pushing permanently if it polls five documents in a row whose acknowledgment is outstanding.
 const DEVICE_ITEMS_DELAYED_MAX: usize = 3;
-/// Maximum number of notices queued for a formation: two for each item in the queue and in one command. A formation
+/// Maximum number of notices queued for a formation: two for each item in the queue and in two commands. A formation
 /// reads its notices before it submits more, so one that is busy with an expensive document never blocks the pipeline.
-pub(crate) const NOTICES_MAX: usize = 2 * (QUEUE_ITEMS_MAX + ITEM_EVENTS_MAX);
+pub(crate) const NOTICES_MAX: usize = 2 * (QUEUE_ITEMS_MAX + 2 * ITEM_EVENTS_MAX);
 
 /// An item, with the channel on which its result is reported.
 pub(crate) struct Job {
@@ -100,35 +105,72 @@ pub(crate) async fn run<J: Journal>(
 ) -> Result<(), RestartRequired> {
     let pipeline = Pipeline { proposer };
     let work = async {
-        while let Some(first) = queue.recv().await {
-            let starts_at = pipeline.proposer.journal.join_group_commit();
-            pipeline.settle(group(first, &mut queue, starts_at).await).await?;
+        let mut next = Group::default();
+        loop {
+            if next.jobs.is_empty() {
+                let Some(first) = queue.recv().await else { return Ok(()) };
+                next.push(first);
+            }
+            next.gather(&mut queue, pipeline.proposer.journal.join_group_commit()).await;
+            let jobs = std::mem::take(&mut next).jobs;
+            tokio::select! {
+                biased;
+                settled = pipeline.settle(jobs) => settled?,
+                never = next.fill(&mut queue) => match never {},
+            }
         }
-        Ok(())
     };
     // A batch may be in flight at shutdown; the next observation rebuilds from the committed state.
     shutdown.run_until_cancelled(work).await.unwrap_or(Ok(()))
 }
 
-/// Adds the jobs that are queued by `starts_at` to the first job. Returns earlier if they fill a command, or if one
-/// device has too many of them.
-async fn group(first: Job, queue: &mut mpsc::Receiver<Job>, mut starts_at: Instant) -> Vec<Job> {
-    let mut bytes = first.item.bytes;
-    let mut events = first.item.events.len();
-    let mut group = vec![first];
-    // An item that would exceed the limits can't be put back, so the group leaves room for a whole item.
-    // The group fills at most half of an envelope, and its last item fits in the other half or is staged.
-    while bytes < ITEM_BYTES_MAX / 2 && events < ITEM_EVENTS_MAX {
-        let Some(job) = receive_until(queue, starts_at).await else { break };
-        bytes += job.item.bytes.min(ITEM_BYTES_MAX);
-        events += job.item.events.len();
-        let same_device = || group.iter().filter(|other| other.item.sender == job.item.sender);
-        if starts_at > Instant::now() && same_device().count() + 1 >= DEVICE_ITEMS_DELAYED_MAX {
-            starts_at = Instant::now();
-        }
-        group.push(job);
+/// The jobs of one proposal. Their memory is charged to their formations until they are committed.
+#[derive(Default)]
+struct Group {
+    jobs: Vec<Job>,
+    bytes: usize,
+    events: usize,
+    /// The number of jobs from each device, and the largest of those.
+    by_device: BTreeMap<Option<PublicKey>, usize>,
+    device_jobs_max: usize,
+}
+
+impl Group {
+    fn push(&mut self, job: Job) {
+        self.bytes += job.item.bytes.min(ITEM_BYTES_MAX) + job.item.document.as_str().len();
+        self.events += job.item.events.len();
+        let device_jobs = self.by_device.entry(job.item.sender).or_default();
+        *device_jobs += 1;
+        self.device_jobs_max = self.device_jobs_max.max(*device_jobs);
+        self.jobs.push(job);
     }
-    group
+
+    /// An item that would exceed the limits can't be put back, so the group leaves room for a whole item. It fills at
+    /// most half of an envelope, and its last item fits in the other half or is staged.
+    fn has_room(&self) -> bool {
+        self.bytes < ITEM_BYTES_MAX / 2 && self.events < ITEM_EVENTS_MAX
+    }
+
+    /// Adds the jobs that are queued by `starts_at`. Returns earlier if they fill a command, or if one device has too many
+    /// of them.
+    async fn gather(&mut self, queue: &mut mpsc::Receiver<Job>, starts_at: Instant) {
+        while self.has_room() {
+            let is_urgent = self.device_jobs_max >= DEVICE_ITEMS_DELAYED_MAX;
+            let deadline = if is_urgent { Instant::now() } else { starts_at };
+            let Some(job) = receive_until(queue, deadline).await else { break };
+            self.push(job);
+        }
+    }
+
+    /// Adds jobs as they arrive, for as long as there is room and the future isn't dropped. Cancel-safe.
+    async fn fill(&mut self, queue: &mut mpsc::Receiver<Job>) -> Infallible {
+        while self.has_room()
+            && let Some(job) = queue.recv().await
+        {
+            self.push(job);
+        }
+        std::future::pending().await
+    }
 }
 
 /// Returns a job that is queued now, or by `deadline`.
@@ -150,14 +192,24 @@ struct Pipeline<J> {
 impl<J: Journal> Pipeline<J> {
     /// Journals a group and notifies its formations.
     async fn settle(&self, jobs: Vec<Job>) -> Result<(), RestartRequired> {
-        let items: Vec<&Item> = jobs.iter().map(|job| &job.item).collect();
-        let group_result = self.append(&items).await?;
+        let mut parts = vec![jobs.as_slice()];
+        while let Some(part) = parts.pop() {
+            let items: Vec<&Item> = part.iter().map(|job| &job.item).collect();
+            match self.append(&items).await? {
+                // The rejection doesn't identify the offending document, so smaller parts are proposed in order.
+                Err(_) if part.len() > 1 => {
+                    let size = if part.len() > RETRIED_ITEMS_MAX { RETRIED_ITEMS_MAX } else { 1 };
+                    parts.extend(part.chunks(size).rev());
+                }
+                result => self.report(part, &result).await,
+            }
+        }
+        Ok(())
+    }
+
+    /// Notifies the formations of the result of a command.
+    async fn report(&self, jobs: &[Job], result: &Result<(), Rejection>) {
         for (at, job) in jobs.iter().enumerate() {
-            let result = match &group_result {
-                // The rejection doesn't identify the offending document, so each item is proposed alone.
-                Err(_) if jobs.len() > 1 => self.append(&[&job.item]).await?,
-                result => result.clone(),
-            };
             self.update_gaps(&job.item, result.as_ref().err());
             let document = job.item.document.clone();
             let notice = match result {
@@ -176,11 +228,10 @@ impl<J: Journal> Pipeline<J> {
             notify(job, notice).await;
             // A formation needs only one notice per command, with its newest ticket.
             let later = jobs[at + 1..].iter().any(|later| later.item.app == job.item.app);
-            if group_result.is_err() || !later {
+            if !later {
                 notify(job, Notice::Settled(job.item.ticket)).await;
             }
         }
-        Ok(())
     }
 
     /// Records the gap that a rejected item leaves, or clears the gap that an accepted one fills.
@@ -289,7 +340,7 @@ async fn notify(job: &Job, notice: Notice) {
 mod tests {
     use std::time::Duration;
 
-    use peat_gateway_state::ids::{AppId, PublicKey};
+    use peat_gateway_state::ids::AppId;
 
     use super::*;
 
@@ -310,9 +361,10 @@ mod tests {
             };
             assert!(submit.try_send(Job { item, notices: mpsc::channel(1).0 }).is_ok());
         }
-        let first = queue.recv().await.expect("a job is queued");
+        let mut group = Group::default();
         let started = Instant::now();
-        (group(first, &mut queue, started + GROUP_DELAY).await.len(), started.elapsed())
+        group.gather(&mut queue, started + GROUP_DELAY).await;
+        (group.jobs.len(), started.elapsed())
     }
 
     #[tokio::test(start_paused = true)]

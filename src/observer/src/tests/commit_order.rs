@@ -5,7 +5,7 @@ use automerge::transaction::Transactable;
 use automerge::{ActorId, Automerge, ROOT};
 use tokio::time::timeout;
 
-use super::fake_journal::Mode;
+use super::fake_journal::{FakeJournal, Mode};
 use super::harness::{Harness, LINK, WAIT_TIMEOUT, app, device, key, written};
 use crate::document_message::DocumentMessage;
 use crate::journal::pipeline::{ITEM_EVENTS_MAX, Notice, QUEUE_ITEMS_MAX};
@@ -189,10 +189,46 @@ async fn deleted_history_ignores_late_changes_and_its_tombstone_is_journaled_onc
 async fn formation_that_reads_no_notices_does_not_stall_the_pipeline() {
     let mut harness = Harness::new();
     let submitting = async {
-        for number in 0..QUEUE_ITEMS_MAX + ITEM_EVENTS_MAX {
+        for number in 0..QUEUE_ITEMS_MAX + 2 * ITEM_EVENTS_MAX {
             harness.push(&format!("docs:{number}"), &written(1));
             harness.submit().await;
         }
     };
     timeout(WAIT_TIMEOUT, submitting).await.expect("the pipeline keeps taking items");
+}
+
+/// Submits documents while a commit is in flight, and lets the journal continue in `mode`. Returns what it then holds.
+async fn commit_backlog(documents: usize, mode: Mode) -> FakeJournal {
+    let mut harness = Harness::new();
+    harness.journal.set_mode(Mode::Blocks);
+    let submitting = async {
+        for number in 0..documents {
+            harness.push(&format!("docs:{number}"), &written(1));
+            harness.submit().await;
+        }
+    };
+    timeout(WAIT_TIMEOUT, submitting).await.expect("the next proposal has room for them");
+    harness.journal.set_mode(mode);
+    while harness.observation.output.committed() < documents as u64 {
+        harness.settled().await;
+    }
+    harness.journal
+}
+
+#[tokio::test]
+async fn documents_that_arrive_during_a_commit_share_the_next_one() {
+    let journal = commit_backlog(400, Mode::Commits).await;
+    let stored = journal.stored.lock().unwrap();
+    assert_eq!(stored.events.len(), 400);
+    assert!(stored.proposals <= 2, "{} proposals", stored.proposals);
+}
+
+#[tokio::test]
+async fn rejected_document_in_a_full_command_costs_few_proposals_and_keeps_the_others_in_order() {
+    let journal = commit_backlog(400, Mode::OverQuota(key("docs:300"))).await;
+    let stored = journal.stored.lock().unwrap();
+    let others =
+        (0..400).filter(|number| *number != 300).map(|number| key(&format!("docs:{number}")));
+    assert!(stored.events.iter().map(|(_, document, _)| document.clone()).eq(others));
+    assert!(stored.proposals <= 50, "{} proposals", stored.proposals);
 }
