@@ -89,7 +89,9 @@ pub(super) fn summary(response: &Response) -> Option<Summary<'_>> {
             _ => Some(Summary::Unusable),
         };
     };
-    let (second, mut start, mut ranges) = (first.second(), 0, Vec::new());
+    let second = first.second();
+    let mut start = 0;
+    let mut ranges = Vec::new();
     for (end, mode) in response {
         let Mode::Fingerprint(fingerprint) = mode else { return None };
         let position = if *end == Bound::INFINITY { POSITIONS } else { end.position() };
@@ -125,7 +127,8 @@ pub(super) fn compared(
     range: &Range<u64>,
     index: &Index,
 ) -> Option<Vec<u64>> {
-    let (mut positions, mut has_equal) = (Vec::new(), false);
+    let mut positions = Vec::new();
+    let mut has_equal = false;
     for second in seconds {
         match containing(response, Bound::new(second, range.start)) {
             None | Some((_, Mode::Skip)) => has_equal = true,
@@ -163,7 +166,8 @@ pub(super) enum Aim {
 
 /// Reads the guards in the response to a request for these seconds.
 pub(super) fn aim(response: &Response, seconds: &Range<u64>) -> Aim {
-    let (start, end) = (Bound::new(seconds.start, 0), Bound::new(seconds.end, 0));
+    let start = Bound::new(seconds.start, 0);
+    let end = Bound::new(seconds.end, 0);
     let mut is_hit = true;
     for (from, to) in [(Bound::ZERO, start), (end, Bound::INFINITY)] {
         match containing(response, from) {

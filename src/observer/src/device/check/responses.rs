@@ -40,7 +40,8 @@ impl Check {
         is_unlimited: bool,
     ) -> Option<bool> {
         let (request, sent_at) = self.request.as_ref()?;
-        let (summary, sent_at) = (messages::summary(response), *sent_at);
+        let summary = messages::summary(response);
+        let sent_at = *sent_at;
         let has_vanished = match (request, summary) {
             (Request::Summary, summary) => {
                 self.take_summary(summary?, sent_at, index, is_unlimited)
@@ -77,12 +78,14 @@ impl Check {
         is_unlimited: bool,
     ) -> bool {
         let guess = index.len().max(WHOLE_LIST_REPEATS_MAX) as u64;
-        let (mut differing, mut equal) = (Vec::new(), Vec::new());
+        let mut differing = Vec::new();
+        let mut equal = Vec::new();
         let mut has_vanished = false;
         if let Some(keys_only) = &mut self.keys_only {
             let digest = summary.digest();
             if digest.is_some() && *keys_only == KeysOnly::Started(digest) {
-                (*keys_only, self.has_summary) = (KeysOnly::Unchanged, true);
+                *keys_only = KeysOnly::Unchanged;
+                self.has_summary = true;
                 return false;
             }
             // The keys may change between two summaries of one check.
@@ -141,7 +144,8 @@ impl Check {
         slices: Vec<Range<u64>>,
         index: &Index,
     ) -> bool {
-        let (mut results, mut has_vanished) = (Vec::new(), false);
+        let mut results = Vec::new();
+        let mut has_vanished = false;
         for slice in slices {
             let positions = messages::compared(response, seconds.clone(), &slice, index);
             let counts = positions.map(|positions| {
@@ -200,7 +204,8 @@ impl Check {
         match (self.request.take()?.0, outcome) {
             (_, Outcome::Unsupported) => self.use_whole_list(0),
             (_, Outcome::Withheld) => {
-                (self.addressing, self.is_in_doubt) = (Addressing::Unknown, true)
+                self.addressing = Addressing::Unknown;
+                self.is_in_doubt = true;
             }
             (Request::Page { wanted, .. }, _) => {
                 // The guards ensure that the page covered them, so the device no longer has them.
@@ -210,7 +215,8 @@ impl Check {
             _ => {
                 self.inventory.retain_current();
                 self.survey.restart(Vec::new(), 0);
-                (self.is_full, self.has_summary) = (true, true);
+                self.is_full = true;
+                self.has_summary = true;
                 self.addressing = Addressing::Unknown;
             }
         }

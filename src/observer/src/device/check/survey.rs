@@ -19,6 +19,20 @@ pub(super) struct Counts {
     pub missing: u64,
 }
 
+/// A number of documents in ranges of some total width.
+#[derive(Clone, Copy, Default)]
+struct Density {
+    width: u64,
+    documents: u64,
+}
+
+impl Density {
+    fn add(&mut self, range: &Range<u64>, documents: u64) {
+        self.width += range.end - range.start;
+        self.documents += documents;
+    }
+}
+
 /// The progress of comparing a device's IDs with the index.
 #[derive(Default)]
 pub(super) struct Survey {
@@ -28,10 +42,10 @@ pub(super) struct Survey {
     cursor: u64,
     /// The estimated number of the device's documents.
     estimate: u64,
-    /// The width of the ranges that are known, and the documents in them.
-    known: (u64, u64),
-    /// The width of the ranges that were compared, and the documents in them that the gateway lacked.
-    compared: (u64, u64),
+    /// The documents in the ranges that are known.
+    known: Density,
+    /// The documents that the gateway lacked in the ranges that were compared.
+    compared: Density,
     /// Whether the estimate is based on the device's documents.
     is_measured: bool,
     /// Whether the unknown ranges may contain documents that an earlier survey found.
@@ -53,9 +67,16 @@ impl Survey {
         let before = joined.iter().map(|range| range.start..range.end.min(cursor));
         let unknown = after.chain(before).filter(|range| !range.is_empty()).collect();
         // The share of missing documents that an unfinished survey has found still applies.
-        let compared = if self.is_finished() { (0, 0) } else { self.compared };
+        let compared = if self.is_finished() { Density::default() } else { self.compared };
         let estimate = if self.is_measured { self.estimate } else { guess };
-        *self = Self { unknown, estimate, compared, known: (0, 0), is_restarted: true, ..*self };
+        *self = Self {
+            unknown,
+            estimate,
+            compared,
+            known: Density::default(),
+            is_restarted: true,
+            ..*self
+        };
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -65,7 +86,7 @@ impl Survey {
     /// Whether the device has no unknown documents in a range, or probably only a few.
     pub(super) fn has_few(&self, range: Range<u64>) -> bool {
         let is_narrow = range.end - range.start < POSITIONS / self.estimate.max(1) * 4;
-        self.is_measured && is_narrow
+        (self.is_measured && is_narrow)
             || !self.unknown.iter().any(|one| one.start < range.end && range.start < one.end)
     }
 
@@ -77,12 +98,11 @@ impl Survey {
 
     /// Returns up to `limit` of the next slices, ascending.
     pub(super) fn slices(&self, limit: usize, is_slow: bool) -> Vec<Range<u64>> {
-        let (step, width) =
-            (self.granularity(), POSITIONS / self.estimate.max(1) * SLICE_DOCUMENTS);
-        let (limit, width) = match is_slow && !self.is_measured {
-            true => (limit.min(TRIAL_SLICES), width / TRIAL_SLICES as u64),
-            false => (limit, width),
-        };
+        let step = self.granularity();
+        let width = POSITIONS / self.estimate.max(1) * SLICE_DOCUMENTS;
+        let is_trial = is_slow && !self.is_measured;
+        let limit = if is_trial { limit.min(TRIAL_SLICES) } else { limit };
+        let width = if is_trial { width / TRIAL_SLICES as u64 } else { width };
         let slices = self.unknown.iter().flat_map(|range| {
             let after = move |start: u64| {
                 let end = (start + width.max(1)).next_multiple_of(step).min(range.end);
@@ -97,9 +117,9 @@ impl Survey {
 
     /// Records the number of documents in a range whose fingerprint was equal.
     pub(super) fn record_equal(&mut self, range: &Range<u64>, documents: u64) {
-        self.known = (self.known.0 + (range.end - range.start), self.known.1 + documents);
-        (self.estimate, self.is_measured) =
-            (scale(self.known.1 + 1, POSITIONS, self.known.0), true);
+        self.known.add(range, documents);
+        self.estimate = scale(self.known.documents + 1, POSITIONS, self.known.width);
+        self.is_measured = true;
     }
 
     /// Records the results for the latest [`Survey::slices`]; `None` for one that was too full.
@@ -109,13 +129,15 @@ impl Survey {
             && let Some(first) = self.unknown.front_mut()
         {
             let taken = width.min(first.end - first.start);
-            (first.start, width) = (first.start + taken, width - taken);
+            first.start += taken;
+            width -= taken;
             self.cursor = first.start % POSITIONS;
             if first.is_empty() {
                 self.unknown.pop_front();
             }
         }
-        let (estimate, slices) = (self.estimate, results.len());
+        let estimate = self.estimate;
+        let slices = results.len();
         let mut full = Vec::new();
         self.is_restarted = false;
         for (slice, counts) in results {
@@ -124,11 +146,11 @@ impl Survey {
                 continue;
             };
             self.record_equal(&slice, documents);
-            self.compared =
-                (self.compared.0 + (slice.end - slice.start), self.compared.1 + missing);
+            self.compared.add(&slice, missing);
         }
         if 2 * full.len() > slices {
-            (self.estimate, self.known) = (estimate.saturating_mul(ESTIMATE_GROWTH), (0, 0));
+            self.estimate = estimate.saturating_mul(ESTIMATE_GROWTH);
+            self.known = Density::default();
         }
         for Range { start, end } in full.into_iter().rev() {
             let middle = start.midpoint(end);
@@ -144,7 +166,8 @@ impl Survey {
     /// result is at least 1 until the survey is finished.
     pub(super) fn missing(&self, found: u64) -> u64 {
         let unknown: u64 = self.unknown.iter().map(|range| range.end - range.start).sum();
-        let expected = scale(self.compared.1, unknown, self.compared.0).max(u64::from(unknown > 0));
+        let expected = scale(self.compared.documents, unknown, self.compared.width)
+            .max(u64::from(unknown > 0));
         if self.is_restarted { found.max(expected) } else { found.saturating_add(expected) }
     }
 }
