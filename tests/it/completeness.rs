@@ -92,14 +92,6 @@ fn documents_over_a_limit_are_reported_by_a_follower_until_they_are_fixed() {
         })
         .await;
 
-        // Writes during the new observer's first check can leave the formation `catching_up` until the next check.
-        wait_for("the first check to end", TIMEOUT, || async {
-            let link = follower.get_json(&format!("{FIELD}/links")).await?[0].take();
-            let is_checked = link["checked_at"].as_u64() >= link["connected_since"].as_u64();
-            let has_ended = link["reconnects"] != 0 && is_checked && link["checking"] == false;
-            if has_ended { Ok(()) } else { Err(link.to_string()) }
-        })
-        .await;
         field.delete(&long_key);
         field.delete("photos:large");
         field.put("trees:deep", "flat");

@@ -6,9 +6,6 @@ use syn::{BinOp, Expr, ExprLit, FnArg, Lit, Pat};
 
 use crate::sources::{self, Source, visit_macro_arguments};
 
-/// The detection of missing writes doesn't follow these rules yet.
-const EXEMPT_FOLDER: &str = "src/observer/src/device";
-
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Violation {
     PairedAssignment,
@@ -129,7 +126,7 @@ fn check(source: &Source) -> Vec<Finding> {
 #[test]
 fn every_statement_has_one_thought() {
     let mut report = String::new();
-    for source in sources::all().iter().filter(|source| !source.path.starts_with(EXEMPT_FOLDER)) {
+    for source in sources::all().iter() {
         for Finding { line, violation } in check(source) {
             report += &format!("\n{}:{line}: {}", source.path.display(), violation.remedy());
         }

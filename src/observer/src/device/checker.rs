@@ -1,12 +1,13 @@
-//! Runs a device's checks: starts them when they are due, sends their requests one at a time, and times those out.
+//! Runs a device's checks: sends their requests one at a time, and times those out.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::Action;
-use super::check::{Check, Index, Limits, Outcome, Response};
+use super::background::BackgroundTime;
+use super::check::{Check, Index, Limits, NextRequest, Outcome, Response};
 use super::meter::{Meter, Sample};
-use super::schedule::{Need, Schedule};
+use super::schedule::Schedule;
 use super::timing::{POLL_INTERVAL, REORDER_WINDOW};
 use crate::memory::MemoryBudget;
 use crate::moment::Moment;
@@ -30,9 +31,8 @@ const SPOT_CHECK_BYTES: usize = 2048;
 /// Why a full check starts.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Cause {
-    Precaution,
-    /// Writes have probably been dropped.
-    Loss,
+    /// The device may have dropped writes, or hasn't been checked for too long.
+    Doubt,
     Connect,
     /// An operator asked for it at this Unix time in ms, so it doesn't wait for background time.
     Request(u64),
@@ -46,12 +46,18 @@ struct Pass {
     /// The Unix times in ms at which the check began, and at which it was last restarted.
     started_at: u64,
     restarted_at: u64,
+    /// The age of the oldest evidence since that restart: its first request, or a push that came earlier and spares it one.
+    began_at: Option<Instant>,
     /// Whether the device has yet to respond since that restart.
     is_new: bool,
-    /// Whether the check has to find writes that the device has probably dropped, whatever its cause is.
-    covers_loss: bool,
-    /// Whether it has to find writes that an earlier list may have suppressed.
-    covers_cooldowns: bool,
+}
+
+/// A pass over the documents that has ended.
+pub(super) struct Finished {
+    /// The Unix time in ms since which the device has reported all documents; `None` after a partial check.
+    pub checked_at: Option<u64>,
+    /// The time up to which it has removed all doubts; `None` if it hasn't, or if another pass follows.
+    pub began_at: Option<Instant>,
 }
 
 /// The request in flight.
@@ -76,6 +82,12 @@ impl Flight {
         let elapsed = now - self.sent_at;
         meter.transfer_time(self.listed).map_or(elapsed, |time| time.min(elapsed))
     }
+
+    fn charge(&self, background: &mut BackgroundTime, meter: &Meter, now: Instant) {
+        if self.is_background {
+            background.charge(self.cost(meter, now), self.listed, self.news, meter.is_local());
+        }
+    }
 }
 
 /// The document for spot checks. Ordered so that the best is the least.
@@ -89,6 +101,7 @@ pub(super) struct Sentinel {
 /// The checks of one device.
 pub(super) struct Checker {
     pub(super) schedule: Schedule,
+    pub(super) background: BackgroundTime,
     memory: MemoryBudget,
     pass: Option<Pass>,
     flight: Option<Flight>,
@@ -107,6 +120,7 @@ impl Checker {
     pub(super) fn new(memory: MemoryBudget, jitter: u8, now: Instant) -> Self {
         Self {
             schedule: Schedule::new(jitter, now),
+            background: BackgroundTime::default(),
             memory,
             pass: None,
             flight: None,
@@ -138,9 +152,8 @@ impl Checker {
             cause: None,
             started_at: now.unix_ms,
             restarted_at: now.unix_ms,
+            began_at: None,
             is_new: false,
-            covers_loss: false,
-            covers_cooldowns: false,
         })
     }
 
@@ -157,43 +170,44 @@ impl Checker {
         self.pass.as_ref().is_some_and(|pass| pass.is_new)
     }
 
-    /// Whether the device probably has updates that the gateway hasn't been told about.
-    pub(super) fn is_owed(&self) -> bool {
-        self.schedule.need == Need::Owed
-            || self.cause() >= Some(Cause::Loss)
-            || self.pass.as_ref().is_some_and(|pass| pass.covers_cooldowns)
+    /// Whether the current check is going to find every write that the device dropped until this time.
+    pub(super) fn covers(&self, until: Instant) -> bool {
+        let full = self.pass.as_ref().filter(|pass| pass.cause.is_some());
+        full.is_some_and(|pass| pass.began_at.is_none_or(|began_at| until <= began_at))
     }
 
-    /// Whether the device has probably dropped writes, and no check has found out which.
-    pub(super) fn has_unknown_losses(&self) -> bool {
-        self.schedule.need == Need::Owed
-            || self.pass.as_ref().is_some_and(|pass| pass.covers_loss && !pass.check.is_surveyed())
+    /// Returns the time of the current check's oldest evidence, once it knows all documents that the gateway lacks.
+    pub(super) fn surveyed_since(&self) -> Option<Instant> {
+        self.pass
+            .as_ref()
+            .filter(|pass| pass.check.is_surveyed() && !pass.check.is_keys_only())?
+            .began_at
     }
 
-    /// Starts over on a new link, on which `requests` have already ended.
-    pub(super) fn connect(&mut self, requests: u64, now: Moment) {
-        (self.flight, self.requests) = (None, requests);
-        self.not_pushing = self.not_pushing.map(|_| now.instant);
-        self.start(Cause::Connect, false, now);
+    /// Moves to a new link, on which `requests` have already ended.
+    pub(super) fn connect(&mut self, requests: u64, now: Instant) {
+        self.flight = None;
+        self.requests = requests;
+        self.not_pushing = self.not_pushing.map(|_| now);
     }
 
     /// Ends the request of a lost link, which leaves `undelivered` frames. Returns how many of those are news that the
     /// check doesn't count itself.
     pub(super) fn disconnect(&mut self, undelivered: u64, meter: &mut Meter, now: Instant) -> u64 {
-        let (Some(flight), Some(check)) = (self.flight.take(), self.check()) else {
-            return undelivered;
-        };
-        let (is_listing_all, page_remainder) = (check.is_listing_all(), check.page_remainder());
-        if flight.is_background {
-            self.schedule.charge(flight.cost(meter, now), flight.listed, flight.news);
-        }
+        let Some(flight) = self.flight.take() else { return undelivered };
+        let Some(check) = self.check() else { return undelivered };
+        let is_listing_all = check.is_listing_all();
+        let page_remainder = check.page_remainder();
+        flight.charge(&mut self.background, meter, now);
         meter.is_unreliable |= undelivered > 0;
         // In case the device was only slow when it seemed to ignore them.
         self.ignores_fingerprints &= undelivered == 0;
-        match is_listing_all {
-            true if 2 * flight.news >= flight.listed => undelivered,
-            true => (undelivered * flight.news).div_ceil(flight.listed),
-            false => undelivered.saturating_sub(page_remainder),
+        if !is_listing_all {
+            undelivered.saturating_sub(page_remainder)
+        } else if 2 * flight.news >= flight.listed {
+            undelivered
+        } else {
+            (undelivered * flight.news).div_ceil(flight.listed)
         }
     }
 
@@ -205,10 +219,11 @@ impl Checker {
     /// Starts or restarts a full check. With `is_unlimited`, a device whose size is known lists everything at once.
     pub(super) fn start(&mut self, cause: Cause, is_unlimited: bool, now: Moment) {
         self.pass.take_if(|pass| pass.check.is_keys_only());
-        self.pass(now).covers_loss |=
-            self.schedule.start_check(cause == Cause::Connect, now.instant);
-        let (documents, ignores_fingerprints) =
-            (self.schedule.documents, self.ignores_fingerprints);
+        let is_first =
+            cause == Cause::Connect || (self.cause() == Some(Cause::Connect) && self.is_starting());
+        self.schedule.record_start(is_first, now.instant);
+        let documents = self.schedule.documents;
+        let lists_all = self.ignores_fingerprints || (is_unlimited && documents > 0);
         let pass = self.pass(now);
         pass.restarted_at = match cause {
             // The replicated clock may be ahead of this node's.
@@ -218,9 +233,11 @@ impl Checker {
         if pass.cause.is_none() || !pass.check.has_reports() {
             pass.started_at = pass.restarted_at;
         }
-        (pass.cause, pass.is_new) = (pass.cause.max(Some(cause)), true);
+        pass.cause = pass.cause.max(Some(cause));
+        pass.began_at = None;
+        pass.is_new = true;
         pass.check.restart();
-        if ignores_fingerprints || is_unlimited && documents > 0 {
+        if lists_all {
             pass.check.use_whole_list(documents.div_ceil(2) as usize);
         }
     }
@@ -233,20 +250,11 @@ impl Checker {
         now: Moment,
     ) {
         let is_most = 2 * positions.len() as u64 >= self.schedule.documents;
-        let lists_all = self.ignores_fingerprints || is_unlimited && is_most;
+        let lists_all = self.ignores_fingerprints || (is_unlimited && is_most);
         let pass = self.pass(now);
-        pass.covers_cooldowns = true;
         positions.iter().for_each(|position| pass.check.refetch(*position, false));
         if lists_all {
             pass.check.use_whole_list(positions.len().div_ceil(2));
-        }
-    }
-
-    /// Starts to find out which documents the device has. `digest` is that of the last time.
-    pub(super) fn compare_keys(&mut self, digest: Option<u64>, now: Moment) {
-        match self.ignores_fingerprints {
-            true => self.schedule.raise(Need::Precaution),
-            false => self.pass(now).check.start_keys_only(digest),
         }
     }
 
@@ -255,36 +263,44 @@ impl Checker {
         !self.ignores_fingerprints
     }
 
-    /// Starts the check that is due, if any. Call it only between requests.
-    pub(super) fn start_if_due(&mut self, is_unlimited: bool, now: Moment) {
-        match self.schedule.due(is_unlimited, now.instant) {
-            Need::Owed => self.start(Cause::Loss, is_unlimited, now),
-            Need::Precaution if self.cause().is_none() => {
-                self.start(Cause::Precaution, is_unlimited, now);
-            }
-            _ => {
-                let is_due = |sentinel: &mut Sentinel| {
-                    let factor = (sentinel.bytes / SPOT_CHECK_BYTES + 1) as u32;
-                    // A device that has restarted may push everything before it is asked for a list.
-                    self.not_pushing.is_some()
-                        || now.instant - self.listed_at > SPOT_CHECK_INTERVAL * factor
-                };
-                // If the device still has the document, fetching it makes it the sentinel again.
-                if self.pass.is_none()
-                    && !self.ignores_fingerprints
-                    && let Some(sentinel) = self.sentinel.take_if(is_due)
-                {
-                    self.check_or_start(now).refetch(sentinel.position, false);
-                }
-            }
+    /// Starts to fetch one small document, if no list has shown for a while that the device still pushes.
+    pub(super) fn start_spot_check_if_due(&mut self, now: Moment) {
+        let is_due = |sentinel: &mut Sentinel| {
+            let factor = (sentinel.bytes / SPOT_CHECK_BYTES + 1) as u32;
+            // A device that has restarted may push everything before it is asked for a list.
+            self.not_pushing.is_some()
+                || now.instant - self.listed_at > SPOT_CHECK_INTERVAL * factor
+        };
+        // If the device still has the document, fetching it makes it the sentinel again.
+        if self.pass.is_none()
+            && !self.ignores_fingerprints
+            && let Some(sentinel) = self.sentinel.take_if(is_due)
+        {
+            self.check_or_start(now).refetch(sentinel.position, false);
         }
+    }
+
+    /// Records that the device has reported its version of a document, and returns the check that this spares a request.
+    pub(super) fn record_report(
+        &mut self,
+        position: u64,
+        is_news: bool,
+        now: Instant,
+    ) -> Option<&mut Check> {
+        let pass = self.pass.as_mut()?;
+        pass.began_at.get_or_insert(now);
+        pass.check.record_report(position, is_news);
+        Some(&mut pass.check)
     }
 
     /// Records a listed document.
     pub(super) fn record_listed(&mut self, is_news: bool, now: Instant) {
         if let Some(flight) = &mut self.flight {
-            (flight.listed, flight.news) = (flight.listed + 1, flight.news + u64::from(is_news));
-            (flight.quiet_time, flight.judged_at, flight.progress_at) = (Duration::ZERO, now, now);
+            flight.listed += 1;
+            flight.news += u64::from(is_news);
+            flight.quiet_time = Duration::ZERO;
+            flight.judged_at = now;
+            flight.progress_at = now;
         }
     }
 
@@ -295,10 +311,7 @@ impl Checker {
             return;
         };
         self.flight = None;
-        if std::mem::take(&mut pass.is_new) {
-            // The response has waited behind everything that the device sent before it.
-            pass.covers_loss |= self.schedule.forget_traffic();
-        }
+        pass.is_new = false;
         if has_vanished {
             self.withheld = 0;
         }
@@ -311,7 +324,8 @@ impl Checker {
         meter: &Meter,
         now: Instant,
     ) -> Option<Action> {
-        let (flight, pass) = (self.flight.as_mut()?, self.pass.as_mut()?);
+        let flight = self.flight.as_mut()?;
+        let pass = self.pass.as_mut()?;
         let is_drained = sample.stats.reconciliations >= self.requests && sample.in_transit() == 0;
         let elapsed = now - std::mem::replace(&mut flight.judged_at, now);
         // A local network has no queue in which the response could wait.
@@ -330,8 +344,8 @@ impl Checker {
         let outcome = pass.check.end_request(entries, is_drained, has_timed_out)?;
         if has_timed_out {
             self.requests = sample.stats.reconciliations;
-        } else if flight.is_background {
-            self.schedule.charge(flight.cost(meter, now), flight.listed, flight.news);
+        } else {
+            flight.charge(&mut self.background, meter, now);
         }
         self.flight = None;
         match outcome {
@@ -341,7 +355,8 @@ impl Checker {
                 None
             }
             Outcome::Listed => {
-                (self.withheld, self.listed_at) = (0, now);
+                self.withheld = 0;
+                self.listed_at = now;
                 self.not_pushing.take().map(|_| Action::RecordPushing(true))
             }
             Outcome::Withheld => self.escalate(now),
@@ -353,29 +368,32 @@ impl Checker {
     fn escalate(&mut self, now: Instant) -> Option<Action> {
         self.withheld += 1;
         if self.withheld > WITHHELD_BEFORE_REDIAL {
-            (self.withheld, self.not_pushing) = (0, Some(now + NOT_PUSHING_DELAY));
+            self.withheld = 0;
+            self.not_pushing = Some(now + NOT_PUSHING_DELAY);
             return Some(Action::RecordPushing(false));
         }
         (self.withheld == WITHHELD_BEFORE_REDIAL && self.not_pushing.is_none())
             .then_some(Action::Redial)
     }
 
-    /// Ends the check if it is finished. If it was a full one, returns the Unix time in ms at which it began.
-    pub(super) fn finish(&mut self) -> Option<Option<u64>> {
+    /// Ends the current pass if it is finished.
+    pub(super) fn finish(&mut self, now: Instant) -> Option<Finished> {
         let pass = self.pass.as_mut().filter(|pass| pass.check.is_finished())?;
         if pass.check.is_keys_only() {
-            return self.pass.take().map(|_| None);
+            self.pass = None;
+            return Some(Finished { checked_at: None, began_at: None });
         }
         let has_more = pass.check.repeat_stale();
         let checked_at = if has_more { pass.started_at } else { pass.restarted_at };
         let checked_at = pass.check.is_full.then_some(checked_at);
         if pass.check.is_full {
-            self.schedule.finish_check(pass.check.documents() as u64);
+            self.schedule.record_end(pass.check.documents() as u64, now);
         }
+        let began_at = pass.began_at.filter(|_| pass.check.is_full && !has_more);
         pass.started_at = pass.restarted_at;
         self.pass.take_if(|_| !has_more);
         self.withheld = 0;
-        Some(checked_at)
+        Some(Finished { checked_at, began_at })
     }
 
     /// Stops reporting a device as not pushing if it has nothing to push. Call it after a check has finished.
@@ -388,7 +406,8 @@ impl Checker {
     pub(super) fn next_request(
         &mut self,
         index: Option<&Index>,
-        (sample, meter): (&Sample, &Meter),
+        sample: &Sample,
+        meter: &Meter,
         page_bytes: Option<u64>,
         now: Instant,
     ) -> Option<(Action, u64)> {
@@ -402,12 +421,12 @@ impl Checker {
             entry_bytes: meter.entry_bytes,
             document_bytes: meter.document_bytes,
             may_use_background: matches!(pass.cause, Some(Cause::Request(_)))
-                || self.schedule.has_background_time(meter.is_local()),
+                || self.background.is_available(meter.is_local()),
         };
-        let (frame, is_background, bytes) = pass.check.next_request(index, limits, now)?;
-        if pass.check.is_listing_all() && std::mem::take(&mut pass.is_new) {
-            pass.covers_loss |= self.schedule.forget_traffic();
-        }
+        let NextRequest { frame, is_background, bytes } =
+            pass.check.next_request(index, limits, now)?;
+        pass.began_at.get_or_insert(now);
+        pass.is_new &= !pass.check.is_listing_all();
         self.requests += 1;
         self.flight = Some(Flight {
             sent_at: now,
@@ -429,7 +448,8 @@ mod tests {
 
     #[test]
     fn outage_is_not_charged_as_background_time() {
-        let (sent_at, mut meter) = (Instant::now(), Meter::new());
+        let sent_at = Instant::now();
+        let mut meter = Meter::new();
         meter.connect(Duration::from_millis(400));
         let flight = Flight {
             sent_at,

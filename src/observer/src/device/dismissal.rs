@@ -12,6 +12,7 @@ impl Devices {
         if let Some(tracker) = self.trackers.get_mut(key).filter(|tracker| tracker.links.is_empty())
         {
             tracker.outstanding.clear();
+            tracker.doubts.dismiss();
             tracker.checker.abandon();
             tracker.held.set(Some(Default::default()));
         }

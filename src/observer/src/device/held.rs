@@ -4,12 +4,12 @@
 //! anything.
 
 use std::collections::HashSet;
+use std::time::Instant;
 
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
 
 use super::check::position_of;
 use super::positions::{Held, POSITION_BYTES};
-use super::schedule::Need;
 use super::{Devices, Tracker};
 use crate::reply::LinkId;
 
@@ -84,12 +84,13 @@ impl Devices {
         let was_connected = tracker.awaited_until.is_some();
         !tracker.links.is_empty()
             || tracker.account.heard_at >= since
-            || was_connected && self.started_at >= since
+            || (was_connected && self.started_at >= since)
     }
 
-    /// Has every device checked, because the gateway may have declined what they hold.
-    pub(crate) fn check_all(&mut self) {
-        self.trackers.values_mut().for_each(|tracker| tracker.checker.schedule.raise(Need::Owed));
+    /// Has every connected device checked, because the gateway may have declined what they hold.
+    pub(crate) fn check_all(&mut self, now: Instant) {
+        let connected = self.trackers.values_mut().filter(|tracker| !tracker.links.is_empty());
+        connected.for_each(|tracker| tracker.doubts.add_probable_loss(now, 1));
     }
 
     /// Whether [`Devices::take_vanished`] has a result.

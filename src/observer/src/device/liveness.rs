@@ -13,15 +13,24 @@ use super::timing::{CONNECTION_LINGER, IDLE_TIMEOUT, POLL_INTERVAL, REORDER_WIND
 
 /// How long after a connect an older connection may still end, with time for one more probe.
 const WATCH_PERIOD: Duration = CONNECTION_LINGER.saturating_add(POLL_INTERVAL);
-/// Idle time after which a watched link is probed, and the timeout for the response.
-const WATCHED: (Duration, Duration) = (POLL_INTERVAL, POLL_INTERVAL.saturating_add(REORDER_WINDOW));
+/// How a watched link is probed.
+const WATCHED: Probing =
+    Probing { interval: POLL_INTERVAL, timeout: POLL_INTERVAL.saturating_add(REORDER_WINDOW) };
 /// The same if an older connection is known to exist.
-const SUSPECT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_millis(1500));
+const SUSPECT: Probing =
+    Probing { interval: Duration::from_millis(250), timeout: Duration::from_millis(1500) };
 /// How long a device may send no data at all while it is in the middle of a frame.
 const STALL_TIMEOUT: Duration = IDLE_TIMEOUT.saturating_mul(2);
 /// Initial and maximum delay before requested changes are requested again. It doubles each time.
 const REMINDER_DELAY_MIN: Duration = POLL_INTERVAL;
 const REMINDER_DELAY_MAX: Duration = Duration::from_secs(300);
+
+struct Probing {
+    /// The idle time after which a probe is sent.
+    interval: Duration,
+    /// The timeout for its response.
+    timeout: Duration,
+}
 
 /// What is known about a link when it opens.
 #[derive(Clone, Copy, Debug, Default)]
@@ -98,7 +107,8 @@ impl Liveness {
     /// Judges a round. While `is_listing`, the device may be too busy to respond, and the list tests the link anyway.
     pub(super) fn judge(
         &mut self,
-        (before, after): (&Sample, &Sample),
+        before: &Sample,
+        after: &Sample,
         meter: &Meter,
         is_listing: bool,
         now: Instant,
@@ -112,7 +122,7 @@ impl Liveness {
             return Some(Verdict::Unresponsive);
         }
         // QUIC's path probes are full packets too, and continue on a link that the device has lost track of.
-        let is_sending = meter.is_busy && has_data || after.in_transit() > 0;
+        let is_sending = (meter.is_busy && has_data) || after.in_transit() > 0;
         if is_sending || after.queued_replies > 0 {
             self.calm_since = now;
         }
@@ -122,7 +132,7 @@ impl Liveness {
         }
         self.probed_at.take_if(|_| is_sending || is_listing || frames > 0);
         let is_suspect = self.suspect_until.is_some_and(|until| now < until);
-        let (interval, timeout) = if is_suspect { SUSPECT } else { WATCHED };
+        let Probing { interval, timeout } = if is_suspect { SUSPECT } else { WATCHED };
         if let Some(probed_at) = &mut self.probed_at {
             // A slow device or link keeps the probe's stream open. A device that has lost track of the link closes it.
             if stats.open_requests > 0 {
@@ -139,7 +149,8 @@ impl Liveness {
         }
         let is_due = now - self.idle_since >= meter.timeout(interval);
         if is_due {
-            (self.idle_since, self.probed_at) = (now, Some(now));
+            self.idle_since = now;
+            self.probed_at = Some(now);
         }
         is_due.then_some(Verdict::Probe)
     }
@@ -183,13 +194,16 @@ mod tests {
         mut device: impl FnMut(&mut Sample, u32, bool),
     ) -> (u32, Option<(u32, Verdict)>) {
         let start = traits.failover_at.unwrap_or_else(Instant::now);
-        let (mut liveness, mut meter) = (Liveness::new(traits, start), Meter::new());
+        let mut liveness = Liveness::new(traits, start);
+        let mut meter = Meter::new();
         meter.connect(round_trip);
-        let (mut sample, mut probes, mut was_probed) = (Sample::default(), 0, false);
+        let mut sample = Sample::default();
+        let mut probes = 0;
+        let mut was_probed = false;
         for round in 1..600 {
             let before = sample;
             device(&mut sample, round, was_probed);
-            let verdict = liveness.judge((&before, &sample), &meter, false, start + SECOND * round);
+            let verdict = liveness.judge(&before, &sample, &meter, false, start + SECOND * round);
             was_probed = verdict == Some(Verdict::Probe);
             probes += u32::from(was_probed);
             if let Some(verdict) = verdict.filter(|_| !was_probed) {
@@ -225,8 +239,8 @@ mod tests {
     fn device_keeps_its_link_while_it_sends_one_frame_or_processes_a_probe() {
         let traits = forgetful(Some(Instant::now()));
         let sends = |sample: &mut Sample, round, _| {
-            (sample.stats.frames_expected, sample.stats.received_chunks) =
-                (1, u64::from(round) / 20);
+            sample.stats.frames_expected = 1;
+            sample.stats.received_chunks = u64::from(round) / 20;
         };
         assert_eq!(watch(traits, SECOND, sends), (0, None));
         let processes = |sample: &mut Sample, _, _| sample.stats.open_requests = 1;
@@ -235,11 +249,12 @@ mod tests {
 
     #[test]
     fn full_packets_without_data_do_not_delay_a_probe() {
-        let (start, sample) = (Instant::now(), Sample::default());
-        let (mut liveness, mut meter) =
-            (Liveness::new(forgetful(Some(start)), start), Meter::new());
+        let start = Instant::now();
+        let sample = Sample::default();
+        let mut liveness = Liveness::new(forgetful(Some(start)), start);
+        let mut meter = Meter::new();
         meter.is_busy = true;
-        let verdict = liveness.judge((&sample, &sample), &meter, false, start + SECOND);
+        let verdict = liveness.judge(&sample, &sample, &meter, false, start + SECOND);
         assert_eq!(verdict, Some(Verdict::Probe));
     }
 
@@ -259,7 +274,9 @@ mod tests {
 
     #[test]
     fn reminders_back_off_until_something_arrives() {
-        let (start, sample, meter) = (Instant::now(), Sample::default(), Meter::new());
+        let start = Instant::now();
+        let sample = Sample::default();
+        let meter = Meter::new();
         let mut liveness = Liveness::new(LinkTraits::default(), start);
         let reminded = (1..60).filter(|round| {
             let now = start + SECOND * *round;

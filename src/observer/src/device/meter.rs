@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 use peat_gateway_mesh::endpoint::PEER_STREAMS_MAX;
 use peat_gateway_mesh::link::LinkStats;
 
+use super::timing::POLL_INTERVAL;
+
 /// How long one page of documents may occupy the link. A write crosses the queue twice, and must arrive within 10 s.
 const PAGE_TIME: Duration = Duration::from_secs(3);
 /// The size of a full packet, and of the smallest page.
@@ -45,6 +47,9 @@ const DOCUMENT_BYTES_GUESS: u64 = 1024;
 const FRAME_OVERHEAD_BYTES: u64 = 48;
 /// The number of streams that a device may always have open. Some keep a few open indefinitely.
 const PEER_STREAMS_MIN: u32 = 12;
+/// Maximum number of probes per link and round. Each costs the device a disk write, and its echo uses one of the
+/// device's 100 pushes a second.
+const PROBES_PER_ROUND_MAX: usize = 20;
 
 /// The state of a link at one moment.
 #[derive(Clone, Copy, Debug, Default)]
@@ -85,6 +90,13 @@ impl Pace {
         window.unwrap_or(u32::MAX).clamp(PEER_STREAMS_MIN, PEER_STREAMS_MAX)
     }
 
+    /// Returns how many probes a round may send. A probe costs about as much as a small document, and a window of those
+    /// takes seconds.
+    pub(crate) fn probes(self) -> usize {
+        self.window
+            .map_or(PROBES_PER_ROUND_MAX, |window| window.div_ceil(8).min(PROBES_PER_ROUND_MAX))
+    }
+
     /// The pace of a local network.
     pub(crate) const UNLIMITED: Self = Self {
         window: None,
@@ -104,8 +116,8 @@ pub(super) struct Meter {
     rated: Option<(Instant, Duration)>,
     /// Whether full packets are arriving.
     pub(super) is_busy: bool,
-    /// Whether nothing arrived in the last round.
-    was_silent: bool,
+    /// For how long nothing has arrived; zero if something did in the last round.
+    silence: Duration,
     /// When packets last had to queue, if that was recently.
     congested_at: Option<Instant>,
     /// Set from a lost list until a check finishes. A link that fails in mid-transfer is paged, however fast it is.
@@ -123,7 +135,7 @@ impl Meter {
             rates: VecDeque::new(),
             rated: None,
             is_busy: false,
-            was_silent: false,
+            silence: Duration::ZERO,
             congested_at: None,
             is_unreliable: false,
             entry_bytes: DOCUMENT_BYTES_GUESS,
@@ -133,13 +145,15 @@ impl Meter {
 
     /// Starts measuring a new connection.
     pub(super) fn connect(&mut self, round_trip: Duration) {
-        (self.round_trips, self.is_busy) = (VecDeque::from([round_trip]), false);
+        self.round_trips = VecDeque::from([round_trip]);
+        self.is_busy = false;
     }
 
     /// Records a round. Only a transfer can lower the capacity, because an idle link says nothing about it.
     pub(super) fn record_round(
         &mut self,
-        (before, after): (&LinkStats, &LinkStats),
+        before: &LinkStats,
+        after: &LinkStats,
         elapsed: Duration,
         is_transfer: bool,
         now: Instant,
@@ -148,7 +162,8 @@ impl Meter {
         let bytes = after.received_bytes.saturating_sub(before.received_bytes);
         let datagrams = after.received_datagrams.saturating_sub(before.received_datagrams);
         // On the slowest links, one packet takes longer than a round.
-        let was_silent = std::mem::replace(&mut self.was_silent, datagrams == 0);
+        let was_silent = !self.silence.is_zero();
+        self.silence = if datagrams == 0 { self.silence + elapsed } else { Duration::ZERO };
         self.is_busy = match bytes.checked_div(datagrams) {
             Some(mean) => mean >= BUSY_DATAGRAM_BYTES_MIN,
             None => self.is_busy && !was_silent && !self.is_local(),
@@ -167,7 +182,8 @@ impl Meter {
         } else if self.rated.is_some_and(|(at, base_then)| {
             now > at + RATE_AGE_MAX || base > 4 * base_then + LOCAL_ROUND_TRIP_MAX
         }) {
-            (self.rates, self.rated) = (VecDeque::new(), None);
+            self.rates = VecDeque::new();
+            self.rated = None;
         }
     }
 
@@ -209,7 +225,13 @@ impl Meter {
 
     /// Whether nothing arrived in the last round, which on a slow link may be the start of an outage.
     pub(super) fn is_silent(&self) -> bool {
-        self.was_silent && !self.is_local()
+        !self.silence.is_zero() && !self.is_local()
+    }
+
+    /// Whether that silence has interrupted a transfer that filled the link, or has outlasted a keep-alive. Any other is
+    /// what a healthy link does between two writes.
+    pub(super) fn seems_lost(&self) -> bool {
+        self.is_silent() && (self.is_congested() || self.silence > POLL_INTERVAL)
     }
 
     /// Whether the device sends as much as the link carries.
@@ -272,15 +294,17 @@ mod tests {
     /// Records a round in which `bytes` arrived in full packets.
     fn round(meter: &mut Meter, bytes: u64, round_trip_ms: u64, now: Instant) {
         let mut after = LinkStats::default();
-        (after.received_bytes, after.received_datagrams) = (bytes, bytes.div_ceil(PACKET_BYTES));
+        after.received_bytes = bytes;
+        after.received_datagrams = bytes.div_ceil(PACKET_BYTES);
         after.round_trip = Duration::from_millis(round_trip_ms);
-        meter.record_round((&LinkStats::default(), &after), SECOND, bytes > 0, now);
+        meter.record_round(&LinkStats::default(), &after, SECOND, bytes > 0, now);
     }
 
     #[test]
     fn pages_grow_until_they_fill_the_link_for_the_page_time() {
         for capacity in [1200, 8000, 125_000] {
-            let (mut meter, now) = (Meter::new(), Instant::now());
+            let mut meter = Meter::new();
+            let now = Instant::now();
             meter.connect(Duration::from_millis(400));
             for _ in 0..8 {
                 let page = meter.page_bytes().unwrap();
@@ -303,7 +327,8 @@ mod tests {
 
     #[test]
     fn device_that_moves_from_a_local_network_to_a_radio_gets_small_pages() {
-        let (mut meter, now) = (Meter::new(), Instant::now());
+        let mut meter = Meter::new();
+        let now = Instant::now();
         meter.connect(Duration::from_millis(1));
         round(&mut meter, 10_000_000, 1, now);
         assert_eq!(meter.page_bytes(), None);

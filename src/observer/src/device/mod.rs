@@ -1,26 +1,29 @@
-//! What the gateway knows about each device of a formation, and what it asks of it. No IO. (ADR 0061)
+//! What the gateway knows about each device of a formation, and what it asks of it. No IO. (ADR 0061, 0073)
 //!
 //! ```text
-//!  messages ──► outstanding: announced and not stored ──┬──► summary ──► completeness
-//!                                                       │
-//!  samples ───► meter ──► schedule ──► check ───────────┘
-//!                 │                      └──► one request at a time
-//!                 ├─────► liveness ─────────► probes, reminders, redials
-//!                 └─────► pace of replies
+//!  messages ─┬─► outstanding: announced, and not stored ──┬──► summary ──► completeness
+//!            └─► doubts: perhaps written, not announced ──┘
+//!                   └──► planner ──► a probe, a list or a check, one request at a time
+//!                           ▲
+//!  samples ───► meter ──────┼──► liveness ──► probes, reminders, redials
+//!                           └──► pace of replies
 //! ```
 //!
 //! A device's state outlasts its connections. A new leader starts from the stored summaries.
 
 mod account;
+mod background;
+mod bursts;
 mod check;
 mod checker;
 mod collections;
-mod cooldowns;
 mod dismissal;
+mod doubts;
 mod excess;
 mod held;
 mod identities;
 mod liveness;
+mod message;
 mod meter;
 mod outstanding;
 mod positions;
@@ -48,9 +51,9 @@ use checker::Cause;
 pub(crate) use collections::{expires, is_critical};
 pub(crate) use identities::Identities;
 pub(crate) use liveness::LinkTraits;
+pub(crate) use message::{Effect, Handling, Mention};
 pub(crate) use meter::{Pace, Sample};
 pub(crate) use outstanding::{Pending, Source};
-use schedule::Need;
 use tracker::Tracker;
 pub(crate) use tracker::{DeviceSummary, OPENING_TIME};
 
@@ -74,46 +77,6 @@ pub(crate) enum Action {
     Redial,
     /// Record whether the device pushes its documents.
     RecordPushing(bool),
-}
-
-/// The shape of a message about a document.
-#[derive(Clone, Copy)]
-pub(crate) struct Mention {
-    /// Whether it is one of several entries of a batch.
-    pub is_listed: bool,
-    pub is_snapshot: bool,
-    pub bytes: usize,
-}
-
-/// How to treat a message about a document.
-#[derive(Clone, Copy)]
-pub(crate) struct Handling {
-    pub source: Source,
-    /// The document's place in the order of IDs, during a check.
-    position: Option<u64>,
-    /// Whether the message is part of a list, even of one with a single entry.
-    is_listed: bool,
-    /// Whether it continues an exchange in which the gateway has requested changes.
-    is_response: bool,
-    pub is_critical: bool,
-    /// Whether the device may have got this version while it was connected.
-    pub may_be_live: bool,
-    /// Whether the link is busy, so that the response to an earlier request may be under way.
-    pub is_receiving: bool,
-    pub round_trip: Duration,
-    /// How long a probe has to wait, because the device may respond with the whole document.
-    pub probe_delay: Duration,
-}
-
-/// What became of a message about a document.
-pub(crate) struct Effect {
-    /// Why the document isn't stored; `None` if it is.
-    pub pending: Option<Pending>,
-    pub has_events: bool,
-    /// Whether the device hadn't reported this version before, even if another had.
-    pub is_change: bool,
-    /// Whether it is a live update of a document that the device doesn't update regularly.
-    pub is_irregular: bool,
 }
 
 /// The devices of one formation. A device has a tracker for each of its keys.
@@ -171,8 +134,8 @@ impl Devices {
         let tracker = self.tracker(key, now);
         let is_awaited = summary.report.is_checking;
         tracker.awaited_until = is_awaited.then(|| now + RECONNECT_TIME);
-        (tracker.outstanding.unnamed, tracker.account.report) =
-            (summary.outstanding, summary.report);
+        tracker.doubts.add_probable_loss(now, summary.outstanding);
+        tracker.account.report = summary.report;
         tracker.account.heard_at = summary.heard_at;
         if summary.outstanding > 0 || is_awaited {
             self.absent.insert(key);
@@ -276,13 +239,14 @@ impl Devices {
     pub(crate) fn record_message(
         &mut self,
         document: &DocumentKey,
-        (mention, handling): (Mention, Handling),
+        mention: Mention,
+        handling: Handling,
         effect: Effect,
         now: Instant,
     ) {
         let link = handling.source.link;
         if let Some(tracker) = self.of(link) {
-            tracker.record_message(document, (mention, handling), effect, now);
+            tracker.record_message(document, mention, handling, effect, now);
         }
         if handling.position.is_some() {
             self.progressed.insert(link);
@@ -292,7 +256,8 @@ impl Devices {
     /// Records what became of a tombstone, or of a deferred snapshot, whose link may have closed since.
     pub(crate) fn record_pending(
         &mut self,
-        (key, link): (PublicKey, LinkId),
+        key: PublicKey,
+        link: LinkId,
         document: &DocumentKey,
         pending: Option<Pending>,
         now: Instant,
@@ -347,11 +312,27 @@ impl Devices {
         self.trackers.values_mut().for_each(|one| one.outstanding.mark_dropped(document, retry_at));
     }
 
-    /// Records that a link's device wasn't probed for a write that it may have suppressed.
-    pub(crate) fn record_unprobed(&mut self, link: LinkId) {
+    /// Records that a deferred snapshot had a new version, whose probe has this delay.
+    pub(crate) fn record_push(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        probe_delay: Duration,
+        now: Instant,
+    ) {
         if let Some(tracker) = self.of(link) {
-            tracker.checker.schedule.raise(Need::Precaution);
+            tracker.record_push(link, document, probe_delay, now);
         }
+    }
+
+    /// Takes up to `limit` documents to probe on a link.
+    pub(crate) fn take_probes(
+        &mut self,
+        link: LinkId,
+        limit: usize,
+        now: Instant,
+    ) -> Vec<DocumentKey> {
+        self.of(link).map(|tracker| tracker.take_probes(link, limit, now)).unwrap_or_default()
     }
 
     /// Handles a reconciliation response. `load` fills the index if it is needed.
@@ -392,7 +373,8 @@ impl Devices {
 
     /// Moves a link's check on between rounds.
     pub(crate) fn advance(&mut self, link: LinkId, sample: &Sample, now: Moment) -> Vec<Action> {
-        let (mut actions, index) = (Vec::new(), self.index.as_ref().map(|(index, _)| index));
+        let mut actions = Vec::new();
+        let index = self.index.as_ref().map(|(index, _)| index);
         let tracker = self.keys.get(&link).and_then(|key| self.trackers.get_mut(key));
         if let Some(tracker) = tracker.filter(|one| one.primary() == Some(link)) {
             tracker.advance(index, sample, now, &mut actions);
@@ -408,11 +390,12 @@ impl Devices {
         sample: &Sample,
         now: Moment,
     ) -> (Pace, Vec<Action>) {
-        let (mut actions, index) = (Vec::new(), self.index.as_ref().map(|(index, _)| index));
+        let mut actions = Vec::new();
+        let index = self.index.as_ref().map(|(index, _)| index);
         let tracker = self.keys.get(&link).and_then(|key| self.trackers.get_mut(key));
         let Some(tracker) = tracker else { return (Pace::UNLIMITED, actions) };
-        let (is_primary, is_charged) =
-            (tracker.primary() == Some(link), tracker.is_charged(link, now));
+        let is_primary = tracker.primary() == Some(link);
+        let is_charged = tracker.is_charged(link, now);
         if is_primary {
             tracker.run_round(*sample, now, &mut actions);
         }
@@ -458,7 +441,8 @@ impl Devices {
     ) -> Vec<(PublicKey, DeviceSummary)> {
         self.dismiss_former_keys();
         let keys: BTreeSet<PublicKey> = self.keys.values().chain(&self.absent).copied().collect();
-        let (mut summaries, mut needs_index) = (Vec::new(), false);
+        let mut summaries = Vec::new();
+        let mut needs_index = false;
         for key in keys {
             let Some(tracker) = self.trackers.get_mut(&key) else { continue };
             tracker.outstanding.remove_committed(committed);
@@ -466,7 +450,7 @@ impl Devices {
             let summary = tracker.summary(now);
             if tracker.links.is_empty() && self.memory.has_excess_sync_state() {
                 let counted = tracker.checker.abandon();
-                tracker.outstanding.unnamed = tracker.outstanding.unnamed.max(counted);
+                tracker.doubts.add_probable_loss(now, counted);
             }
             needs_index |= tracker.checker.check().is_some_and(Check::needs_index);
             if summary.outstanding == 0 && !summary.report.is_checking {

@@ -57,14 +57,12 @@ struct Entry {
 /// One device's outstanding documents.
 pub(super) struct Outstanding {
     entries: HashMap<DocumentKey, Entry>,
-    /// Documents whose keys are unknown: the rest of a lost list, or an earlier leader's count.
-    pub(super) unnamed: u64,
     charge: Charge,
 }
 
 impl Outstanding {
     pub(super) fn new(budget: &MemoryBudget) -> Self {
-        Self { entries: HashMap::new(), unnamed: 0, charge: budget.charge(Usage::SyncState, 0) }
+        Self { entries: HashMap::new(), charge: budget.charge(Usage::SyncState, 0) }
     }
 
     /// Returns how a document was announced, if the device's next message about it continues that exchange.
@@ -98,7 +96,6 @@ impl Outstanding {
             self.charge.add(entry_bytes(document));
             self.entries.insert(document.clone(), entry);
         } else {
-            self.unnamed += 1;
             return false;
         }
         true
@@ -113,7 +110,8 @@ impl Outstanding {
     /// Records that what the device sent of a document was dropped after all.
     pub(super) fn mark_dropped(&mut self, document: &DocumentKey, retry_at: Instant) {
         if let Some(entry) = self.entries.get_mut(document) {
-            (entry.pending, entry.is_refetched) = (Pending::Dropped(Some(retry_at)), false);
+            entry.pending = Pending::Dropped(Some(retry_at));
+            entry.is_refetched = false;
         }
     }
 
@@ -160,7 +158,6 @@ impl Outstanding {
 
     pub(super) fn clear(&mut self) {
         self.remove_where(|_| true);
-        self.unnamed = 0;
     }
 
     fn remove_where(&mut self, is_removed: impl Fn(&Entry) -> bool) {

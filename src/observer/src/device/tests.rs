@@ -52,7 +52,7 @@ impl Fixture {
         let handling = self.devices.classify(LINK, &document, mention).unwrap();
         let has_events = pending.is_none();
         let effect = Effect { pending, has_events, is_change: true, is_irregular: false };
-        self.devices.record_message(&document, (mention, handling), effect, self.now.instant);
+        self.devices.record_message(&document, mention, handling, effect, self.now.instant);
         handling
     }
 
@@ -159,8 +159,8 @@ fn pushes_that_fill_the_link_yield_to_critical_ones_and_get_few_streams() {
         (0..5).for_each(|number| _ = fixture.push(&format!("tracks:{round}-{number}"), None));
         assert!(fixture.round(1400).peer_streams() < unlimited / 4);
     }
-    let (track, command) =
-        (fixture.push("tracks:late", None).source, fixture.push("commands:1", None).source);
+    let track = fixture.push("tracks:late", None).source;
+    let command = fixture.push("commands:1", None).source;
     assert!(track.is_backlog && !track.needs_probe, "{track:?}");
     assert!(!command.is_backlog && command.needs_probe, "{command:?}");
     assert_eq!(fixture.status().0, 1);
@@ -202,17 +202,19 @@ fn every_change_outside_a_list_is_followed_by_a_probe_or_a_list() {
                 let live = (is_offered || round >= at).then(|| "tracks:live".to_owned());
                 let keys = keys.filter(|_| round >= at).chain(live);
                 let summary = Mode::IdList(keys.map(|key| item_id(&key)).collect());
-                let (summary, now) = ([(Bound::INFINITY, summary)], fixture.now);
+                let summary = [(Bound::INFINITY, summary)];
+                let now = fixture.now;
                 fixture.devices.take_response(LINK, &summary, |_| Ok::<_, ()>(()), now).unwrap();
             }
         }
-        let checker = &fixture.devices.trackers[&KEY].checker;
+        let Tracker { checker, doubts, .. } = &fixture.devices.trackers[&KEY];
         let position = position_of(&DocumentKey::from_trusted("tracks:live"));
         let is_wanted =
             |check: &Check| (!check.is_full || check.is_surveyed()) && check.may_await(position);
         assert!(
             is_covered
-                || checker.schedule.need > Need::None
+                || doubts.possible_loss_until().is_some()
+                || doubts.probable_loss_until().is_some_and(|until| !checker.covers(until))
                 || checker.check().is_some_and(is_wanted),
             "update in round {at}, response in round {answered_at}, {backlog} other pushes, \
              connect: {connects}, offer: {is_offered}, request: {is_requested}"
@@ -304,4 +306,70 @@ fn new_leader_is_not_complete_until_the_devices_of_its_predecessor_could_have_re
     assert!(devices.summarize(0, now)[0].1.report.is_checking);
     assert!(!devices.summarize(0, now + RECONNECT_TIME)[0].1.report.is_checking);
     assert!(!devices.is_active());
+}
+
+#[test]
+fn device_that_takes_seconds_to_respond_is_reconnected_once_after_a_failover() {
+    const RESPONSE_ROUNDS: u32 = 5;
+    let mut fixture = Fixture::new();
+    let failover_at = Some(fixture.now.instant);
+    let traits = LinkTraits { may_be_forgotten: true, redials_if_empty: false, failover_at };
+    let summary = [(Bound::INFINITY, Mode::IdList(Vec::new()))];
+    fixture.devices.attach(LINK, traits, fixture.sample, fixture.now);
+    let mut responds_at = None;
+    let mut reconnects = 0;
+    for round in 0..60 {
+        let before = fixture.sample.stats;
+        fixture.sample.stats.events += u64::from(responds_at == Some(round));
+        fixture.now.instant += Duration::from_secs(1);
+        let Fixture { devices, sample, now } = &mut fixture;
+        for action in devices.run_round(LINK, &before, sample, *now).1 {
+            match action {
+                Action::Probe => responds_at = Some(round + RESPONSE_ROUNDS),
+                Action::Request(_) => {
+                    devices.take_response(LINK, &summary, |_| Ok::<_, ()>(()), *now).unwrap()
+                }
+                Action::TimeOut => {
+                    reconnects += 1;
+                    responds_at = None;
+                    devices.attach(LINK, traits, *sample, *now);
+                }
+                action => panic!("{action:?}"),
+            }
+        }
+    }
+    assert_eq!(reconnects, 1);
+}
+
+#[test]
+fn inherited_count_ends_with_the_first_check_whatever_the_device_does_meanwhile() {
+    for (writes, busy_rounds) in [(0, 0), (1, 15), (3, 15), (30, 15)] {
+        let mut fixture = Fixture::new();
+        let inherited = DeviceSummary { outstanding: 1, ..DeviceSummary::default() };
+        fixture.devices.restore(KEY, inherited, fixture.now.instant);
+        fixture.devices.attach(LINK, LinkTraits::default(), fixture.sample, fixture.now);
+        for round in 0..60 {
+            let is_busy = round < busy_rounds;
+            if is_busy {
+                (0..writes).for_each(|_| _ = fixture.push("tracks:live", None));
+            }
+            fixture.round(if is_busy { 1200 } else { 60 });
+            let summary = [(Bound::INFINITY, Mode::IdList(Vec::new()))];
+            fixture
+                .devices
+                .take_response(LINK, &summary, |_| Ok::<_, ()>(()), fixture.now)
+                .unwrap();
+        }
+        assert_eq!(fixture.status().0, 0, "{writes} writes in each of {busy_rounds} rounds");
+    }
+}
+
+#[test]
+fn pause_after_a_few_writes_on_a_radio_link_is_not_an_outage() {
+    let mut fixture = Fixture::new();
+    (0..3).for_each(|number| _ = fixture.push(&format!("tracks:{number}"), None));
+    for bytes in [1200, 0, 0, 0, 60] {
+        fixture.round(bytes);
+        assert_eq!(fixture.status(), (0, false));
+    }
 }

@@ -197,11 +197,8 @@ impl Links {
             // Probes wait for the previous round's, so that they don't pile up for a stalled device.
             let has_room = pace.window.is_none_or(|window| sample.stats.open_requests < window);
             if !outbox.has_requests() && has_room {
-                let probes = observation.links.due_probes(*link, now, pace);
+                let probes = observation.due_probes(*link, now, pace);
                 probes.into_iter().for_each(|probe| outbox.request(probe));
-            }
-            if observation.links.take_unprobed(*link) {
-                observation.devices.record_unprobed(*link);
             }
         }
         self.close_duplicates(now);

@@ -1,6 +1,6 @@
 //! What an observation keeps for each link: its exchanges, its probes and its rejected documents.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use peat_gateway_mesh::frame::{Frame, FrameKind};
@@ -9,7 +9,7 @@ use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 use super::probes::Probes;
 use super::quarantine::Quarantine;
 use super::sync::{Exchange, ExchangeTable, OrphanBudget};
-use crate::device::{OPENING_TIME, Pace};
+use crate::device::OPENING_TIME;
 use crate::memory::MemoryBudget;
 use crate::reply::LinkId;
 
@@ -216,22 +216,28 @@ impl LinkStates {
         }
     }
 
-    /// Returns the probes that are due on a link.
-    pub(crate) fn due_probes(&mut self, link: LinkId, now: Instant, pace: Pace) -> Vec<Frame> {
-        let Some(state) = self.states.get_mut(&link) else { return Vec::new() };
-        let due = state.probes.take_due(now, pace);
-        for document in &due {
-            let mut exchange = self.take_exchange(link, document);
-            exchange.expect_recheck();
-            // An exchange that awaits a report is never dropped, and the report gives it a ticket.
-            self.put_exchange(link, document, exchange, 0, now);
-        }
-        due.iter().map(|document| probe(document.as_str())).collect()
+    /// Takes up to `limit` of a link's rechecks that are due.
+    pub(super) fn take_rechecks(
+        &mut self,
+        link: LinkId,
+        limit: usize,
+        now: Instant,
+    ) -> BTreeSet<DocumentKey> {
+        self.get_mut(link).map(|state| state.probes.take_due(limit, now)).unwrap_or_default()
     }
 
-    /// Returns whether a change on a link has gone without its probe since the last call.
-    pub(crate) fn take_unprobed(&mut self, link: LinkId) -> bool {
-        self.get_mut(link).is_some_and(|state| state.probes.take_skipped())
+    /// Returns a probe for a document, and prepares its exchange for the response.
+    pub(super) fn start_probe(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        now: Instant,
+    ) -> Frame {
+        let mut exchange = self.take_exchange(link, document);
+        exchange.expect_recheck();
+        // An exchange that awaits a report is never dropped, and the report gives it a ticket.
+        self.put_exchange(link, document, exchange, 0, now);
+        probe(document.as_str())
     }
 
     /// Returns a probe that the device must respond to; `None` if it isn't known to have any document.

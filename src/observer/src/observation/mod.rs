@@ -179,12 +179,7 @@ impl<J: Journal> Observation<J> {
         let pending = self.pending(link, &document);
         let has_events = self.output.newest_ticket() > ticket;
         let effect = Effect { pending, has_events, is_change, is_irregular };
-        self.devices.record_message(&document, (mention, handling), effect, self.now.instant);
-        if let Some(state) =
-            self.links.get_mut(link).filter(|_| has_events && handling.source.needs_probe)
-        {
-            state.probes.record_change(&document, handling.probe_delay, self.now.instant);
-        }
+        self.devices.record_message(&document, mention, handling, effect, self.now.instant);
         Ok(())
     }
 

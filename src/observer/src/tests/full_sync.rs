@@ -92,7 +92,7 @@ async fn unchanged_document_gets_the_same_replies_without_being_loaded() {
             sync = State::new();
         }
         let due = [&mut loaded, &mut evicted]
-            .map(|one| one.observation.links.due_probes(LINK, now, Pace::UNLIMITED));
+            .map(|one| one.observation.due_probes(LINK, now, Pace::UNLIMITED));
         for probe in due[0].iter().filter(|probe| probe.key == "docs:a") {
             probes += 1;
             document

@@ -36,7 +36,8 @@ use survey::{SLICE_DOCUMENTS, Survey};
 /// The number of documents from which a device describes a range by fingerprints instead of IDs.
 const MANY_DOCUMENTS: usize = 32;
 /// What comparing costs: the ID of each document in the response, and a slice's range per second in the request.
-const COMPARISON_BYTES: (u64, u64) = (32, 28);
+const ID_BYTES: u64 = 32;
+const RANGE_BYTES: u64 = 28;
 /// Maximum number of ranges in a request, which then has less than 1 MiB.
 const RANGES_MAX: usize = 4096;
 /// So few updates among the listed documents say nothing about the others.
@@ -61,6 +62,14 @@ pub(super) struct Limits {
     pub document_bytes: u64,
     /// Whether there is time left for background work.
     pub may_use_background: bool,
+}
+
+/// A request to send.
+pub(super) struct NextRequest {
+    pub frame: Frame,
+    pub is_background: bool,
+    /// Its expected cost.
+    pub bytes: u64,
 }
 
 /// How documents can be selected on the device.
@@ -133,7 +142,8 @@ pub(super) struct Check {
     has_compared: bool,
     misses: u32,
     /// How many stored documents have been listed, and how many of those had been updated.
-    sampled: (u64, u64),
+    sampled: u64,
+    updated: u64,
     /// How many listed changes are probed, since the check began or was restarted.
     pub(super) probed: usize,
 }
@@ -152,7 +162,8 @@ impl Check {
             has_summary: false,
             has_compared: false,
             misses: 0,
-            sampled: (0, 0),
+            sampled: 0,
+            updated: 0,
             probed: 0,
         }
     }
@@ -161,8 +172,12 @@ impl Check {
     /// hasn't reached yet still come first.
     pub(super) fn restart(&mut self) {
         self.inventory.replace_all(Status::Current, Status::Stale);
-        (self.is_full, self.has_summary, self.request) = (true, false, None);
-        (self.addressing, self.misses, self.probed) = (Addressing::Unknown, 0, 0);
+        self.is_full = true;
+        self.has_summary = false;
+        self.request = None;
+        self.addressing = Addressing::Unknown;
+        self.misses = 0;
+        self.probed = 0;
     }
 
     /// Makes a new check one that fetches nothing, unless the device can only be asked for its whole list.
@@ -211,7 +226,8 @@ impl Check {
         {
             *has_begun = true;
             if before.is_some_and(|status| BACKGROUND.contains(&status)) {
-                self.sampled = (self.sampled.0 + 1, self.sampled.1 + u64::from(is_news));
+                self.sampled += 1;
+                self.updated += u64::from(is_news);
             }
         }
     }
@@ -241,7 +257,7 @@ impl Check {
         }
         let unchecked = self.inventory.count(&BACKGROUND) as u64;
         let updated =
-            (unchecked * self.sampled.1.saturating_sub(STRAY_UPDATES_MAX)) / self.sampled.0.max(1);
+            (unchecked * self.updated.saturating_sub(STRAY_UPDATES_MAX)) / self.sampled.max(1);
         let missing = self.inventory.count(&[Status::Missing]) as u64;
         updated + if self.is_full { self.survey.missing(missing) } else { missing }
     }
@@ -291,18 +307,18 @@ impl Check {
     /// are none.
     pub(super) fn repeat_stale(&mut self) -> bool {
         self.inventory.replace_all(Status::Stale, Status::Unchecked);
-        self.sampled = (0, 0);
+        self.sampled = 0;
+        self.updated = 0;
         !self.is_finished()
     }
 
-    /// Returns the next request, whether it is background work, and its expected cost. Returns `None` if only
-    /// background work remains and has to wait.
+    /// Returns the next request; `None` if only background work remains and has to wait.
     pub(super) fn next_request(
         &mut self,
         index: Option<&Index>,
         limits: Limits,
         now: Instant,
-    ) -> Option<(Frame, bool, u64)> {
+    ) -> Option<NextRequest> {
         let is_urgent = self.inventory.count(&FOREGROUND) > 0 && !self.is_keys_only();
         let wanted = self.inventory.count(if is_urgent { &FOREGROUND } else { &BACKGROUND });
         let is_mostly_wanted = self.is_surveyed() && 2 * wanted >= self.inventory.len();
@@ -314,7 +330,7 @@ impl Check {
         // contacts are too short for one.
         let may_check = limits.may_use_background
             && (self.survey.is_finished()
-                || self.has_compared && self.inventory.count(&[Status::Stale]) > 0);
+                || (self.has_compared && self.inventory.count(&[Status::Stale]) > 0));
         let mut statuses =
             FOREGROUND.into_iter().chain(BACKGROUND.into_iter().filter(|_| may_check));
         let status =
@@ -328,9 +344,9 @@ impl Check {
                 (negentropy::empty_init(), Request::WholeList { documents_min }, !is_urgent, 0)
             }
             (Addressing::Ranges(clock), Some(index)) if is_comparing => {
-                let (seconds, (id_bytes, range_bytes)) = (clock.seconds(now), COMPARISON_BYTES);
+                let seconds = clock.seconds(now);
                 let slice_bytes =
-                    SLICE_DOCUMENTS * id_bytes + (seconds.end - seconds.start) * range_bytes;
+                    SLICE_DOCUMENTS * ID_BYTES + (seconds.end - seconds.start) * RANGE_BYTES;
                 let limit = fitting(page_bytes, slice_bytes).min(RANGES_MAX);
                 let slices = self.survey.slices(limit, limits.page_bytes.is_some());
                 let bytes = slices.len() as u64 * slice_bytes;
@@ -351,7 +367,7 @@ impl Check {
             self.has_compared = matches!(request, Request::Comparison { .. });
         }
         self.request = Some((request, now));
-        Some((frame, is_background, bytes))
+        Some(NextRequest { frame, is_background, bytes })
     }
 
     /// Returns the request for the first `limit` documents with a status, its seconds, and those documents.
@@ -361,12 +377,13 @@ impl Check {
         limit: usize,
         now: Instant,
     ) -> (Frame, Option<Range<u64>>, BTreeSet<u64>) {
-        let (mut wanted, mut ranges) = (BTreeSet::new(), Vec::<Range<u64>>::new());
+        let mut wanted = BTreeSet::new();
+        let mut ranges = Vec::<Range<u64>>::new();
         for (position, follows) in self.inventory.first(status, limit) {
             let around = self.around(position);
             let is_joined = |last: &Range<u64>| {
                 last.end >= around.start
-                    || follows && self.is_full && self.survey.has_few(last.end..around.start)
+                    || (follows && self.is_full && self.survey.has_few(last.end..around.start))
             };
             if let Some(last) = ranges.last_mut().filter(|last| is_joined(last)) {
                 last.end = around.end;

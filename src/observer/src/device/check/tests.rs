@@ -48,11 +48,15 @@ fn keys(numbers: Range<u64>) -> BTreeSet<DocumentKey> {
 
 impl Model {
     fn new(behavior: Behavior, on_device: Range<u64>, stored: Range<u64>) -> Self {
-        let (budget, stored, now) = (MemoryBudget::of_bytes(1 << 30), keys(stored), Instant::now());
-        let (mut index, mut check) = (Index::new(&budget), Check::new(&budget));
+        let budget = MemoryBudget::of_bytes(1 << 30);
+        let stored = keys(stored);
+        let now = Instant::now();
+        let mut index = Index::new(&budget);
+        let mut check = Check::new(&budget);
         stored.iter().for_each(|key| _ = index.insert(key));
         check.restart();
-        let (documents, listed) = (keys(on_device), BTreeSet::new());
+        let documents = keys(on_device);
+        let listed = BTreeSet::new();
         Self {
             behavior,
             documents,
@@ -74,8 +78,8 @@ impl Model {
         }
         let ids =
             self.documents.iter().map(|key| (Id::from_byte_array(item_id(key.as_str())), key));
-        let (ids, mut storage): (HashMap<_, _>, _) =
-            (ids.collect(), NegentropyStorageVector::new());
+        let ids: HashMap<_, _> = ids.collect();
+        let mut storage = NegentropyStorageVector::new();
         let second = self.second + (self.now - self.start).as_secs();
         for (id, key) in &ids {
             let age = if self.behavior == Behavior::OwnTimestamps {
@@ -86,7 +90,8 @@ impl Model {
             storage.insert(second - age, *id).unwrap();
         }
         storage.seal().unwrap();
-        let (mut session, mut lacking) = (Negentropy::owned(storage, 0).unwrap(), Vec::new());
+        let mut session = Negentropy::owned(storage, 0).unwrap();
+        let mut lacking = Vec::new();
         session.set_initiator();
         let response = session.reconcile_with_ids(&request.payload, &mut lacking, &mut Vec::new());
         response.unwrap().ok_or_else(|| lacking.iter().map(|id| ids[id].clone()).collect())
@@ -100,9 +105,10 @@ impl Model {
             document_bytes: ENTRY_BYTES,
             may_use_background: true,
         };
-        let (request, ..) =
-            self.check.next_request(Some(&self.index), limits, self.now).expect("work");
-        (self.now, self.bytes) = (self.now + delay, self.bytes + request.payload.len() as u64);
+        let request =
+            self.check.next_request(Some(&self.index), limits, self.now).expect("work").frame;
+        self.now += delay;
+        self.bytes += request.payload.len() as u64;
         let documents = match self.reconcile(&request) {
             Ok(response) => {
                 self.bytes += response.len() as u64;
@@ -157,7 +163,9 @@ fn check_finishes_only_after_the_device_has_listed_every_document() {
         ];
         let behavior = behaviors[random.below(5) as usize];
         let mut size = || [0, 1, 20, 31, 32, 33, 150, 400][random.below(8) as usize];
-        let (start, on_device, stored) = (size(), size(), size());
+        let start = size();
+        let on_device = size();
+        let stored = size();
         let mut model = Model::new(behavior, start..start + on_device, 0..stored);
         let page_bytes = [None, Some(3600), Some(24_000)][random.below(3) as usize];
         let mut requests = 0;
@@ -205,7 +213,8 @@ fn new_documents_cost_little_however_many_are_stored() {
 fn backlog_is_estimated_early_and_fetched_with_little_overhead() {
     let mut model = Model::new(Behavior::Current, 0..1000, 0..100);
     let requests = model.run_until(24_000, |model| model.stored.len() > 200);
-    let (estimate, missing) = (model.check.outstanding(), 1000 - model.stored.len() as u64);
+    let estimate = model.check.outstanding();
+    let missing = 1000 - model.stored.len() as u64;
     assert!(
         requests <= 6 && estimate.abs_diff(missing) < 150,
         "{estimate} of {missing} after {requests}"

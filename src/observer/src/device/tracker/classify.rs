@@ -20,7 +20,8 @@ impl Tracker {
         document: &DocumentKey,
         mention: Mention,
     ) -> Handling {
-        let (is_local, is_critical) = (self.meter.is_local(), is_critical(document));
+        let is_local = self.meter.is_local();
+        let is_critical = is_critical(document);
         let connection = self.connection.as_ref().filter(|connection| connection.link == link);
         let check = self.checker.check().filter(|_| connection.is_some());
         let position = check.map(|_| position_of(document));
@@ -32,23 +33,26 @@ impl Tracker {
             && check.zip(position).is_some_and(|(check, position)| check.may_await(position));
         let continued = self.outstanding.continued(document, link);
         let source = continued.unwrap_or_else(|| {
-            let is_excess = match is_critical {
-                true => connection
+            let is_excess = if is_critical {
+                connection
                     .zip(self.meter.window())
-                    .is_some_and(|(one, window)| one.critical_pushes >= window),
-                false => self.is_pushing_backlog(),
+                    .is_some_and(|(one, window)| one.critical_pushes >= window)
+            } else {
+                self.is_pushing_backlog()
             };
             // A device that batches its changes lists them unasked.
             let is_requested = is_listed && self.checker.is_waiting();
-            let needs_probe = match is_requested {
-                true => self.probes_listed(check.zip(position)),
-                false => is_local || !is_excess && (is_critical || !is_opening || !may_be_old),
+            let may_be_backlog = is_opening && may_be_old && !is_critical;
+            let needs_probe = if is_requested {
+                self.probes_listed(check, position)
+            } else {
+                is_local || !(is_excess || may_be_backlog)
             };
             let is_backlog = is_listed || is_excess;
             Source { link, is_backlog, needs_probe }
         });
         let is_receiving = connection.is_some_and(|connection| {
-            connection.last.0.stats.frames_expected > 0 || self.meter.is_busy && !is_local
+            connection.sample.stats.frames_expected > 0 || (self.meter.is_busy && !is_local)
         });
         Handling {
             source,
@@ -69,10 +73,10 @@ impl Tracker {
 
     /// Whether a change in a list is probed, because the list may have suppressed the next one. A few updates are
     /// probably of documents that the device is still writing. Many are a backlog, as new documents are.
-    fn probes_listed(&self, entry: Option<(&Check, u64)>) -> bool {
-        let Some((check, position)) = entry else { return self.meter.is_local() };
+    fn probes_listed(&self, check: Option<&Check>, position: Option<u64>) -> bool {
+        let Some((check, position)) = check.zip(position) else { return self.meter.is_local() };
         let limit = self.meter.window().unwrap_or(usize::MAX).min(PROBED_LIST_DOCUMENTS_MAX);
         let is_small = self.meter.is_local() && check.documents() < PROBED_LIST_DOCUMENTS_MAX;
-        is_small || check.probed < limit && !check.is_missing(position)
+        is_small || (check.probed < limit && !check.is_missing(position))
     }
 }

@@ -1,24 +1,26 @@
 //! Everything that the gateway keeps about one device across its connections, and the requests that follow from it.
 
 mod classify;
+mod messages;
+mod planner;
 mod summary;
 
 use std::time::{Duration, Instant};
 
 use peat_gateway_state::ids::DocumentKey;
 
+use super::Action;
 use super::account::Account;
-use super::check::{Check, Index, Response, position_of};
-use super::checker::{Cause, Checker, Sentinel};
-use super::cooldowns::Cooldowns;
+use super::bursts::{Activity, BULK_CHANGES_MIN, Bursts, Limit};
+use super::check::{Check, Index, Response};
+use super::checker::{Cause, Checker, Finished};
+use super::doubts::Doubts;
 use super::excess::Excess;
 use super::liveness::{LinkTraits, Liveness, Verdict};
 use super::meter::{Meter, Pace, Sample};
-use super::outstanding::{Outstanding, Pending, Source};
+use super::outstanding::Outstanding;
 use super::positions::Held;
-use super::schedule::Need;
 use super::timing::{IDLE_TIMEOUT, POLL_INTERVAL, PUSH_COOLDOWN, SPREAD_TIME};
-use super::{Action, Effect, Handling, Mention, expires};
 use crate::memory::MemoryBudget;
 use crate::moment::Moment;
 use crate::reply::LinkId;
@@ -27,8 +29,10 @@ pub(crate) use summary::DeviceSummary;
 /// How long after connecting a device still pushes its backlog, in frames that look like live writes. On a slow link,
 /// that lasts until the link is no longer busy.
 pub(crate) const OPENING_TIME: Duration = SPREAD_TIME;
-/// How long the first request waits for that push to end, on a local network and on other links.
-const FIRST_REQUEST_DELAY_MAX: (Duration, Duration) = (PUSH_COOLDOWN, OPENING_TIME);
+/// How long the first request waits for that push to end on a local network. On other links, it is that time.
+const LOCAL_FIRST_REQUEST_DELAY_MAX: Duration = PUSH_COOLDOWN;
+/// A check is worth its cost on a local network if the device has at most this many more documents than changes.
+const CHEAP_DOCUMENTS_MAX: u64 = 8;
 /// Live writes may take half of a link, which is this part of a window per round. More are a backlog.
 const LIVE_WINDOW_DIVISOR: usize = 6;
 /// How long requests wait while the device pushes a backlog, which may make them unnecessary.
@@ -50,7 +54,8 @@ struct Connection {
     /// Whether a round has passed since the last search for due work, which reads the whole record.
     has_new_round: bool,
     /// The sample of the last round, and its time.
-    last: (Sample, Instant),
+    sample: Sample,
+    sampled_at: Instant,
     /// The frames that were in transit in both of the last two rounds, or that belong to a list.
     late_frames: u64,
     /// The pushes beyond the link's share for live writes, and the critical ones among this round's.
@@ -59,12 +64,13 @@ struct Connection {
     /// When the last request was sent, or else the link opened.
     requested_at: Instant,
     liveness: Liveness,
-    cooldowns: Cooldowns,
+    bursts: Bursts,
 }
 
 /// One device.
 pub(super) struct Tracker {
     pub(super) outstanding: Outstanding,
+    pub(super) doubts: Doubts,
     pub(super) checker: Checker,
     pub(super) account: Account,
     /// The open links, oldest first. There are two while a device moves, or if its key was copied.
@@ -76,14 +82,16 @@ pub(super) struct Tracker {
     /// The outstanding documents that a check didn't find on the device.
     pub(super) vanished: Vec<DocumentKey>,
     excess: Excess,
+    /// Whether the gateway has closed a link because the device didn't respond.
+    has_timed_out: bool,
     connection: Option<Connection>,
-    memory: MemoryBudget,
 }
 
 impl Tracker {
     pub(super) fn new(memory: &MemoryBudget, jitter: u8, now: Instant) -> Self {
         Self {
             outstanding: Outstanding::new(memory),
+            doubts: Doubts::new(memory),
             checker: Checker::new(memory.clone(), jitter, now),
             account: Account::default(),
             links: Vec::new(),
@@ -92,8 +100,8 @@ impl Tracker {
             held: Held::new(memory),
             vanished: Vec::new(),
             excess: Excess::default(),
+            has_timed_out: false,
             connection: None,
-            memory: memory.clone(),
         }
     }
 
@@ -106,41 +114,51 @@ impl Tracker {
     pub(super) fn attach(
         &mut self,
         link: LinkId,
-        traits: LinkTraits,
+        mut traits: LinkTraits,
         sample: Sample,
         moment: Moment,
     ) {
         let now = moment.instant;
-        (self.awaited_until, self.account.report.outstanding_sample) = (None, None);
+        // Either the connection to the previous leader has ended, or the device is too slow for the short timeout.
+        traits.failover_at.take_if(|_| self.has_timed_out);
+        self.awaited_until = None;
+        self.account.report.outstanding_sample = None;
         self.meter.connect(sample.stats.round_trip);
-        self.checker.connect(sample.stats.reconciliations, moment);
+        self.checker.connect(sample.stats.reconciliations, now);
+        self.doubts.listed.clear();
+        self.doubts.add_probable_loss(now, 0);
+        self.start_check(Cause::Connect, moment);
         self.connection = Some(Connection {
             link,
             opened_at: now,
             is_opening: true,
             may_request: false,
             has_new_round: false,
-            last: (sample, now),
+            sample,
+            sampled_at: now,
             late_frames: 0,
             excess_pushes: 0,
             critical_pushes: 0,
             requested_at: now,
             liveness: Liveness::new(traits, now),
-            cooldowns: Cooldowns::new(&self.memory),
+            bursts: Bursts::new(now),
         });
     }
 
     /// Records that a link has closed, and counts what it left undelivered.
     pub(super) fn detach(&mut self, link: LinkId, sample: &Sample, now: Instant) {
+        if self.doubts.pushed.close(link) {
+            self.doubts.add_possible_loss(now);
+        }
         let Some(connection) = self.connection.take_if(|connection| connection.link == link) else {
             return self.suspect(now);
         };
-        let abandoned = sample.stats.frames_abandoned - connection.last.0.stats.frames_abandoned;
+        let abandoned = sample.stats.frames_abandoned - connection.sample.stats.frames_abandoned;
         let lost = self.checker.disconnect(sample.in_transit() + abandoned, &mut self.meter, now);
         // Nothing tells how much a device didn't get to announce.
-        let was_cut_short =
-            self.checker.schedule.has_lost_writes() || self.checker.has_unknown_losses();
-        self.outstanding.unnamed = self.outstanding.unnamed.max(lost).max(was_cut_short.into());
+        let was_cut_short = connection.bursts.is_writing();
+        self.doubts.add_probable_loss(now, lost.max(was_cut_short.into()));
+        self.doubts.listed.clear();
     }
 
     /// Records that another connection to the device has ended.
@@ -154,90 +172,6 @@ impl Tracker {
     fn is_pushing_backlog(&self) -> bool {
         let connection = self.connection.as_ref().zip(self.meter.window());
         connection.is_some_and(|(connection, window)| connection.excess_pushes >= window)
-    }
-
-    /// Records what became of a message.
-    pub(super) fn record_message(
-        &mut self,
-        document: &DocumentKey,
-        (mention, handling): (Mention, Handling),
-        Effect { pending, has_events, is_change, is_irregular }: Effect,
-        now: Instant,
-    ) {
-        if is_change || has_events {
-            self.excess.record_change(mention.bytes);
-        }
-        let is_announced = matches!(pending, Some(Pending::Requested(_) | Pending::Deferred));
-        let is_news = has_events || is_announced && !handling.is_response;
-        if has_events {
-            // Progress restarts the entry's clock.
-            self.outstanding.remove(document);
-        }
-        self.record_pending(document, pending, handling.source, now);
-        let link = handling.source.link;
-        let Some(connection) = self.connection.as_mut().filter(|one| one.link == link) else {
-            return;
-        };
-        connection.liveness.has_documents = true;
-        if has_events {
-            connection.liveness.record_progress();
-        }
-        let has_content = mention.is_snapshot || has_events;
-        self.meter.record_message(mention.bytes, handling.is_listed, has_content);
-        if handling.is_listed && self.checker.is_waiting() {
-            self.checker.record_listed(is_news, now);
-            if let Some(position) = handling.position {
-                connection.cooldowns.record_listed(position, now);
-            }
-        } else if is_news || !handling.is_listed {
-            self.checker.schedule.record_message(handling.is_response, is_news);
-            let is_push = !handling.is_response && (is_news || mention.is_snapshot);
-            if is_push && is_news {
-                connection.cooldowns.record_push(|| position_of(document), is_irregular, now);
-            }
-            connection.excess_pushes += usize::from(is_push);
-            connection.critical_pushes += usize::from(is_push && handling.is_critical);
-            let is_unprobed = is_push && !handling.source.needs_probe;
-            if is_unprobed && !connection.is_opening {
-                self.checker.schedule.raise(Need::Precaution);
-            }
-            // A check takes the place of that precaution, but skips the documents that the device has pushed.
-            let is_left_to_check = connection.is_opening || self.checker.is_starting();
-            if is_unprobed && is_news && is_left_to_check {
-                connection.cooldowns.expose(position_of(document));
-            }
-        }
-        if handling.position.is_some() || self.checker.sentinel.is_none() {
-            let position = handling.position.unwrap_or_else(|| position_of(document));
-            let sentinel = Sentinel { expires: expires(document), bytes: mention.bytes, position };
-            self.checker.sentinel = Some(self.checker.sentinel.unwrap_or(sentinel).min(sentinel));
-        }
-        if let Some((check, position)) = self.checker.check_mut().zip(handling.position) {
-            check.record_report(position, is_news);
-            check.probed +=
-                usize::from(is_news && handling.is_listed && handling.source.needs_probe);
-            if is_news && !handling.is_response {
-                self.outstanding.unnamed -= u64::from(self.outstanding.unnamed > 1);
-            }
-        }
-    }
-
-    /// Records why a document isn't stored, or that it is.
-    pub(super) fn record_pending(
-        &mut self,
-        document: &DocumentKey,
-        pending: Option<Pending>,
-        source: Source,
-        now: Instant,
-    ) {
-        match pending {
-            None => self.outstanding.remove(document),
-            Some(pending) => {
-                if !self.outstanding.insert(document, pending, source, now) {
-                    self.checker.schedule.raise(Need::Owed);
-                }
-            }
-        }
     }
 
     /// Whether a request may be as large as the device likes.
@@ -258,7 +192,7 @@ impl Tracker {
     /// Whether the link has carried a backlog or a check since the last round.
     fn is_transferring(&self, now: Moment) -> bool {
         let has_backlog = |connection: &Connection| {
-            connection.last.0.queued_replies > 0
+            connection.sample.queued_replies > 0
                 && self.account.remaining_bytes(now.unix_ms) != Some(0)
         };
         self.checker.is_waiting()
@@ -272,23 +206,28 @@ impl Tracker {
         let is_transferring = self.is_transferring(moment);
         self.judge_traffic(&sample, moment);
         let Some(connection) = &mut self.connection else { return };
-        let (before, sampled_at) = std::mem::replace(&mut connection.last, (sample, now));
-        let (meter, schedule) = (&mut self.meter, &mut self.checker.schedule);
-        meter.record_round((&before.stats, &sample.stats), now - sampled_at, is_transferring, now);
-        connection.cooldowns.record_round(meter.timeout(POLL_INTERVAL), now);
+        let before = std::mem::replace(&mut connection.sample, sample);
+        let elapsed = now - std::mem::replace(&mut connection.sampled_at, now);
+        let meter = &mut self.meter;
+        meter.record_round(&before.stats, &sample.stats, elapsed, is_transferring, now);
+        self.checker.background.earn(elapsed);
+        self.doubts.listed.record_round(meter.timeout(POLL_INTERVAL), now);
+        let bursts = &mut connection.bursts;
         // Only a packet that isn't full shows that a burst has ended, and not merely the link.
-        let is_busy = meter.is_busy || meter.is_silent() && schedule.is_bursting();
-        schedule.record_round(sample.frames_sent - before.frames_sent, is_busy, now);
+        let is_busy = meter.is_busy || (meter.is_silent() && bursts.is_bursting());
+        let activity = bursts.record_round(sample.frames_sent - before.frames_sent, is_busy);
         let abandoned = sample.stats.frames_abandoned - before.stats.frames_abandoned;
         if abandoned > 0 {
-            self.outstanding.unnamed = self.outstanding.unnamed.max(abandoned);
-            schedule.raise(Need::Owed);
+            self.doubts.add_probable_loss(now, abandoned);
         }
-        let (age, (local_delay, delay)) = (now - connection.opened_at, FIRST_REQUEST_DELAY_MAX);
-        connection.is_opening &= age < OPENING_TIME || meter.is_busy && schedule.is_bursting();
-        connection.may_request |=
-            !schedule.is_bursting() || age >= if meter.is_local() { local_delay } else { delay };
-        (connection.critical_pushes, connection.has_new_round) = (0, true);
+        let age = now - connection.opened_at;
+        let delay_max = if meter.is_local() { LOCAL_FIRST_REQUEST_DELAY_MAX } else { OPENING_TIME };
+        // Until a round trip has passed, silence doesn't show that the device has no backlog to push.
+        let has_paused = !bursts.is_bursting() && age >= meter.round_trip();
+        connection.may_request |= has_paused || age >= delay_max;
+        connection.is_opening &= age < OPENING_TIME || (meter.is_busy && bursts.is_bursting());
+        connection.critical_pushes = 0;
+        connection.has_new_round = true;
         connection.excess_pushes =
             meter.window().filter(|_| meter.is_congested()).map_or(0, |window| {
                 connection
@@ -301,13 +240,14 @@ impl Tracker {
             check => (sample.in_transit().min(before.in_transit()))
                 .saturating_sub(check.map_or(0, Check::page_remainder)),
         };
-        let (liveness, is_listing) = (&mut connection.liveness, self.checker.is_waiting());
-        actions.extend(liveness.judge((&before, &sample), meter, is_listing, now).map(|verdict| {
-            match verdict {
-                Verdict::Probe => Action::Probe,
-                Verdict::Unresponsive => Action::TimeOut,
-                Verdict::Empty => Action::Redial,
-            }
+        let liveness = &mut connection.liveness;
+        let is_listing = self.checker.is_waiting();
+        let verdict = liveness.judge(&before, &sample, meter, is_listing, now);
+        self.has_timed_out |= verdict == Some(Verdict::Unresponsive);
+        actions.extend(verdict.map(|verdict| match verdict {
+            Verdict::Probe => Action::Probe,
+            Verdict::Unresponsive => Action::TimeOut,
+            Verdict::Empty => Action::Redial,
         }));
         if let Some(time) = liveness.lost_until(&sample, meter, now) {
             let lost = self.outstanding.requested_until(time).take(REMINDERS_MAX);
@@ -318,17 +258,38 @@ impl Tracker {
                 self.outstanding.give_up_on_requests(REMINDED_TIME_MAX, now);
             }
         }
+        self.record_activity(activity, moment);
     }
 
-    /// Compares a round's traffic with the device's changes. A check that is owed explains any, and a local network
+    /// Adds the doubt that follows from a round's pushes.
+    fn record_activity(&mut self, activity: Activity, now: Moment) {
+        let Activity { limit, changes, until } = activity;
+        let schedule = &self.checker.schedule;
+        // A check that follows the device's offers causes more of them, and so would never be the last.
+        let expects_offers = self.checker.is_starting() || schedule.expects_offers(now.instant);
+        let is_strained = limit == Limit::Strained && !expects_offers;
+        let is_cheap = self.is_unlimited(now)
+            && changes > 0
+            && changes + CHEAP_DOCUMENTS_MAX >= schedule.documents;
+        let is_suspect = (changes >= BULK_CHANGES_MIN || is_cheap) && !self.checker.is_starting();
+        if limit == Limit::Exceeded {
+            self.doubts.add_probable_loss(until, 1);
+        } else if is_strained || is_suspect {
+            self.doubts.add_possible_loss(until);
+        }
+    }
+
+    /// Compares a round's traffic with the device's changes. An urgent check explains any, and a local network
     /// can afford any.
     fn judge_traffic(&mut self, sample: &Sample, now: Moment) {
-        let Some(Connection { last: (before, at), .. }) = &self.connection else { return };
+        let Some(Connection { sample: before, sampled_at, .. }) = &self.connection else { return };
         let total = |one: &Sample| one.stats.received_bytes + one.stats.sent_bytes;
-        let is_explained = self.meter.is_local() || self.checker.cause() >= Some(Cause::Loss);
+        let is_explained = self.meter.is_local()
+            || self.doubts.probable_loss_until().is_some()
+            || self.checker.cause() >= Some(Cause::Connect);
         let bytes = if is_explained { 0 } else { total(sample).saturating_sub(total(before)) };
         let list_bytes = self.checker.schedule.documents * self.meter.entry_bytes;
-        let is_raised = self.excess.record_round(bytes, now.instant - *at, list_bytes);
+        let is_raised = self.excess.record_round(bytes, now.instant - *sampled_at, list_bytes);
         let since = &mut self.account.report.excess_since;
         *since = is_raised.then(|| since.unwrap_or(now.unix_ms));
     }
@@ -361,24 +322,24 @@ impl Tracker {
         if self.checker.is_waiting() {
             return;
         }
-        if self.checker.check().is_some_and(|check| check.is_surveyed() && !check.is_keys_only())
-            && !self.checker.schedule.has_lost_writes()
-        {
-            self.outstanding.unnamed = 0;
+        if let Some(began_at) = self.checker.surveyed_since() {
+            self.doubts.record_survey(began_at);
         }
         let is_complete =
             |check: &&Check| self.held.is_tracked && check.is_full && check.is_finished();
         if let Some(check) = self.checker.check().filter(is_complete) {
             self.held.record_check(check, moment.unix_ms);
         }
-        if let Some(checked_at) = self.checker.finish() {
+        if let Some(Finished { checked_at, began_at }) = self.checker.finish(now) {
+            began_at.into_iter().for_each(|began_at| self.doubts.record_check(began_at));
+            self.doubts.listed.record_check_end();
             self.vanished.extend(self.outstanding.remove_refetched());
             actions.extend(self.checker.clear_if_empty());
             self.account.report.checked_at = checked_at.or(self.account.report.checked_at);
             self.meter.is_unreliable &= checked_at.is_none();
         }
         if self.connection.as_mut().is_some_and(|one| std::mem::take(&mut one.has_new_round)) {
-            self.start_due_work(moment);
+            self.plan(moment);
         }
         // A page waits until the previous one's documents have been requested, and a frame's rest has arrived.
         let is_backed_up = self.meter.window().is_some_and(|window| {
@@ -392,41 +353,12 @@ impl Tracker {
             return;
         }
         let page_bytes = [self.meter.page_bytes(), available].into_iter().flatten().min();
-        let link = (sample, &self.meter);
-        if let Some((request, bytes)) = self.checker.next_request(index, link, page_bytes, now) {
+        if let Some((request, bytes)) =
+            self.checker.next_request(index, sample, &self.meter, page_bytes, now)
+        {
             self.account.reserve(bytes.max(1));
             connection.requested_at = now;
             actions.push(request);
-        }
-    }
-
-    fn start_due_work(&mut self, now: Moment) {
-        let is_unlimited = self.is_unlimited(now);
-        match self.account.requested_check().map(Cause::Request) {
-            Some(cause) if self.checker.cause() < Some(cause) => {
-                self.checker.start(cause, is_unlimited, now);
-            }
-            _ => self.checker.start_if_due(is_unlimited, now),
-        }
-        if self.checker.check().is_some_and(Check::is_keys_only) {
-            return;
-        }
-        self.outstanding.refetch_due(
-            now.instant,
-            |link| !self.links.contains(&link),
-            |document, was_dropped| {
-                self.checker.check_or_start(now).refetch(position_of(document), !was_dropped);
-            },
-        );
-        let Some(connection) = self.connection.as_mut().filter(|_| self.checker.check().is_none())
-        else {
-            return;
-        };
-        let exposed = connection.cooldowns.take_due(self.checker.schedule.patience(), now.instant);
-        if !exposed.is_empty() {
-            self.checker.list_again(&exposed, is_unlimited, now);
-        } else if std::mem::take(&mut self.held.is_due) {
-            self.checker.compare_keys(self.held.digest, now);
         }
     }
 

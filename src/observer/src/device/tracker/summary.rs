@@ -20,16 +20,14 @@ impl Tracker {
     /// Computes the device's state. The formation's completeness is derived from this alone.
     pub(in crate::device) fn summary(&self, now: Instant) -> DeviceSummary {
         let connection = self.connection.as_ref();
-        let (late_frames, queued) =
-            connection.map_or((0, 0), |one| (one.late_frames, one.last.0.queued_replies));
+        let late_frames = connection.map_or(0, |one| one.late_frames);
+        let queued = connection.map_or(0, |one| one.sample.queued_replies);
+        let is_cut_short = connection.is_some_and(|one| one.bursts.is_writing())
+            && (self.meter.seems_lost() || self.is_pushing_backlog());
         // These describe the same documents, each as far as it knows them.
         let listed = self.checker.check().map_or(0, Check::outstanding);
-        let is_cut_short = connection.is_some()
-            && (self.checker.has_unknown_losses()
-                || self.checker.schedule.has_lost_writes()
-                    && (self.meter.is_silent() || self.is_pushing_backlog()));
         let unnamed =
-            listed.max(self.outstanding.unnamed).max(late_frames).max(is_cut_short.into());
+            listed.max(self.doubts.lost_documents()).max(late_frames).max(is_cut_short.into());
         let outstanding = self.outstanding.count(now, !self.links.is_empty()) + unnamed;
         let mut report = self.account.report.clone();
         // The keys that an earlier leader reported last as long as its count, or until the device connects.
@@ -37,13 +35,10 @@ impl Tracker {
         let inherited = report.outstanding_sample.take().filter(|_| is_kept);
         let own = self.outstanding.sample(now, !self.links.is_empty());
         report.outstanding_sample = Some(own).filter(|keys| !keys.is_empty()).or(inherited);
-        report.is_checking = match connection {
-            Some(connection) => {
-                self.checker.is_owed()
-                    || connection.cooldowns.is_exposed()
-                    || self.account.requested_check().is_some()
-            }
-            None => self.awaited_until.is_some_and(|until| now < until),
+        report.is_checking = if connection.is_some() {
+            self.doubts.is_urgent() || self.account.requested_check().is_some()
+        } else {
+            self.awaited_until.is_some_and(|until| now < until)
         };
         // A device that hasn't connected to this leader keeps the figures that an earlier one measured.
         report.round_trip_ms = self.meter.round_trip_ms().or(report.round_trip_ms);

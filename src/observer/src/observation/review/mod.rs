@@ -67,7 +67,7 @@ impl<J: Journal> Observation<J> {
             return Ok(());
         }
         if was_ignoring {
-            self.devices.check_all();
+            self.devices.check_all(now.instant);
         }
         self.devices.track_held(self.reviews.any_policy(|policy| policy.expire_unheld));
         let now_ms = self.now.unix_ms;

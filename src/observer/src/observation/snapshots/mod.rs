@@ -48,10 +48,10 @@ impl<J: Journal> Observation<J> {
             let ticket = self.output.newest_ticket();
             self.process_message((link, None), &document, message)?;
             let pending = self.pending(link, &document);
-            let Some(state) = self.links.get_mut(link) else { return Ok(()) };
-            self.devices.record_pending((state.peer, link), &document, pending, self.now.instant);
+            let Some(peer) = self.links.key_of(link) else { return Ok(()) };
+            self.devices.record_pending(peer, link, &document, pending, self.now.instant);
             if let Some(delay) = delay.filter(|_| self.output.newest_ticket() > ticket) {
-                state.probes.record_change(&document, delay, self.now.instant);
+                self.devices.record_push(link, &document, delay, self.now.instant);
             }
             self.release_if_closed(link);
         }
@@ -73,7 +73,7 @@ impl<J: Journal> Observation<J> {
             })?;
         }
         let pending = self.pending(link, &document);
-        self.devices.record_pending((peer, link), &document, pending, self.now.instant);
+        self.devices.record_pending(peer, link, &document, pending, self.now.instant);
         self.release_if_closed(link);
         Ok(true)
     }

@@ -103,7 +103,7 @@ impl<J: Journal> Observation<J> {
         if self.unconfirmed_deletions.contains_key(&(key, document.clone())) {
             pending = Some(Pending::Dropped(Some(self.now.instant + REORDER_WINDOW)));
         }
-        self.devices.record_pending((key, link), document, pending, self.now.instant);
+        self.devices.record_pending(key, link, document, pending, self.now.instant);
         Ok(())
     }
 

@@ -300,7 +300,7 @@ impl<J: Journal> Observation<J> {
         for link in self.undecided.record_current(document, &replica.heads(), is_live_write) {
             let Some(&LinkState { peer, device, .. }) = self.links.get(link) else { continue };
             self.device_versions.record_held(document, device);
-            self.devices.record_pending((peer, link), document, None, self.now.instant);
+            self.devices.record_pending(peer, link, document, None, self.now.instant);
             self.release_if_closed(link);
         }
     }

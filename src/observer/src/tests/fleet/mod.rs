@@ -330,7 +330,7 @@ impl Fleet {
             quiet_rounds += 1;
             for at in 0..self.devices.len() {
                 let Some(link) = self.devices[at].link else { continue };
-                for probe in self.observation.links.due_probes(link, self.now, Pace::UNLIMITED) {
+                for probe in self.observation.due_probes(link, self.now, Pace::UNLIMITED) {
                     quiet_rounds = 0;
                     self.exchange(at, VecDeque::from([probe.payload]));
                 }

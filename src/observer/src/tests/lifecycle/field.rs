@@ -367,7 +367,7 @@ impl World {
             let Some(link) = self.devices[at].link else { continue };
             self.model.record_contact();
             let observation = self.site.observation.as_mut().unwrap();
-            let probes = observation.links.due_probes(link, now, Pace::UNLIMITED);
+            let probes = observation.due_probes(link, now, Pace::UNLIMITED);
             self.exchange(at, probes.into_iter().map(|probe| (probe.key, probe.payload)).collect());
             let mut summary = DeviceSummary { heard_at: unix_ms(), ..Default::default() };
             summary.report.is_checking = true;
