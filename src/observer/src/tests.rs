@@ -24,4 +24,5 @@ mod retention;
 mod simulation;
 mod snapshots;
 mod stock_peers;
+mod uplinks;
 mod young_documents;

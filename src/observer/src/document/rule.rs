@@ -1,8 +1,14 @@
 //! The rule for unrelated histories: which version of a document the gateway shows (ADR 0040, INV-12).
 //!
 //! A version that is provably newer replaces the current one, and one that is provably older is ignored. Without proof,
-//! the rule asks two questions. May the reported version be an old copy? Then it doesn't become current. Does a device
-//! still stand for the other version? Then the document is diverged.
+//! a version that the gateway has never seen is a write, unless it may be one that the gateway missed:
+//!
+//! ```text
+//!  from the device that delivered the current version ────────────► Replace
+//!  from a relay, after versions were missed ──────────────────────► Diverge
+//!  live, in place of the current version, and none were missed ───► Replace
+//!  anything else, such as a returning device's ───────────────────► ReplaceAndDiverge
+//! ```
 
 use std::cmp::Ordering;
 
@@ -20,17 +26,6 @@ pub(crate) enum Position {
     Superseded,
 }
 
-/// What the reporting device does with the document, as far as the gateway has learned.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
-    /// Its versions are the source of the others' copies.
-    Writer,
-    /// It passes on what another device writes.
-    Relay,
-    /// There is no evidence either way.
-    Unknown,
-}
-
 /// Whether the mesh may carry old versions that the gateway has never seen, which look like new writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Gap {
@@ -43,17 +38,6 @@ pub(crate) enum Gap {
     Certain,
 }
 
-/// What the document's writer holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Writer {
-    /// The current version, and it is connected.
-    Connected,
-    /// The current version, when it was last connected.
-    Absent,
-    /// Another version, because the current one came through a relay.
-    Behind,
-}
-
 /// The inputs to the rule for a reported version that has a separate history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Report {
@@ -62,45 +46,35 @@ pub(crate) struct Report {
     /// Whether the device keeps reporting new versions that are older by their version field, as after a reset of its
     /// clock or counter.
     pub is_reset: bool,
-    /// Whether a device may have written the version in place of the current one. Nobody wrote a merge or a revert.
+    /// Whether the version has a change that the gateway has never seen, unlike a revert or a merge of known versions.
     pub is_write: bool,
     /// Whether the version appeared while the device was connected, rather than in its backlog.
     pub is_live: bool,
-    /// Whether the device keeps reporting versions that nobody else has, which no stale copies would explain.
+    /// Whether the device delivered the current version.
     pub is_source: bool,
+    /// Whether the device may pass on copies, which can be old ones.
+    pub is_relay: bool,
     pub position: Position,
-    pub role: Role,
-    pub writer: Writer,
+    /// For a version from a backlog, this covers only the time since the device's previous report.
     pub gap: Gap,
     /// Whether another device is known to hold the current version.
     pub is_held: bool,
-    /// Whether such a device is connected.
-    pub is_held_by_connected: bool,
 }
 
 impl Report {
-    /// Whether the device passes on another device's versions.
-    pub(crate) fn is_relayed(self) -> bool {
-        self.role == Role::Relay && !self.is_source
+    /// Whether the device probably writes the document. It takes that to overrule a deletion or to dismiss a revert.
+    pub(crate) fn is_from_writer(self) -> bool {
+        self.is_source && !self.is_relay
     }
 
-    /// Whether the version may be one that the writer has replaced already.
+    /// Whether the version may be one that its writer has already replaced.
     fn may_be_old(self) -> bool {
-        let is_contradicted = match self.writer {
-            Writer::Connected if self.is_relayed() => true,
-            Writer::Absent if self.is_relayed() => self.gap == Gap::Certain,
-            _ => self.position == Position::Superseded && self.is_held_by_connected,
-        };
-        !self.is_write || (!self.is_source && (!self.is_live || is_contradicted))
+        !self.is_write || (self.is_relay && self.gap == Gap::Certain)
     }
 
-    /// Whether a holder of the current version may not give it up for the reported one.
-    fn is_contested(self) -> bool {
-        match self.writer {
-            Writer::Absent if self.gap > Gap::None => true,
-            Writer::Absent if self.is_relayed() => false,
-            _ => self.is_held_by_connected && !(self.is_live && self.position == Position::Current),
-        }
+    /// Whether the gateway has watched the version succeed the current one.
+    fn is_successor(self) -> bool {
+        self.is_live && self.position == Position::Current && self.gap == Gap::None
     }
 }
 
@@ -123,11 +97,9 @@ pub(crate) fn decide(report: Report) -> Decision {
         Some(Ordering::Greater) => Decision::Replace,
         Some(Ordering::Less) if report.is_reset => Decision::Diverge,
         Some(Ordering::Less) => Decision::Ignore,
-        _ if !report.is_held || (report.is_write && report.role == Role::Writer) => {
-            Decision::Replace
-        }
+        _ if !report.is_held || (report.is_write && report.is_source) => Decision::Replace,
         _ if report.may_be_old() => Decision::Diverge,
-        _ if report.is_contested() => Decision::ReplaceAndDiverge,
-        _ => Decision::Replace,
+        _ if report.is_successor() => Decision::Replace,
+        _ => Decision::ReplaceAndDiverge,
     }
 }

@@ -88,7 +88,8 @@ fn writer_with_short_contacts_is_reported_and_then_believed() {
     fleet.recreate(WRITER, "1");
     fleet.copy(WRITER, RELAY);
     fleet.connect(RELAY);
-    for (version, expected) in [(2, (Some(1), true)), (3, (Some(1), true)), (4, (Some(4), false))] {
+    for (version, expected) in [(2, (Some(1), true)), (3, (Some(3), false)), (4, (Some(4), false))]
+    {
         (0..DEVICES).for_each(|at| fleet.disconnect(at));
         assert!(!fleet.is_reported(), "no connected device disagrees");
         fleet.recreate(WRITER, &version.to_string());

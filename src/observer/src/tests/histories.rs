@@ -74,6 +74,7 @@ fn alternative_becomes_current_when_the_last_holder_moves_to_it() {
         fleet.recreate(B, "b");
         fleet.connect(A);
         fleet.connect(B);
+        fleet.settle();
         fleet.copy(B, A);
         assert_current(&fleet, "a", true);
         fleet.settle();

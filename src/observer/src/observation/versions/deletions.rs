@@ -16,7 +16,7 @@ use crate::device::Pending;
 use crate::device::timing::{REORDER_WINDOW, SPREAD_TIME};
 use crate::document::event;
 use crate::document::replica::Replica;
-use crate::document::rule::{Decision, Position, Report, Role, Writer, decide};
+use crate::document::rule::{Decision, Gap, Position, Report, decide};
 use crate::document::version::Version;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
@@ -152,10 +152,12 @@ impl<J: Journal> Observation<J> {
             // Only a device that had the current version can have deleted that one.
             let is_write = report.position == Position::Current;
             let order = order.map(Ordering::reverse);
-            match decide(Report { order, is_write, is_live: false, is_source: false, ..report }) {
+            // Any device passes on tombstones, and this one is late.
+            match decide(Report { order, is_write, is_relay: true, gap: Gap::Certain, ..report }) {
                 Decision::Ignore => {
                     return self.move_holder(origin, replica, Position::Superseded, &[]);
                 }
+                Decision::Diverge if self.may_still_dissent(origin, replica) => return Ok(()),
                 Decision::Diverge => {
                     return self.add_alternative(
                         origin,
@@ -175,6 +177,7 @@ impl<J: Journal> Observation<J> {
         let is_live = self.links.is_live(link, self.now.instant)
             || self.device_versions.is_live_on(document, device, link);
         self.learn_deleter(origin, replica, is_live);
+        self.undecided.record_current(document, &[], is_live);
         self.delete(
             link,
             document,
@@ -185,6 +188,14 @@ impl<J: Journal> Observation<J> {
         );
         self.device_versions.settle(document, device, Position::Current);
         Ok(())
+    }
+
+    /// Whether a device holds an alternative, and hasn't reported the document on this link. It resends its tombstone first,
+    /// even if it wrote the alternative later, which would then pass for a replaced version.
+    fn may_still_dissent(&mut self, origin: Origin<'_>, replica: &Replica) -> bool {
+        let Origin { link, device, document, .. } = origin;
+        replica.versions.alternatives.iter().any(|one| one.holders.contains(&device))
+            && !self.device_versions.is_live_on(document, device, link)
     }
 
     /// Makes a holder's late tombstone wait for a list if it is older than the connection. Returns whether it did.
@@ -208,10 +219,11 @@ impl<J: Journal> Observation<J> {
     /// Records that a device's tombstone is about to become current. Tombstones spread faster than anything else, so
     /// who sends one first says nothing about who writes the document.
     fn learn_deleter(&mut self, origin: Origin<'_>, replica: &Replica, is_live: bool) {
-        if self.evidence(origin, replica).role != Role::Relay {
-            self.learn_writer(origin, replica, is_live);
+        let evidence = self.evidence(origin, replica);
+        if !evidence.is_relay || evidence.source.is_none_or(|source| source == origin.device) {
+            self.learn_source(origin, replica, is_live);
         } else if let Some(holder) = replica.versions.holders.first() {
-            self.device_versions.assume_writer(origin.document, *holder, self.now.instant);
+            self.device_versions.assume_source(origin.document, *holder, self.now.instant);
         }
     }
 
@@ -326,7 +338,7 @@ impl<J: Journal> Observation<J> {
         // Any other device is lagging. One with the tombstone rejects sync messages, so only a snapshot counts.
         has_both
             && origin.transport == Transport::Snapshot
-            && self.evidence(origin, replica).role != Role::Relay
+            && self.report(origin, replica, false).is_from_writer()
     }
 
     /// Applies the rule to a version of a deleted document.
@@ -365,19 +377,22 @@ impl<J: Journal> Observation<J> {
                 (None, None) => None,
             }
         });
-        // Holding a tombstone is no objection to a later write.
-        let mut report =
-            Report { order, writer: Writer::Absent, ..self.report(origin, replica, is_new) };
+        let is_outdated = origin.waited.is_some_and(|waited| waited.is_outdated);
+        let order = order.or_else(|| is_outdated.then_some(Ordering::Less));
+        let mut report = Report { order, is_write: true, ..self.report(origin, replica, is_new) };
         let has_tombstone = self.links.tombstone(link, document).is_some();
-        if report.role == Role::Writer && has_tombstone && is_new {
+        if report.is_from_writer() && has_tombstone && is_new {
             // It wrote the document after it deleted it, whatever time the content has.
             report.order = None;
         }
-        if !is_tombstone || has_tombstone || self.store.journal.version() < POLICIES_FROM {
-            // No device disagrees with the version.
-            report.role = Role::Unknown;
+        // A version that revives the document gets no mark, so any doubt keeps it deleted.
+        report.is_relay = !self.evidence(origin, replica).has_streak;
+        if !report.is_live {
+            report.gap = Gap::Certain;
         }
-        report.is_held &= report.is_relayed();
+        // Otherwise, no device disagrees with the version.
+        report.is_held &=
+            is_tombstone && !has_tombstone && self.store.journal.version() >= POLICIES_FROM;
         report.is_reset = self.is_reset(origin, report.order.filter(|_| is_new));
         let decision = decide(report);
         if self.waits(origin, replica, &version, report, decision) {
@@ -386,6 +401,7 @@ impl<J: Journal> Observation<J> {
         match decision {
             Decision::Ignore => self.ignore(origin, replica, &version),
             Decision::Diverge => self.diverge(origin, replica, &version),
+            // Holding a tombstone is no objection to a later write.
             Decision::Replace | Decision::ReplaceAndDiverge => {
                 self.supersede(origin, replica, version, report, None)
             }

@@ -104,6 +104,9 @@ impl<J: Journal> Observation<J> {
         let withheld = replica.versions.alternatives.iter().map(|one| &one.heads);
         let is_successor =
             by_field.is_some() || erased.versions.last().into_iter().chain(withheld).any(builds_on);
-        Ok(by_time.is_none() && is_successor && is_new && report.is_live && !report.is_relayed())
+        let evidence = self.evidence(origin, replica);
+        let may_be_writer =
+            report.is_from_writer() || evidence.has_streak || evidence.source.is_none();
+        Ok(by_time.is_none() && is_successor && is_new && report.is_live && may_be_writer)
     }
 }

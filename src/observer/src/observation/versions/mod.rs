@@ -27,7 +27,7 @@ use super::Observation;
 use crate::document::event;
 use crate::document::limits::ApplyError;
 use crate::document::replica::Replica;
-use crate::document::rule::{Gap, Position, Role, Writer};
+use crate::document::rule::{Gap, Position};
 use crate::document::version::Version;
 use crate::journal::Journal;
 use crate::reply::LinkId;
@@ -154,15 +154,18 @@ impl<J: Journal> Observation<J> {
     ) -> Option<bool> {
         let Origin { device, document, .. } = origin;
         let evidence = self.evidence(origin, replica);
-        let writer = self.writer_state(document, replica, evidence.writer);
-        if evidence.role == Role::Relay && writer != Writer::Behind && !is_alternative {
+        let is_source = evidence.source == Some(device);
+        let is_copy = evidence.is_relay && !is_source && !is_alternative;
+        if is_copy && evidence.source.is_some_and(|source| self.holds(document, replica, source)) {
             return Some(false);
         }
         let is_holder = self.position(origin, replica) == Position::Current;
         let is_merge = heads.iter().any(|head| replica.holds(head));
-        // The writer still has a version that a relay replaced, so the relay's may have been an old one.
-        let is_displaced =
-            evidence.role == Role::Writer && evidence.gap > Gap::None && !is_alternative;
+        // A likely writer returns with a version that a relay replaced, so the relay's may have been an old one.
+        let is_relayed = |source| self.device_versions.of(document, source).has_copied;
+        let outranks_source = !evidence.is_relay && evidence.source.is_some_and(is_relayed);
+        let is_writer = is_source || (outranks_source && !self.is_live(origin));
+        let is_displaced = is_writer && evidence.gap > Gap::None && !is_alternative;
         if (is_holder || is_displaced) && !is_merge && !self.is_confirmed(origin, heads) {
             return None;
         }
@@ -320,7 +323,7 @@ impl<J: Journal> Observation<J> {
     ) -> Result<(), VersionError> {
         let Origin { link, device, document, .. } = origin;
         let is_live = self.is_live(origin);
-        self.learn_writer(origin, replica, is_live);
+        self.learn_source(origin, replica, is_live);
         if is_live && replica.is_diverged() {
             // A live write is later than anything that an absent device has reported.
             let mut next = replica.versions.clone();
@@ -335,10 +338,10 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Records that a device's version is about to become current.
-    fn learn_writer(&mut self, origin: Origin<'_>, replica: &Replica, is_live: bool) {
+    fn learn_source(&mut self, origin: Origin<'_>, replica: &Replica, is_live: bool) {
         let Origin { device, document, .. } = origin;
         if let Some(holder) = replica.versions.holders.first() {
-            self.device_versions.assume_writer(document, *holder, self.now.instant);
+            self.device_versions.assume_source(document, *holder, self.now.instant);
         }
         let gap = if is_live {
             Gap::None
@@ -347,14 +350,7 @@ impl<J: Journal> Observation<J> {
         } else {
             Gap::Certain
         };
-        // A connected writer that never got the version isn't its source.
-        let writer = self.evidence(origin, replica).writer;
-        let is_stand_in = writer.is_some_and(|writer| {
-            writer != device
-                && !self.links.is_connected(&writer)
-                && !self.devices.identities.succeeds(device, writer)
-        });
-        self.device_versions.record_write(document, device, gap, is_stand_in, self.now.instant);
+        self.device_versions.record_write(document, device, gap, self.now.instant);
     }
 
     fn evidence(&mut self, origin: Origin<'_>, replica: &Replica) -> device_versions::Evidence {
@@ -366,21 +362,10 @@ impl<J: Journal> Observation<J> {
         )
     }
 
-    fn writer_state(
-        &mut self,
-        document: &DocumentKey,
-        replica: &Replica,
-        writer: Option<PublicKey>,
-    ) -> Writer {
-        let holds = |writer: &PublicKey| {
-            replica.versions.holders.contains(writer)
-                || self.device_versions.at(document, Position::Current).any(|one| one == *writer)
-        };
-        match writer.filter(holds) {
-            Some(writer) if self.links.is_connected(&writer) => Writer::Connected,
-            Some(_) => Writer::Absent,
-            None => Writer::Behind,
-        }
+    /// Whether a device held the current version when it last reported the document.
+    fn holds(&self, document: &DocumentKey, replica: &Replica, device: PublicKey) -> bool {
+        replica.versions.holders.contains(&device)
+            || self.device_versions.at(document, Position::Current).any(|one| one == device)
     }
 
     /// Whether the reported version appeared while its device was connected.

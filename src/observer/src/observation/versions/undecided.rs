@@ -14,7 +14,7 @@ use crate::device::timing::POLL_INTERVAL;
 use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
 
-/// How long a version waits. That includes a probe of the writer, which is sent after 2 to 3 s.
+/// How long a version waits. That includes a probe of the source, which is sent after 2 to 3 s.
 pub(crate) const DECISION_DELAY: Duration = POLL_INTERVAL;
 /// Maximum memory of a formation's waiting versions. Further ones are decided immediately.
 const UNDECIDED_BYTES_MAX: usize = 16 << 20;
@@ -27,7 +27,7 @@ pub(crate) struct UndecidedVersion {
     pub heads: Vec<ChangeHash>,
     pub saved: Bytes,
     pub is_live: bool,
-    /// Whether the writer has written live since the device reported it.
+    /// Whether a live write of the source, or a live deletion, has arrived since the device reported it.
     pub is_outdated: bool,
 }
 

@@ -13,7 +13,7 @@ use super::undecided::{DECISION_DELAY, UndecidedVersion};
 use super::{Origin, Transport, VersionError, remove_holders};
 use crate::document::event;
 use crate::document::replica::Replica;
-use crate::document::rule::{Decision, Gap, Position, Report, Role, Writer, decide};
+use crate::document::rule::{Decision, Gap, Position, Report, decide};
 use crate::document::version::Version;
 use crate::journal::Journal;
 use crate::observation::Observation;
@@ -40,9 +40,8 @@ impl<J: Journal> Observation<J> {
             .filter(|order| order.is_ne());
         let current = replica.state().content_text();
         let mut report = self.report(origin, replica, is_new);
-        report.is_write = is_new && !replica.shares_changes(&version);
         let is_outdated = origin.waited.is_some_and(|waited| waited.is_outdated)
-            && (report.is_write && report.is_relayed() && report.writer == Writer::Connected);
+            && (report.is_write && report.is_relay && self.has_connected_rival(origin, replica));
         let is_revert = !is_new
             && report.position == Position::Current
             && heads.iter().all(|head| !replica.holds(head))
@@ -54,15 +53,21 @@ impl<J: Journal> Observation<J> {
             by_field.or_else(|| (current == version.content_text()).then_some(Ordering::Greater))
         };
         report.is_reset = self.is_reset(origin, report.order.filter(|_| is_new));
-        if is_outdated || (is_revert && self.is_known_older(origin, report)) {
+        if (is_outdated && report.is_live)
+            || (is_revert && self.is_known_older(origin, replica, report))
+        {
             report.order.get_or_insert(Ordering::Less);
+        } else if is_outdated {
+            // The source may only be catching up with a writer that has returned.
+            report.gap = Gap::Certain;
         }
         if is_new && replica.is_contained_in(&version) {
-            // An absent holder's changes are all part of the merge.
-            report.is_held = report.is_held_by_connected;
+            // Relays that merge each write into their copy report this. An absent holder's changes are all part of it.
+            report.position = Position::Current;
+            report.is_held = self.has_connected_rival(origin, replica);
         }
         // Nothing shows whether the device was restored, or has got back a version that an old copy had replaced.
-        report.is_held |= is_revert && !report.is_live;
+        report.is_held |= is_revert && (!report.is_live || self.is_late_copy(origin, report));
         let can_diverge = self.store.journal.version() >= DIVERGENCE_FROM;
         let decision = if can_diverge { decide(report) } else { Decision::Replace };
         if self.waits(origin, replica, &version, report, decision) {
@@ -74,6 +79,8 @@ impl<J: Journal> Observation<J> {
                 self.ignore(origin, replica, &version)
             }
             Decision::Ignore => {
+                // The gateway had missed it, and may have missed others.
+                self.device_versions.record_gap(document, self.now.instant);
                 // It may have been another writer's, so sinks get to see it.
                 let heads = event::sorted(&heads);
                 let content = Some(version.content_text());
@@ -118,42 +125,51 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Whether the writer has gone back to a version that it certainly replaced with a later one.
-    fn is_known_older(&mut self, origin: Origin<'_>, report: Report) -> bool {
+    fn is_known_older(&mut self, origin: Origin<'_>, replica: &Replica, report: Report) -> bool {
+        let evidence = self.evidence(origin, replica);
         // After a gap, the successor may itself have been an old copy.
-        let is_ordered = match report.gap {
+        let is_ordered = match evidence.gap {
             Gap::None => true,
-            Gap::Possible => !report.is_live || report.is_source,
+            Gap::Possible => !report.is_live || evidence.has_streak,
             Gap::Certain => false,
         };
         is_ordered
-            && report.role == Role::Writer
+            && report.is_from_writer()
             && !self.device_versions.may_be_reordered(origin.document, origin.device)
     }
 
-    /// Returns the inputs to the rule for a write without proof of its order. `is_new` is set if the gateway sees it for
+    /// Whether a relay has gone back to a replaced version, and not merely reported two versions out of order.
+    fn is_late_copy(&mut self, origin: Origin<'_>, report: Report) -> bool {
+        report.is_relay && !self.device_versions.may_be_reordered(origin.document, origin.device)
+    }
+
+    /// Returns the inputs to the rule for a version without proof of its order. `is_new` is set if the gateway sees it for
     /// the first time.
     pub(super) fn report(&mut self, origin: Origin<'_>, replica: &Replica, is_new: bool) -> Report {
-        let Origin { device, document, .. } = origin;
-        let holders = self.rivals(origin, replica);
+        let device = origin.device;
         let evidence = self.evidence(origin, replica);
-        let succeeds = |writer| self.devices.identities.succeeds(device, writer);
-        let is_successor = is_new && evidence.writer.is_some_and(succeeds);
+        let succeeds = |source| self.devices.identities.succeeds(device, source);
+        let is_replacement = is_new && evidence.source.is_some_and(succeeds);
+        let is_live = self.is_live(origin);
         Report {
             order: None,
             is_reset: false,
-            is_write: true,
-            is_live: self.is_live(origin),
-            is_source: evidence.is_source,
+            is_write: is_new,
+            is_live,
+            is_source: is_replacement || evidence.source == Some(device),
+            is_relay: evidence.is_relay && !is_replacement,
             position: self.position(origin, replica),
-            role: if is_successor { Role::Writer } else { evidence.role },
-            writer: self.writer_state(document, replica, evidence.writer),
-            gap: evidence.gap,
-            is_held: !holders.is_empty(),
-            is_held_by_connected: holders.iter().any(|holder| self.links.is_connected(holder)),
+            gap: if is_live { evidence.gap } else { evidence.gap_since_report },
+            is_held: !self.rivals(origin, replica).is_empty(),
         }
     }
 
-    /// Postpones a divergence that a relay's snapshot would cause, and probes the writer. Returns whether it did.
+    /// Whether another connected device holds the current version.
+    fn has_connected_rival(&self, origin: Origin<'_>, replica: &Replica) -> bool {
+        self.rivals(origin, replica).iter().any(|holder| self.links.is_connected(holder))
+    }
+
+    /// Postpones a divergence that a relay's snapshot would cause, and probes the source. Returns whether it did.
     pub(super) fn waits(
         &mut self,
         origin: Origin<'_>,
@@ -165,14 +181,16 @@ impl<J: Journal> Observation<J> {
         let Origin { link, device, document, .. } = origin;
         // A device that syncs change by change would resend a version that isn't acknowledged.
         let may_wait = origin.transport == Transport::Snapshot && origin.waited.is_none();
-        // An absent writer brings no evidence, and its newest version mustn't be held back.
-        let is_diverging = decision == Decision::Diverge
-            || (decision == Decision::ReplaceAndDiverge && report.writer != Writer::Absent);
+        // Absent holders bring no evidence, so a version that will become current doesn't wait for them.
+        let is_contested = decision == Decision::ReplaceAndDiverge
+            && !replica.is_deleted()
+            && self.has_connected_rival(origin, replica);
+        let is_diverging = decision == Decision::Diverge || is_contested;
         let may_be_lagging = if report.is_reset {
             // A relay that catches up passes on the versions that the gateway missed, which looks the same at first.
             self.device_versions.reset_for(document, device, self.now.instant) < DECISION_DELAY
         } else {
-            report.is_relayed()
+            report.is_relay
         };
         if !may_wait || !is_diverging || !may_be_lagging {
             return false;
@@ -187,12 +205,13 @@ impl<J: Journal> Observation<J> {
         ) {
             return false;
         }
-        self.device_versions.of(document, device).is_live = true;
-        if report.writer == Writer::Connected
-            && !replica.is_deleted()
-            && let Some(writer) = self.evidence(origin, replica).writer
+        // If a backlog is about to win, a write that follows it must not fare worse because of the gap that it revealed.
+        self.device_versions.of(document, device).is_live |= !is_contested;
+        if !replica.is_deleted()
+            && let Some(source) = self.evidence(origin, replica).source
+            && self.holds(document, replica, source)
         {
-            self.links.recheck_device(&writer, document, self.now.instant);
+            self.links.recheck_device(&source, document, self.now.instant);
         }
         true
     }
@@ -224,15 +243,17 @@ impl<J: Journal> Observation<J> {
         if holders.iter().any(|holder| self.links.is_connected(holder)) {
             holders.retain(|holder| self.links.is_connected(holder));
         }
-        self.learn_writer(origin, replica, report.is_live);
+        self.learn_source(origin, replica, report.is_live);
         if replica.is_deleted() || !replica.is_contained_in(&version) {
             self.device_versions.supersede(document);
             next.holders.clear();
         }
         if displaced.is_some() {
-            holders.iter().for_each(|holder| {
-                self.device_versions.of(document, *holder).position = Position::Alternative
-            });
+            for holder in &holders {
+                let holding = self.device_versions.of(document, *holder);
+                holding.position = Position::Alternative;
+                holding.has_copied |= report.is_live && !report.is_relay;
+            }
             next.alternatives.push(Alternative {
                 heads: event::sorted(&replica.heads()),
                 holders,
@@ -241,7 +262,7 @@ impl<J: Journal> Observation<J> {
         }
         self.replace(origin, replica, version)?;
         self.device_versions.settle(document, device, Position::Current);
-        self.confirm_undecided(origin, replica, report.is_live && report.role == Role::Writer);
+        self.confirm_undecided(origin, replica, report.is_live && report.is_source);
         next.holders.insert(0, device);
         self.record_versions(link, document, replica, next, Vec::new())
     }
@@ -264,9 +285,10 @@ impl<J: Journal> Observation<J> {
             // A live write is later than anything that an absent device has reported, or that a relay holds. So is
             // any version of a device that has written nothing during several of them.
             let holders = next.alternatives.iter().flat_map(|one| &one.holders).copied();
+            let has_streak = self.evidence(origin, replica).has_streak;
             let is_relay = |holder: &PublicKey| {
-                report.role == Role::Writer
-                    && (report.is_source || self.device_versions.has_copied(document, *holder))
+                report.is_source
+                    && (has_streak || self.device_versions.of(document, *holder).has_copied)
             };
             let relays: Vec<PublicKey> = holders.filter(is_relay).collect();
             relays.iter().for_each(|relay| {
@@ -315,7 +337,7 @@ impl<J: Journal> Observation<J> {
         let Origin { link, device, document, .. } = origin;
         self.reviews.finish_request(document);
         self.device_versions.supersede(document);
-        self.device_versions.record_write(document, device, Gap::None, false, self.now.instant);
+        self.device_versions.record_write(document, device, Gap::None, self.now.instant);
         let event = replica.replace(version, event::unique_hash())?;
         self.enqueue(link, document, replica, vec![event]);
         self.device_versions.settle(document, device, Position::Current);

@@ -105,7 +105,7 @@ impl Fleet {
     pub(super) fn connect(&mut self, at: usize) {
         self.disconnect(at);
         self.counter += 1;
-        self.observation.connect(self.counter, device(self.devices[at].key), Moment::now());
+        self.observation.connect(self.counter, device(self.devices[at].key), Moment::at(self.now));
         self.devices[at].link = Some(self.counter);
         if let Some(tombstone) = &self.devices[at].tombstone {
             self.report_tombstone(at, tombstone.encode().unwrap());
@@ -160,7 +160,7 @@ impl Fleet {
 
     pub(super) fn disconnect(&mut self, at: usize) {
         if let Some(link) = self.devices[at].link.take() {
-            self.observation.disconnect(link, &Sample::default(), Moment::now());
+            self.observation.disconnect(link, &Sample::default(), Moment::at(self.now));
         }
     }
 
@@ -195,6 +195,15 @@ impl Fleet {
     pub(super) fn recreate(&mut self, at: usize, value: &str) {
         self.devices[at].document = None;
         self.update(at, value);
+    }
+
+    /// Writes a value as a new history that wins a merge with earlier ones, as peat-mesh does since 0.9.0-rc.50.
+    pub(super) fn rebase(&mut self, at: usize, value: &str) {
+        self.counter += 1;
+        let actor = ActorId::from(self.counter.to_be_bytes().as_slice());
+        let document = self.devices[at].document.insert(Automerge::new().with_actor(actor));
+        document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "v", value)).unwrap();
+        self.report(at, false);
     }
 
     /// Deletes the document on every device, and has one of them send the tombstone.

@@ -56,10 +56,10 @@ impl DeviceVersions {
         if before == latest {
             if holding.position == Position::Current && u64::from(age) > REORDER_WINDOW.as_secs() {
                 let tracked = self.documents.get_mut(&self.fingerprint(document));
-                let learned = tracked.and_then(|one| one.writer.as_mut());
+                let learned = tracked.and_then(|one| one.learned.as_mut());
                 learned
                     .into_iter()
-                    .filter(|one| one.device == index)
+                    .filter(|one| one.source == index)
                     .for_each(|one| one.unsettled = [0; 4]);
             }
             return Novelty::default();
@@ -74,7 +74,7 @@ impl DeviceVersions {
     /// Whether the version that a device has just reported may have been replaced by an earlier one that arrived later.
     pub(crate) fn may_be_reordered(&mut self, document: &DocumentKey, device: PublicKey) -> bool {
         let latest = self.of(document, device).latest as u16;
-        let learned = self.documents.get(&self.fingerprint(document)).and_then(|one| one.writer);
+        let learned = self.documents.get(&self.fingerprint(document)).and_then(|one| one.learned);
         learned.is_none_or(|learned| learned.unsettled.contains(&latest))
     }
 }

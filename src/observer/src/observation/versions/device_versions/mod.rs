@@ -1,7 +1,8 @@
-//! Tracks which version of each document each device last reported to this leader, and learns from that who writes it.
+//! Tracks which version of each document each device last reported to this leader, and learns from that which devices
+//! relay it.
 //!
 //! The replicated state records only the holders that matter after a failover. Losing this in-memory data
-//! makes the rule more conservative: it may mark a document diverged when it could have picked a version.
+//! makes the rule less precise: it may mark a document diverged when it could have picked a version.
 //! The entries are therefore not dropped to meet the memory budget. Instead they are small, because there is one
 //! for each document and device, and have a limit of their own.
 
@@ -15,7 +16,7 @@ use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 
 use super::Transport;
 use crate::device::timing::REORDER_WINDOW;
-use crate::document::rule::{Gap, Position, Role};
+use crate::document::rule::{Gap, Position};
 use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
 pub(crate) use mentions::{MentionSource, Novelty};
@@ -27,10 +28,8 @@ const HOLDINGS_BYTES_MAX: usize = 24 << 20;
 const DOCUMENT_BYTES: usize = 96;
 /// Estimated memory of a holding.
 const HOLDING_BYTES: usize = 24;
-/// A device that has delivered this many versions in a row is the document's writer.
-const WRITER_VERSIONS_MIN: u8 = 2;
 /// A device that has reported this many new versions in a row doesn't merely pass on stale copies.
-const SOURCE_VERSIONS_MIN: u8 = 3;
+const STREAK_VERSIONS_MIN: u8 = 3;
 /// How long the mesh is assumed to carry the versions that the gateway missed.
 const GAP_SECONDS: u32 = 24 * 3600;
 
@@ -47,8 +46,11 @@ pub(crate) struct Holding {
     pub(crate) transport: Transport,
     /// Whether the device's next version is one that it got while it was connected.
     pub(crate) is_live: bool,
-    /// Whether the device has reported a version after another device did.
-    has_copied: bool,
+    /// Whether the device has ever shown that another one is ahead of it, as by reporting a version second.
+    pub(crate) has_copied: bool,
+    /// Whether, since the device's last report, a version has become current from the backlog of a device that has never
+    /// copied. That one is more likely the writer, and may have replaced what this device returns with.
+    is_overtaken: bool,
     /// How many versions in a row the device has reported before the gateway had them.
     leads: u8,
     /// How many of them, since it last held the current version, had a lower version field.
@@ -66,19 +68,23 @@ pub(crate) struct Holding {
 struct Tracked {
     device_versions: Box<[Holding]>,
     /// `None` until this leader has stored a version.
-    writer: Option<Learned>,
+    learned: Option<Learned>,
     /// The value of [`DeviceVersions::mentions`] at the latest one.
     mentioned: u64,
 }
 
 #[derive(Clone, Copy)]
 struct Learned {
-    device: u32,
-    versions: u8,
+    /// The device that delivered the current version.
+    source: u32,
+    /// Whether an earlier leader stored the first version, so that any device may have written the document before.
+    is_inherited: bool,
+    /// [`Holding::is_overtaken`] for the devices that have yet to report the document.
+    overtakes_newcomers: bool,
     gap: Gap,
     /// When the gap was last renewed, in seconds since [`DeviceVersions::started`].
     gap_at: u32,
-    /// The low bits of [`Holding::latest`] for the last versions that became current since the writer repeated a report.
+    /// The low bits of [`Holding::latest`] for the last versions that became current since the source repeated a report.
     /// They may have arrived out of order.
     unsettled: [u16; 4],
 }
@@ -86,11 +92,15 @@ struct Learned {
 /// What the gateway has learned about a document and a device that reports it.
 #[derive(Clone, Copy)]
 pub(crate) struct Evidence {
-    pub writer: Option<PublicKey>,
-    pub role: Role,
+    /// The device that delivered the current version.
+    pub source: Option<PublicKey>,
+    /// See [`crate::document::rule::Report::is_relay`].
+    pub is_relay: bool,
+    /// Whether the device keeps reporting versions that nobody else has, which no stale copies would explain.
+    pub has_streak: bool,
     pub gap: Gap,
-    /// See [`crate::document::rule::Report::is_source`].
-    pub is_source: bool,
+    /// What the gateway has missed since the device's last report.
+    pub gap_since_report: Gap,
 }
 
 /// The holdings of one formation.
@@ -130,10 +140,10 @@ impl DeviceVersions {
         self.devices[old as usize] = successor;
         for tracked in self.documents.values_mut().filter(|_| new != old) {
             tracked
-                .writer
+                .learned
                 .iter_mut()
-                .filter(|one| one.device == old)
-                .for_each(|one| one.device = new);
+                .filter(|one| one.source == old)
+                .for_each(|one| one.source = new);
             let has_new = tracked.device_versions.iter().any(|one| one.device == new);
             for holding in tracked.device_versions.iter_mut().filter(|one| one.device == old) {
                 if has_new {
@@ -152,7 +162,7 @@ impl DeviceVersions {
         }
         let device = self.index_of(device);
         let fingerprint = self.fingerprint(document);
-        let Tracked { device_versions, mentioned, .. } =
+        let Tracked { device_versions, learned, mentioned } =
             self.documents.entry(fingerprint).or_default();
         self.mentions += 1;
         *mentioned = self.mentions;
@@ -169,6 +179,7 @@ impl DeviceVersions {
                 transport: Transport::Sync,
                 is_live: false,
                 has_copied: false,
+                is_overtaken: learned.is_some_and(|learned| learned.overtakes_newcomers),
                 leads: 0,
                 regressions: 0,
                 latest_lead: 0,
@@ -189,8 +200,8 @@ impl DeviceVersions {
         let index = holding.device;
         let is_first = holding.position == Position::Unknown;
         let learned =
-            self.documents.get(&self.fingerprint(document)).and_then(|tracked| tracked.writer);
-        if is_copy && learned.map_or(!is_first, |learned| learned.device != index) {
+            self.documents.get(&self.fingerprint(document)).and_then(|tracked| tracked.learned);
+        if is_copy && learned.map_or(!is_first, |learned| learned.source != index) {
             let holding = self.of(document, device);
             holding.has_copied = true;
             holding.leads = 0;
@@ -203,7 +214,7 @@ impl DeviceVersions {
         let now = self.seconds(now);
         let fingerprint = self.fingerprint(document);
         if let Some(learned) =
-            self.documents.get_mut(&fingerprint).and_then(|one| one.writer.as_mut())
+            self.documents.get_mut(&fingerprint).and_then(|one| one.learned.as_mut())
         {
             learned.widen(Gap::Certain, now);
         }
@@ -228,7 +239,7 @@ impl DeviceVersions {
     pub(crate) fn record_regression(&mut self, document: &DocumentKey, device: PublicKey) -> bool {
         let count = &mut self.of(document, device).regressions;
         *count = count.saturating_add(1);
-        *count >= SOURCE_VERSIONS_MIN
+        *count >= STREAK_VERSIONS_MIN
     }
 
     /// Returns for how long [`DeviceVersions::record_regression`] has been true, counted from the first call of this.
@@ -241,41 +252,32 @@ impl DeviceVersions {
         now - *self.resets.entry((self.fingerprint(document), device)).or_insert(now)
     }
 
-    /// Records that a device's version has become current. `gap` is what its arrival implies. A relay that stands in
-    /// for the writer doesn't take over its role.
+    /// Records that a device's version has become current. `gap` is what its arrival implies.
     pub(crate) fn record_write(
         &mut self,
         document: &DocumentKey,
         device: PublicKey,
         gap: Gap,
-        is_stand_in: bool,
         now: Instant,
     ) {
         let now = self.seconds(now);
         let fingerprint = self.fingerprint(document);
         let holding = self.of(document, device);
-        let device = holding.device;
-        let has_copied = holding.has_copied;
-        let leads = holding.leads;
+        let source = holding.device;
+        let overtakes = gap > Gap::None && !holding.has_copied;
         let latest = holding.latest as u16;
         let Some(tracked) = self.documents.get_mut(&fingerprint) else { return };
-        let first = Learned { device, versions: 0, gap, gap_at: now, unsettled: [0; 4] };
-        let learned = tracked.writer.get_or_insert(first);
+        let learned = tracked.learned.get_or_insert_with(|| Learned::new(source, gap, now));
+        learned.source = source;
+        learned.overtakes_newcomers |= overtakes;
         learned.unsettled.rotate_right(1);
         learned.unsettled[0] = latest;
         learned.widen(gap, now);
-        if learned.device == device {
-            learned.versions = learned.versions.saturating_add(1);
-        } else if !(is_stand_in && has_copied) {
-            learned.device = device;
-            learned.versions = leads.max(1);
-        }
-        if learned.device == device {
-            // What the others reported before has been overtaken, and says nothing about who writes now.
-            let others = tracked.device_versions.iter_mut().filter(|other| other.device != device);
-            others
-                .filter(|other| other.position == Position::Current)
-                .for_each(|other| other.leads = 0);
+        for other in tracked.device_versions.iter_mut().filter(|other| other.device != source) {
+            other.is_overtaken |= overtakes;
+            if other.position == Position::Current {
+                other.leads = 0;
+            }
         }
     }
 
@@ -287,44 +289,38 @@ impl DeviceVersions {
         holder: Option<PublicKey>,
         now: Instant,
     ) -> Evidence {
-        let holding = self.of(document, device);
-        let has_copied = holding.has_copied;
-        let is_source = holding.leads >= SOURCE_VERSIONS_MIN;
+        let Holding { position, has_copied, is_overtaken, leads, .. } = *self.of(document, device);
         let learned =
-            self.documents.get(&self.fingerprint(document)).and_then(|tracked| tracked.writer);
-        let (writer, is_established, gap) = match learned {
-            Some(learned) => (
-                Some(self.devices[learned.device as usize]),
-                learned.versions >= WRITER_VERSIONS_MIN,
-                learned.gap_since(self.seconds(now)),
-            ),
-            None => (holder, true, Gap::Certain),
-        };
-        let role = match writer {
-            Some(writer) if writer == device => Role::Writer,
-            Some(_) if is_established || has_copied => Role::Relay,
-            _ => Role::Unknown,
-        };
-        Evidence { writer, role, gap, is_source }
+            self.documents.get(&self.fingerprint(document)).and_then(|tracked| tracked.learned);
+        let source = learned.map(|learned| self.devices[learned.source as usize]).or(holder);
+        let has_streak = leads >= STREAK_VERSIONS_MIN;
+        // This leader may not have seen how the device got its first version, or the current one.
+        let is_first_report = position == Position::Unknown && leads <= 1;
+        let may_have_copied =
+            source != Some(device) && (is_first_report || position == Position::Current);
+        let may_be_returning_writer =
+            position == Position::Unknown && learned.is_none_or(|learned| learned.is_inherited);
+        let has_missed = is_overtaken && !may_be_returning_writer;
+        Evidence {
+            source,
+            is_relay: (has_copied || may_have_copied) && !has_streak,
+            has_streak,
+            gap: learned.map_or(Gap::Certain, |learned| learned.gap_since(self.seconds(now))),
+            gap_since_report: if has_missed { Gap::Certain } else { Gap::None },
+        }
     }
 
-    /// Makes the recorded holder the writer, unless this leader has learned better. Call it before a new version.
-    pub(crate) fn assume_writer(
+    /// Takes the recorded holder for the source, unless this leader has stored a version. Call it before a new version.
+    pub(crate) fn assume_source(
         &mut self,
         document: &DocumentKey,
         holder: PublicKey,
         now: Instant,
     ) {
-        let device = self.of(document, holder).device;
-        let gap_at = self.seconds(now);
+        let source = self.of(document, holder).device;
+        let learned = Learned::new(source, Gap::Certain, self.seconds(now));
         if let Some(tracked) = self.documents.get_mut(&self.fingerprint(document)) {
-            tracked.writer.get_or_insert(Learned {
-                device,
-                versions: WRITER_VERSIONS_MIN,
-                gap: Gap::Certain,
-                gap_at,
-                unsettled: [0; 4],
-            });
+            tracked.learned.get_or_insert(Learned { is_inherited: true, ..learned });
         }
     }
 
@@ -339,14 +335,12 @@ impl DeviceVersions {
         holding.link == link as u32 && holding.is_live
     }
 
-    /// Whether a device is known to pass on copies of a document.
-    pub(crate) fn has_copied(&mut self, document: &DocumentKey, device: PublicKey) -> bool {
-        self.of(document, device).has_copied
-    }
-
     /// Records that the device's report has been handled.
     pub(crate) fn settle(&mut self, document: &DocumentKey, device: PublicKey, position: Position) {
         let holding = self.of(document, device);
+        holding.has_copied |=
+            holding.position == Position::Unknown && position == Position::Superseded;
+        holding.is_overtaken = false;
         holding.position = position;
         holding.is_live = true;
         if position == Position::Current && std::mem::take(&mut holding.regressions) > 0 {
@@ -437,6 +431,17 @@ impl DeviceVersions {
 }
 
 impl Learned {
+    fn new(source: u32, gap: Gap, now: u32) -> Self {
+        Self {
+            source,
+            is_inherited: false,
+            overtakes_newcomers: false,
+            gap,
+            gap_at: now,
+            unsettled: [0; 4],
+        }
+    }
+
     fn widen(&mut self, gap: Gap, now: u32) {
         if gap > Gap::None {
             self.gap = self.gap_since(now).max(gap);
