@@ -35,8 +35,8 @@ pub(super) struct Settings {
     #[arg(long, value_name = "PEER", value_delimiter = ',', requires = "peat_node")]
     other_peer: Vec<String>,
     /// Leave the gateway out of the device's peers, so that an unreachable gateway can't delay its start. Add the device
-    /// to the formation's static peers instead
-    #[arg(long, requires = "name", conflicts_with_all = ["address", "other_peer"])]
+    /// to the formation's static peers instead, or name its relay with --other-peer
+    #[arg(long, requires = "name", conflicts_with = "address")]
     no_dial: bool,
     /// The device's UDP port, at which the gateway redials it; 0 leaves it to peat-node, which picks a new one at
     /// each start
@@ -84,7 +84,8 @@ impl Settings {
         // peat-node dials its peers in turn, so the others don't wait for the gateway.
         let of_gateway = addresses.iter().map(|address| format!("{gateway}@{address}"));
         let others = self.other_peer.iter().map(|peer| peer.trim().to_owned());
-        let peers = Some(others.chain(of_gateway).collect::<Vec<_>>()).filter(|_| !self.no_dial);
+        let peers: Vec<_> = others.chain(of_gateway.filter(|_| !self.no_dial)).collect();
+        let peers = Some(peers).filter(|peers| !peers.is_empty());
         let port = Some(self.udp_port).filter(|port| *port != 0);
         let settings: [(&str, &str, &str, Value); 6] = [
             ("node-id", "PEAT_NODE_NODE_ID", "nodeId", self.name.clone().into()),
@@ -210,6 +211,7 @@ mod tests {
             text.lines().find_map(|line| line.strip_prefix("PEAT_NODE_PEERS=").map(str::to_owned))
         };
         assert_eq!(peers(vec![" cd@b:2".into()], false).unwrap(), "cd@b:2,ab@gw:1");
+        assert_eq!(peers(vec!["cd@b:2".into()], true).unwrap(), "cd@b:2");
         assert_eq!(peers(Vec::new(), true), None);
     }
 
