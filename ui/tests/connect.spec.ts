@@ -91,7 +91,7 @@ test('the first steps lead to a delivered document, with each kind of device', a
 
   await user.jump(`${FIELD}/certificates`);
   const cells = (name: string) => user.row(name).locator('td');
-  await expect(cells('unit-3')).toContainText(['valid', 'connected', /^\s*\d+\s*$/, 'never']);
+  await expect(cells('unit-3')).toContainText(['valid', 'now', /^\s*\d+\s*$/, 'never']);
   await expect(cells('unit-1')).toContainText(['valid', /\d|unknown/, /in \d+ d/]);
   await inspect(user, 'fleet');
 

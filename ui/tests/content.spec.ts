@@ -36,11 +36,12 @@ test('a device shows its link, and waits for its budget', async ({ user, site })
   await user.click('Set budget…');
   await user.fill('Traffic per hour', '');
   await user.click('Save');
+  await expect(user.row('checking')).toHaveCount(0);
   await expect(user.row('connected')).toHaveCount(1);
   await user.click('Check all now');
   await user.sees('Check requested.');
   await north.stop();
-  await expect(user.row('offline')).toHaveCount(1);
+  await expect(user.row('disconnected')).toHaveCount(1);
 });
 
 test('a diverged document is marked and shows each version until the devices agree', async ({

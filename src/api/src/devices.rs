@@ -57,7 +57,7 @@ async fn update_presence(
     Ok(ApiResponse::of(reply, |summary| summary))
 }
 
-/// Lists the devices that have been connected or have a valid certificate, with their states. Revoked ones are omitted.
+/// Lists the devices that have been connected, or have a valid certificate or a heartbeat. Revoked ones are omitted.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/devices",

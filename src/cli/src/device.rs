@@ -6,7 +6,6 @@ use clap::{Args, Subcommand};
 use peat_gateway_api_types::{DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use peat_gateway_host::clock::unix_ms;
 use serde_json::{Value, json};
 
 use super::amount::{format_duration, format_size, format_timestamp};
@@ -105,11 +104,10 @@ struct Selection {
     device: Option<String>,
 }
 
-/// How long after its last contact a device behind a relay is shown as relayed, as in the admin UI.
-const RELAYED_CONTACT_MS_MAX: u64 = 120_000;
 const COLUMNS: &[Column] = &[
     ("DEVICE", "/device"),
     ("STATE", "/state"),
+    ("REASON", "/reason"),
     ("LAST CONTACT", "/contact"),
     ("EXPECTED EVERY", "/interval"),
     ("MUTED UNTIL", "/muted"),
@@ -231,11 +229,10 @@ fn name(device: &DevicePresenceView) -> &str {
 }
 
 fn row(device: &DevicePresenceView, via: Option<&str>) -> Value {
-    let is_recent = device.last_contact.is_some_and(|at| unix_ms() < at + RELAYED_CONTACT_MS_MAX);
-    let is_relayed = device.state == "disconnected" && via.is_some() && is_recent;
     json!({
         "device": name(device),
-        "state": if is_relayed { "relayed".to_owned() } else { device.state.replace('_', " ") },
+        "state": links::state_label(&device.state, device.reason.as_deref()),
+        "reason": device.reason.as_ref().map(|reason| reason.replace('_', " ")),
         "contact": device.last_contact.map(format_timestamp),
         "interval": device.interval_ms.map(format_duration),
         "muted": device.muted_until.map(format_timestamp),
@@ -258,6 +255,7 @@ fn print_device(
     let mut record = row(&detail.presence, None);
     record["documents"] = detail.outstanding_documents.join(", ").into();
     record["budget"] = json!(detail.presence.hourly_budget_bytes.map(format_size));
+    record["reason"] = json!(detail.presence.explanation);
     let further = [("BUDGET PER HOUR", "/budget"), ("UNDELIVERED DOCUMENTS", "/documents")];
     context.print_record(&[&COLUMNS[..COLUMNS.len() - 2], &further].concat(), &record)?;
     let keys = detail.presence.keys.iter().rev().map(|key| {

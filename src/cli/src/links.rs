@@ -17,6 +17,7 @@ const SHORT_ID_DIGITS: usize = 10;
 const COLUMNS: &[Column] = &[
     ("DEVICE", "/device"),
     ("STATE", "/state"),
+    ("REASON", "/reason"),
     ("OUTSTANDING", "/outstanding"),
     ("RECEIVED", "/received"),
     ("SENT", "/sent"),
@@ -25,6 +26,7 @@ const COLUMNS: &[Column] = &[
     ("RECONNECTS", "/reconnects"),
     ("LAST CHECK", "/checked"),
     ("BUDGET USED", "/budget"),
+    ("DISCONNECTED AT", "/disconnected"),
 ];
 
 const TRANSFER_COLUMNS: &[Column] = columns! { WaitingTransfer:
@@ -90,21 +92,33 @@ fn row(link: &Value) -> Value {
     let round_trip = field!(LinkView: round_trip_ms).decode(link).flatten();
     let loss = field!(LinkView: loss).decode(link).flatten();
     let is_checking = field!(LinkView: checking).decode(link) == Some(true);
+    let checked_at = field!(LinkView: checked_at).decode(link).flatten().unwrap_or(0);
+    let reason = field!(LinkView: reason).decode(link).flatten();
+    let mut state = field!(LinkView: state).decode(link).flatten();
+    // Gateways before 0.1.2 report only the connection.
+    if state.is_none() && reason.is_none() {
+        let is_connected = unreachable_since(link).is_none();
+        state = Some(if is_connected { "connected" } else { "disconnected" }.to_owned());
+    }
     json!({
         "device": name.or_else(|| field!(LinkView: endpoint_id).decode(link)),
-        "state": match unreachable_since(link) {
-            Some(since) => format!("offline since {since}"),
-            None => if is_checking { "checking" } else { "connected" }.to_owned(),
-        },
+        "state": state.map(|state| state_label(&state, reason.as_deref())),
+        "reason": reason.map(|reason| reason.replace('_', " ")),
+        "disconnected": unreachable_since(link),
         "outstanding": field!(LinkView: outstanding).json(link),
         "received": field!(LinkView: received_bytes).decode(link).map(format_size),
         "sent": field!(LinkView: sent_bytes).decode(link).map(format_size),
         "round_trip": round_trip.map(|ms| format!("{ms} ms")),
         "loss": loss.map(|loss| format!("{:.1} %", loss * 100.0)),
         "reconnects": field!(LinkView: reconnects).json(link),
-        "checked": format_timestamp(field!(LinkView: checked_at).decode(link).flatten().unwrap_or(0)),
+        "checked": if is_checking { "checking".to_owned() } else { format_timestamp(checked_at) },
         "budget": budget,
     })
+}
+
+/// Returns how tables show a device's state.
+pub(super) fn state_label(state: &str, reason: Option<&str>) -> String {
+    if reason == Some("relayed") { "relayed".to_owned() } else { state.replace('_', " ") }
 }
 
 fn unreachable_since(link: &Value) -> Option<String> {

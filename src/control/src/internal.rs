@@ -4,6 +4,8 @@ pub use peat_gateway_service::internal::NeededApproval;
 
 pub use crate::audit::filter::{Filter as AuditFilter, Searches as AuditSearches};
 pub use crate::backups::recovery_log::RecoveryLog;
+pub use crate::devices::reason::Reason as PresenceReason;
+pub use crate::devices::rosters::ActiveRosters;
 pub use crate::documents::version_fields::{Content, DELETED};
 pub use crate::monitoring::problems::{
     Entry as ProblemEntry, of_node as problems_of_node, shared as shared_problems,

@@ -29,6 +29,7 @@ pub mod devices;
 pub mod documents;
 pub mod enrollment;
 pub mod formations;
+mod genesis;
 pub mod internal;
 pub mod jobs;
 pub mod keys;

@@ -29,6 +29,7 @@ use crate::devices::Devices;
 use crate::devices::disconnections::Disconnections;
 use crate::devices::links::Links;
 use crate::devices::presence::Presence;
+use crate::devices::rosters::Rosters;
 use crate::documents::Documents;
 use crate::documents::completeness::Completeness;
 use crate::documents::history_retention::History;
@@ -250,6 +251,7 @@ impl Resources {
             nodes.clone(),
             sink_settings.outbound.clone(),
         );
+        let rosters = Rosters::new(store.clone(), mesh_node_name.clone(), formations.names.clone());
         let sinks =
             Sinks::new(store.clone(), keyring.clone(), sink_settings.clone(), access_log.clone());
         let imports =
@@ -265,8 +267,8 @@ impl Resources {
             search: ResourceSearch::new(store.clone()),
             formations,
             presence: Presence::new(store.clone()),
-            links: Links::new(store.clone()),
-            devices: Devices::new(store.clone(), mesh_node_name.clone()),
+            links: Links::new(store.clone(), rosters.clone()),
+            devices: Devices::new(store.clone(), rosters),
             notifiers: Notifiers::new(
                 store.clone(),
                 keyring.clone(),

@@ -172,3 +172,46 @@ fn a_relayed_device_is_in_contact_through_its_heartbeats_and_a_lost_formation_ne
         site.until("problems", |all| *all == json!([])).await;
     });
 }
+
+#[test]
+fn devices_without_certificates_have_one_state_and_a_passing_client_is_no_problem() {
+    run(async || {
+        let site = site(1).await;
+        site.export_credentials("credentials");
+        site.json("device expect field --every 10s --heartbeat-collection nodes");
+        let mut tool = site.with_credentials("tool", "credentials");
+        site.receives(&mut tool, "commands:1").await;
+        site.until("formation completeness", |all| all[0]["status"] == "complete").await;
+        tool.switch_off();
+        let mut unit = site.with_credentials("unit-1", "credentials");
+        site.receives(&mut unit, "nodes:unit-1").await;
+
+        let reasons = |all: &Value| {
+            let rows = all.as_array().into_iter().flatten();
+            let describe =
+                |one: &Value| format!("{} {} {}", one["node_id"], one["state"], one["reason"]);
+            BTreeSet::from_iter(rows.map(|one| describe(one).replace('"', "")))
+        };
+        let expected = ["null disconnected passing_client", "unit-1 silent heartbeat_overdue"];
+        let expected = BTreeSet::from(expected.map(str::to_owned));
+        site.until("device list field", |all| reasons(all) == expected).await;
+        assert_eq!(reasons(&site.json("device list field --links")), expected);
+        let table = site.cli("device list field --links --org acme -o table").stdout;
+        assert!(table.contains(" silent ") && !table.contains(" connected "), "{table}");
+
+        let detail = site.json("device get field unit-1");
+        let explanation = detail["explanation"].as_str().unwrap();
+        let problems = site.until("problems", |all| all[0]["subject"] == "field/unit-1").await;
+        assert!(problems[0]["message"].as_str().unwrap().contains(explanation), "{problems:#}");
+        assert!(problems[1].is_null(), "{problems:#}");
+        assert_eq!(
+            site.json("certificate list --formation field").to_string().find("unit-1"),
+            None
+        );
+
+        let settings = site.cli(
+            "formation credentials field --org acme --name unit-2 --peat-node env --no-dial --other-peer ab@relay:1",
+        );
+        assert!(settings.stdout.contains("PEAT_NODE_PEERS=ab@relay:1\n"), "{settings:?}");
+    });
+}

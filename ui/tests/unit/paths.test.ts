@@ -24,3 +24,11 @@ test('each device is drawn on one path, and a connection overrides a relay', () 
     unreached: [e],
   });
 });
+
+test('a silent device with a connection is drawn as direct, and a passing client is not missed', () => {
+  const common = { has_own_interval: false, retired: false };
+  const keys = [{ endpoint_id: 'a', connected: true, undelivered: 0 }];
+  const silent = { ...common, endpoint_id: 'a', state: 'silent', reason: 'heartbeat_overdue', keys };
+  const passing = { ...common, endpoint_id: 'b', state: 'disconnected', reason: 'passing_client' };
+  expect(pathsOf([silent, passing], [])).toEqual({ direct: [silent], relayed: [], unreached: [] });
+});

@@ -11,16 +11,24 @@ use crate::LinkView;
 pub struct DevicePresenceView {
     /// The device's current endpoint ID: 64 hexadecimal digits.
     pub endpoint_id: String,
-    /// The node ID in the device's certificate; null if it has no certificate, or if the caller lacks permission to
-    /// read certificates.
+    /// The node ID in the device's certificate, or else the one in a heartbeat or a static peer from which its key is
+    /// derived. Null if neither is known, or if the caller lacks permission to read certificates.
     pub node_id: Option<String>,
     /// `connected`; `disconnected`; `silent` once it has exceeded its contact interval; `retired`; or `never_seen`.
     pub state: String,
+    /// Why a device is `silent`: `heartbeat_overdue`, `contact_overdue`, `certificate_expired` or `documents_outstanding`.
+    /// A `disconnected` one may have `relayed`, `passing_client`, `former_key` or `documents_outstanding`. Otherwise
+    /// null. More may be added.
+    #[serde(default)]
+    pub reason: Option<String>,
+    /// The reason in words, as in the device's problem.
+    #[serde(default)]
+    pub explanation: Option<String>,
     /// Unix time in ms at which the device entered the state; null if it was never seen.
     pub since: Option<u64>,
     /// Unix time in ms of its last connection or relayed heartbeat, to within a minute.
     pub last_contact: Option<u64>,
-    /// The device's own contact interval, or else the formation's.
+    /// The device's own contact interval, or else the formation's. Null if no contact is expected of it.
     pub interval_ms: Option<u64>,
     /// Whether the device's interval overrides the formation's.
     pub has_own_interval: bool,

@@ -10,12 +10,18 @@ use utoipa::ToSchema;
 pub struct LinkView {
     /// The device's endpoint ID: 64 hexadecimal digits.
     pub endpoint_id: String,
-    /// The node ID in the device's certificate; null if it has no certificate, or if the caller lacks permission to
-    /// read certificates.
+    /// The node ID in the device's certificate, or else the one in a heartbeat or a static peer from which its key is
+    /// derived. Null if neither is known, or if the caller lacks permission to read certificates.
     pub node_id: Option<String>,
     /// The addresses at which the device was last reached.
     pub addresses: Vec<String>,
-    /// Whether the device is connected to the gateway.
+    /// The device's state, as in the list of devices. Null if the key is revoked, or the device has a later link.
+    #[serde(default)]
+    pub state: Option<String>,
+    /// The reason for that state, as in the list of devices. Without a state, `revoked` or `former_key`.
+    #[serde(default)]
+    pub reason: Option<String>,
+    /// Whether the device is connected to the gateway. A silent device can be.
     pub connected: bool,
     /// Unix time in ms at which the current connection began; null while disconnected.
     pub connected_since: Option<u64>,

@@ -14,6 +14,7 @@ use super::{Field, Key, Row};
 
 const BOOLEANS: &[&str] = &["true", "false"];
 const STATUSES: &[&str] = &["active", "suspended"];
+const PRESENCE_STATES: &[&str] = &["connected", "disconnected", "silent", "retired", "never_seen"];
 const TIERS: &[&str] = &["authority", "infrastructure", "endpoint", "edge"];
 
 fn text(value: &str) -> Key {
@@ -169,6 +170,7 @@ impl Row for LinkView {
     const FIELDS: &'static [Field<Self>] = &[
         Field::new("node_id", &[], |row| text(row.node_id.as_deref().unwrap_or(&row.endpoint_id))),
         Field::new("connected", BOOLEANS, |row| word(row.connected)),
+        Field::new("state", PRESENCE_STATES, |row| text(row.state.as_deref().unwrap_or_default())),
         Field::new("complete", BOOLEANS, |row| word(row.outstanding == 0 && !row.checking)),
         Field::new("last_seen", &[], |row| Number(row.last_seen)),
         Field::new("outstanding", &[], |row| Number(row.outstanding)),
@@ -192,11 +194,7 @@ impl Row for LinkView {
 impl Row for DevicePresenceView {
     const FIELDS: &'static [Field<Self>] = &[
         Field::new("node_id", &[], |row| text(row.node_id.as_deref().unwrap_or(&row.endpoint_id))),
-        Field::new(
-            "state",
-            &["connected", "disconnected", "silent", "retired", "never_seen"],
-            |row| text(&row.state),
-        ),
+        Field::new("state", PRESENCE_STATES, |row| text(&row.state)),
         Field::new("muted", BOOLEANS, |row| word(row.muted_until.is_some())),
         Field::new("last_contact", &[], |row| Number(row.last_contact.unwrap_or(0))),
         Field::new("outstanding", &[], |row| Number(row.outstanding)),

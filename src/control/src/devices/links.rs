@@ -1,27 +1,36 @@
 //! Reports on the links to a formation's devices, and passes operators' requests about them to the leader.
 
+use std::collections::BTreeMap;
+
 use peat_gateway_api_types::{LinkBudget, LinkView};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{ChangeLinks, Extension, LinkChange};
-use peat_gateway_state::ids::{MeshNodeId, PublicKey};
+use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{LinkReport, LinkSettings};
 use peat_gateway_state::{Command, Reader, query};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::devices::presence::{KnownPeer, known_peers};
+use crate::devices::reason::Reason;
+use crate::devices::roster::{Device, Roster};
+use crate::devices::rosters::Rosters;
 use crate::formation_ref::FormationRef;
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply};
+
+/// The reason of a link that belongs to no listed device, because its key is revoked.
+const REVOKED: &str = "revoked";
 
 /// Reports on the links to devices, and changes how the gateway uses them.
 #[derive(Clone)]
 pub struct Links {
     store: Store,
+    rosters: Rosters,
 }
 
 impl Links {
-    pub(crate) fn new(store: Store) -> Self {
-        Self { store }
+    pub(crate) fn new(store: Store, rosters: Rosters) -> Self {
+        Self { store, rosters }
     }
 
     /// Lists the links to a formation's devices, ordered by endpoint ID, starting after `after`.
@@ -39,18 +48,31 @@ impl Links {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
         let scope = FormationRef::parse(org, app)?;
-        let list = move |reader: &dyn Reader, _: &_| {
-            let settings = query::link_settings(reader, &scope.org, &scope.app)?;
+        let snapshot = self.store.read(call).await?;
+        let formation = scope.formation(&snapshot)?;
+        let list = move |reader: &dyn Reader, roster: Roster| {
+            let FormationRef { org, app, .. } = &scope;
+            let settings = query::link_settings(reader, org, app)?;
+            let by_link: BTreeMap<&str, &Device> = (roster.devices.iter())
+                .filter_map(|device| Some((device.peer.as_ref()?.peer_id.as_str(), device)))
+                .collect();
             let mut found = Vec::new();
             for known in known_peers(reader, &scope, after, limit + 1, sees_names)? {
                 let key = PublicKey::from_hex(&known.peer.peer_id);
-                let report =
-                    key.map(|key| query::link_report(reader, &scope.org, &scope.app, &key));
-                found.push(view(known, report.transpose()?.unwrap_or_default(), &settings));
+                let report = key.map(|key| query::link_report(reader, org, app, &key));
+                let mut link = view(known, report.transpose()?.unwrap_or_default(), &settings);
+                if let Some(device) = by_link.get(link.endpoint_id.as_str()) {
+                    add_presence(&mut link, &roster, device, sees_names);
+                } else if let Some(key) = key {
+                    let is_revoked = query::revocation(reader, org, app, &key)?.is_some();
+                    let reason = if is_revoked { REVOKED } else { Reason::FormerKey.word() };
+                    link.reason = Some(reason.to_owned());
+                }
+                found.push(link);
             }
             Ok(Page::cut(found, limit))
         };
-        self.store.read_blocking(call, list).await
+        self.rosters.read(snapshot, formation, list).await
     }
 
     /// Returns the budget of the devices that have none of their own.
@@ -84,7 +106,7 @@ impl Links {
         authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
         let scope = FormationRef::parse(org, app)?;
         let device = match device {
-            Some(device) => Some(key_of(&self.store, call, &scope, device).await?),
+            Some(device) => Some(self.rosters.key_of(call, &scope, device).await?),
             None => None,
         };
         let command = ChangeLinks::new((scope.org, scope.app), device, change);
@@ -93,28 +115,16 @@ impl Links {
     }
 }
 
-/// Returns the key of the device with this node ID or endpoint ID.
-pub(crate) async fn key_of(
-    store: &Store,
-    call: &Call,
-    scope: &FormationRef,
-    device: &str,
-) -> Result<PublicKey, Error> {
-    let device = device.trim();
-    if let Some(key) = PublicKey::from_hex(&device.to_ascii_lowercase()) {
-        return Ok(key);
-    }
-    let FormationRef { org, app, .. } = scope;
-    let formation = Resource::Formation(org.as_str(), app.as_str());
-    authorize(&call.caller, Operation::ReadCertificate, formation)?;
-    let snapshot = store.read(call).await?;
-    scope.formation(&snapshot)?;
-    let certificate = match MeshNodeId::parse(device) {
-        Ok(node) => query::certificate(snapshot.reader(), org, app, &node)?,
-        Err(_) => None,
-    };
-    let missing = || Error::not_found("device with the node ID or endpoint ID", device);
-    certificate.map(|certificate| certificate.subject).ok_or_else(missing)
+/// Adds the name, state and reason of the device whose latest link this is.
+pub(super) fn add_presence(
+    link: &mut LinkView,
+    roster: &Roster,
+    device: &Device,
+    sees_names: bool,
+) {
+    link.node_id = device.known_node_id().filter(|_| sees_names).map(ToString::to_string);
+    link.state = Some(roster.state(device).word().to_owned());
+    link.reason = roster.reason(device).map(|reason| reason.word().to_owned());
 }
 
 pub(crate) fn view(known: KnownPeer, report: LinkReport, settings: &LinkSettings) -> LinkView {

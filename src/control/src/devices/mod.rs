@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   peers, certificates, heartbeats ──► Roster ──► monitor (leader) ──ReportPresence──► stored states, journal
-//!                                          └─────► API, metrics and problems on every node read the stored states
+//!   names derived from the shared key ──┘  └─────► API, metrics and problems on every node read the stored states
 //! ```
 //!
 //! Only the leader decides a state, so all nodes agree, and a new leader starts from what the old one reported.
@@ -10,9 +10,14 @@
 pub(crate) mod disconnections;
 pub(crate) mod links;
 pub(crate) mod monitor;
+pub(crate) mod names;
+pub(crate) mod passing;
 pub(crate) mod presence;
+pub(crate) mod reason;
 pub(crate) mod relays;
 pub mod roster;
+pub(crate) mod rosters;
+mod states;
 mod view;
 
 use std::sync::Arc;
@@ -20,16 +25,15 @@ use std::sync::Arc;
 use peat_gateway_api_types::{
     DeviceDetail, DevicePresenceView, FormationPresence, PresenceUpdate, RelayView,
 };
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{ChangePresence, Extension, PRESENCE_FROM, PresenceChange};
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::{Reader, query};
 
 use self::roster::Roster;
+use self::rosters::{ActiveRosters, Rosters};
 use self::view::Viewer;
 use crate::access::{Operation, Resource, authorize};
-use crate::devices::links::key_of;
 use crate::formation_ref::FormationRef;
 use crate::store::Store;
 use crate::{Call, Error, Kind, Page, Reply, Snapshot};
@@ -38,18 +42,28 @@ use crate::{Call, Error, Kind, Page, Reply, Snapshot};
 #[derive(Clone)]
 pub struct Devices {
     store: Store,
-    /// The node ID of the gateway's own certificates.
-    gateway: Arc<str>,
+    rosters: Rosters,
 }
 
 impl Devices {
-    pub(crate) fn new(store: Store, gateway: Arc<str>) -> Self {
-        Self { store, gateway }
+    pub(crate) fn new(store: Store, rosters: Rosters) -> Self {
+        Self { store, rosters }
     }
 
     /// Returns the node ID of the gateway's own certificates, which a [`Roster`] leaves out.
     pub fn gateway(&self) -> Arc<str> {
-        self.gateway.clone()
+        self.rosters.gateway.clone()
+    }
+
+    /// Prepares to read the rosters of the active formations.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub async fn active_rosters(&self) -> Result<ActiveRosters, Error> {
+        self.rosters.active().await
     }
 
     /// Returns what is expected of a formation's devices, and how many are in each state.
@@ -102,7 +116,7 @@ impl Devices {
     ) -> Result<Reply<DeviceDetail>, Error> {
         let (org, app) = ids;
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
-        let key = key_of(&self.store, call, &FormationRef::parse(org, app)?, device).await?;
+        let key = self.rosters.key_of(call, &FormationRef::parse(org, app)?, device).await?;
         self.detail(call, org, app, key, 0).await
     }
 
@@ -128,9 +142,26 @@ impl Devices {
     ) -> Result<Reply<DeviceDetail>, Error> {
         let (org, app) = ids;
         authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
-        let key = key_of(&self.store, call, &FormationRef::parse(org, app)?, device).await?;
-        let index = self.propose(call, org, app, Some(key), update).await?;
-        self.detail(call, org, app, key, index).await
+        let key = self.rosters.key_of(call, &FormationRef::parse(org, app)?, device).await?;
+        match self.propose(call, org, app, Some(key), update).await {
+            Ok(index) => self.detail(call, org, app, key, index).await,
+            Err(mut error) => {
+                let is_heartbeat_only = move |_: &dyn Reader, roster: Roster| {
+                    Ok(roster
+                        .find(key)
+                        .is_some_and(|one| one.peer.is_none() && one.node_id.is_none()))
+                };
+                if error.kind == Kind::NotFound
+                    && self.with_roster(call, org, app, 0, is_heartbeat_only).await?.value
+                {
+                    error.detail = format!(
+                        "{device} is known only by its heartbeat, so it can't have settings of its own; \
+                         certify it first (`certificate certify`)"
+                    );
+                }
+                Err(error)
+            }
+        }
     }
 
     async fn propose(
@@ -178,7 +209,7 @@ impl Devices {
         device: Option<PublicKey>,
     ) -> Result<Option<PublicKey>, Error> {
         let Some(name) = name else { return Ok(None) };
-        let key = key_of(&self.store, call, scope, &name).await?;
+        let key = self.rosters.key_of(call, scope, &name).await?;
         let Some(node) = MeshNodeId::parse(name.trim()).ok().filter(|_| Some(key) == device) else {
             return Ok(Some(key));
         };
@@ -225,16 +256,12 @@ impl Devices {
             _ => self.store.read_since(index).await?,
         };
         let formation = scope.formation(&snapshot)?;
-        let gateway = self.gateway();
         if self.store.cluster_version() < PRESENCE_FROM {
             let detail = format!(
                 "the presence of devices requires cluster version {PRESENCE_FROM}: finish the upgrade"
             );
             return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
         }
-        let read = move |reader: &dyn Reader| {
-            describe(reader, Roster::read(reader, formation, &gateway, unix_ms())?)
-        };
-        snapshot.read_long(read).await
+        self.rosters.read(snapshot, formation, describe).await
     }
 }

@@ -18,6 +18,7 @@ use serde_json::json;
 use super::Devices;
 use super::relays;
 use super::roster::{Evidence, Roster};
+use super::rosters::ActiveRosters;
 
 /// Interval between two looks at all devices.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -38,7 +39,7 @@ pub(crate) struct Watch {
     searched_at: u64,
 }
 
-type Observed = BTreeMap<(OrgId, AppId), Watch>;
+pub(crate) type Observed = BTreeMap<(OrgId, AppId), Watch>;
 type Reports = Vec<((OrgId, AppId), Vec<Transition>)>;
 
 impl Devices {
@@ -54,10 +55,10 @@ impl Devices {
         if self.store.cluster_version() < PRESENCE_FROM {
             return Ok(());
         }
-        let gateway = self.gateway();
+        let rosters = self.active_rosters().await?;
         let before = observed.clone();
         let reports;
-        (*observed, reports) = work.read(move |view| look(view, &gateway, &before)).await?;
+        (*observed, reports) = work.read(move |view| look(view, &rosters, &before)).await?;
         for (formation, transitions) in reports {
             for chunk in transitions.chunks(PEERS_PER_COMMAND_MAX) {
                 let command = ReportPresence::new(work.fence, formation.clone(), chunk.to_vec());
@@ -71,7 +72,7 @@ impl Devices {
 /// Returns what has been observed by now, and the changes of state to report.
 pub(crate) fn look(
     view: &dyn Reader,
-    gateway: &str,
+    rosters: &ActiveRosters,
     before: &Observed,
 ) -> Result<(Observed, Reports), ReadError> {
     let mut observed = Observed::new();
@@ -81,7 +82,7 @@ pub(crate) fn look(
         let id = (formation.org_id.clone(), formation.app_id.clone());
         let new = || Watch { since: now, relayed: Evidence::new(), searched_at: 0 };
         let mut watch = before.get(&id).cloned().unwrap_or_else(new);
-        let mut roster = Roster::read(view, formation, gateway, now)?;
+        let mut roster = rosters.read(view, formation, now)?;
         let documents = u64::from(roster.formation.documents);
         let interval = SEARCH_INTERVAL_MS_MIN.max(SEARCH_INTERVAL_PER_DOCUMENT_MS * documents);
         if now.abs_diff(watch.searched_at) >= interval {
@@ -118,7 +119,7 @@ fn transitions(roster: &Roster, observed_since: u64) -> Vec<Transition> {
         let is_new = state != device.stored.state.unwrap_or(PresenceState::NeverSeen);
         let is_muted = roster.expectation(device).muted_until.is_some();
         let transition = Transition::new(device.key, Some(state), device.last_contact);
-        is_new.then_some((transition, device.node_id.as_ref(), device.stored.state, is_muted))
+        is_new.then_some((transition, device.known_node_id(), device.stored.state, is_muted))
     });
     let departed = (roster.departed.iter()).map(|(key, stored)| {
         (Transition::new(*key, None, stored.last_contact), None, stored.state, false)

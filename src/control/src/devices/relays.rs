@@ -41,7 +41,7 @@ pub(crate) fn search(
 ) -> Result<Evidence, ReadError> {
     let by_name: BTreeMap<String, &Device> = (roster.devices.iter())
         .filter(|device| is_selected(device))
-        .flat_map(|device| [(device.name(), device), (device.key.to_string(), device)])
+        .flat_map(|device| device.ids().map(move |id| (id, device)))
         .collect();
     let mut newest = Evidence::new();
     if !by_name.is_empty() {

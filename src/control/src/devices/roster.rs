@@ -1,24 +1,21 @@
-//! A formation's devices, and the state that each should have.
+//! A formation's devices, and what is known about each.
 
 use std::collections::BTreeMap;
 
-use peat_gateway_api_types::FormationPresence;
 use peat_gateway_state::ids::{DocumentKey, MeshNodeId, PublicKey};
 use peat_gateway_state::internal::{
-    FormerKeys, KeyChange, all_former_keys, presence_after_removal,
+    FormerKeys, KeyChange, all_former_keys, current_key, former_keys, presence_after_removal,
 };
 use peat_gateway_state::record::{
-    DevicePresence, Expectation, Formation, FormationStatus, LinkReport, Peer, PresenceSettings,
-    PresenceState,
+    DevicePresence, Document, Formation, FormationStatus, LinkReport, MeshAccess, Peer,
+    PresenceSettings, PresenceState,
 };
 use peat_gateway_state::{ReadError, Reader, query};
 
-/// How long a device still counts as connected after its last packet, so that a reconnect isn't two transitions.
-const LINGER_MS: u64 = 10_000;
-/// How long devices get to return to a new leader. Their old connections take up to 35 s to time out.
-const RETURN_GRACE_MS: u64 = 60_000;
+use super::names::Names;
+use super::passing::{is_passing, known_outstanding};
 
-/// The devices that have been connected or have a valid certificate, except for the revoked ones.
+/// The devices that have been connected, or have a valid certificate or a heartbeat, except for the revoked ones.
 #[non_exhaustive]
 pub struct Roster {
     /// The formation.
@@ -29,6 +26,8 @@ pub struct Roster {
     pub devices: Vec<Device>,
     /// The devices that no longer belong to the formation, until the leader has reported that.
     pub(super) departed: BTreeMap<PublicKey, DevicePresence>,
+    /// Whether the keys of all node IDs could be derived.
+    pub(super) has_all_names: bool,
     /// Unix time in ms at which the roster was read.
     pub(super) now: u64,
 }
@@ -43,16 +42,34 @@ pub struct Device {
     pub node_id: Option<MeshNodeId>,
     /// Unix time in ms of its last connection or heartbeat.
     pub last_contact: Option<u64>,
+    /// The node ID from which its key is derived, if that has no certificate.
+    pub(super) derived_name: Option<MeshNodeId>,
+    pub(super) exemption: Option<Exemption>,
+    /// The documents that an exempt device is known not to have delivered.
+    pub(super) left_outstanding: u64,
     pub(super) stored: DevicePresence,
     pub(super) former: FormerKeys,
     /// The latest record among those of its keys. A replaced key that is in use again isn't this device.
     pub(super) peer: Option<Peer>,
     pub(super) connected_since: Option<u64>,
-    certified_at: Option<u64>,
+    pub(super) certified_at: Option<u64>,
+    /// Unix time in ms at which its certificate expired, unless the formation admits it anyway.
+    pub(super) locked_out_at: Option<u64>,
+    /// Unix time in ms of its last contact through another device.
+    pub(super) relayed_at: Option<u64>,
     /// Unix time in ms until which its contacts are known, if that isn't now.
-    known_until: Option<u64>,
+    pub(super) known_until: Option<u64>,
     /// Unix time in ms at which its heartbeat document last changed, if it has ever had one.
-    heartbeat_at: Option<u64>,
+    pub(super) heartbeat_at: Option<u64>,
+}
+
+/// Why no contact is expected of a listed key, unless it has left documents outstanding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Exemption {
+    /// See [`super::passing`].
+    PassingClient,
+    /// Its node ID has connected more recently with the key that another shared key gives it.
+    FormerKey,
 }
 
 /// For each device, the newest document that names it and that another one delivered.
@@ -68,7 +85,7 @@ pub(crate) struct Arrival {
 }
 
 impl Device {
-    fn new(key: PublicKey) -> Self {
+    pub(super) fn new(key: PublicKey) -> Self {
         let (node_id, last_contact, peer, connected_since, certified_at) = Default::default();
         Self {
             key,
@@ -79,6 +96,11 @@ impl Device {
             peer,
             connected_since,
             certified_at,
+            derived_name: None,
+            exemption: None,
+            left_outstanding: 0,
+            locked_out_at: None,
+            relayed_at: None,
             known_until: None,
             heartbeat_at: None,
         }
@@ -93,13 +115,51 @@ impl Device {
             self.last_contact = self.last_contact.max(other.last_contact.min(Some(replaced_at)));
             return;
         }
-        let recency =
-            |one: &Self| (one.connected_since, one.peer.as_ref().map(|peer| peer.last_seen));
         self.last_contact = self.last_contact.max(other.last_contact);
-        if recency(&other) > recency(self) {
+        if other.recency() > self.recency() {
             self.peer = other.peer;
             self.connected_since = other.connected_since;
         }
+    }
+
+    /// Returns a value that is greater for a more recent connection.
+    fn recency(&self) -> impl Ord + use<> {
+        (self.connected_since, self.peer.as_ref().map(|peer| peer.last_seen))
+    }
+
+    /// Returns the node ID to display: the certified one, or else the derived one.
+    pub(super) fn known_node_id(&self) -> Option<&MeshNodeId> {
+        self.node_id.as_ref().or(self.derived_name.as_ref())
+    }
+
+    /// Returns the IDs by which the key of a document can name it.
+    pub(super) fn ids(&self) -> impl Iterator<Item = String> {
+        let node_ids = self.node_id.iter().chain(&self.derived_name);
+        node_ids.map(ToString::to_string).chain([self.key.to_string()])
+    }
+
+    /// Adds the contact that its latest heartbeat document shows.
+    fn read_heartbeat(
+        &mut self,
+        reader: &dyn Reader,
+        formation: &Formation,
+        collection: &str,
+    ) -> Result<(), ReadError> {
+        let is_silent = self.stored.state == Some(PresenceState::Silent);
+        for id in Vec::from_iter(self.ids()) {
+            let Some(head) = heartbeat(reader, formation, collection, &id)? else { continue };
+            // A deletion stands in for the heartbeat before it, whose time is gone, but it doesn't end a silence.
+            let at = if head.deleted && is_silent { 0 } else { head.last_modified };
+            self.heartbeat_at = self.heartbeat_at.max(Some(at));
+            if head.deleted {
+                continue;
+            }
+            self.last_contact = self.last_contact.max(Some(at));
+            if head.holder.is_some_and(|sender| self.keys().all(|own| own != sender)) {
+                self.relayed_at = self.relayed_at.max(Some(at));
+            }
+        }
+        Ok(())
     }
 
     /// Returns its keys, the current one last.
@@ -109,7 +169,7 @@ impl Device {
 
     /// Returns its node ID, or else its endpoint ID.
     pub fn name(&self) -> String {
-        self.node_id.as_ref().map_or_else(|| self.key.to_string(), ToString::to_string)
+        self.known_node_id().map_or_else(|| self.key.to_string(), ToString::to_string)
     }
 
     /// Whether a device has a connection, which a silent one can have too.
@@ -123,6 +183,7 @@ impl Device {
 
 impl Roster {
     /// Reads a formation's devices at a Unix time in ms. `gateway` is the node ID of the gateway's own certificate.
+    /// Without the shared key, it can't match heartbeats to devices that have no certificate.
     ///
     /// # Errors
     /// The state can't be read.
@@ -130,6 +191,17 @@ impl Roster {
         reader: &dyn Reader,
         formation: Formation,
         gateway: &str,
+        now: u64,
+    ) -> Result<Self, ReadError> {
+        Self::read_named(reader, formation, gateway, &Names::default(), now)
+    }
+
+    /// Like [`Roster::read`], with the names that were derived from the shared key.
+    pub(super) fn read_named(
+        reader: &dyn Reader,
+        formation: Formation,
+        gateway: &str,
+        names: &Names,
         now: u64,
     ) -> Result<Self, ReadError> {
         let org = &formation.org_id;
@@ -148,6 +220,8 @@ impl Roster {
                 Device { peer: Some(peer), connected_since, last_contact, ..Device::new(key) },
             );
         }
+        let admits_expired =
+            formation.enrollment_settings().mesh_access == Some(MeshAccess::Secret);
         for certificate in query::certificates(reader, org, app, None, usize::MAX)? {
             let key = certificate.subject;
             // A device whose certificate expires while it is silent must stay silent.
@@ -156,6 +230,8 @@ impl Roster {
                 devices.remove(&key);
             } else if certificate.is_valid_at(now) || was_seen || devices.contains_key(&key) {
                 let device = devices.entry(key).or_insert_with(|| Device::new(key));
+                let is_locked_out = certificate.is_expired_at(now) && !admits_expired;
+                device.locked_out_at = is_locked_out.then_some(certificate.expires_at);
                 device.node_id = Some(certificate.node_id);
                 device.certified_at = Some(certificate.issued_at);
             }
@@ -178,6 +254,11 @@ impl Roster {
                 others.into_iter().for_each(|other| device.absorb(other));
             }
         }
+        let naming =
+            Naming { reader, formation: &formation, settings: &settings, stored: &departed };
+        for (name, keys) in names.keys.iter().filter(|(name, _)| name.as_str() != gateway) {
+            naming.assign(name, keys, &mut devices)?;
+        }
         let mut listed = Vec::with_capacity(devices.len());
         for (key, mut device) in devices {
             if device.node_id.is_none() && query::revocation(reader, org, app, &key)?.is_some() {
@@ -186,139 +267,47 @@ impl Roster {
             device.stored = departed.remove(&key).unwrap_or_default();
             device.last_contact = device.last_contact.max(device.stored.last_contact);
             if let Some(collection) = &settings.heartbeat_collection {
-                let heartbeat =
-                    DocumentKey::from_trusted(format!("{collection}:{}", device.name()));
-                let head = query::document(reader, org, app, &heartbeat)?;
-                // A deletion stands in for the heartbeat before it, whose time is gone, but it doesn't end a silence.
-                let is_silent = device.stored.state == Some(PresenceState::Silent);
-                device.heartbeat_at = head
-                    .as_ref()
-                    .map(|head| if head.deleted && is_silent { 0 } else { head.last_modified });
-                let head = head.filter(|head| !head.deleted);
-                device.last_contact = device.last_contact.max(head.map(|head| head.last_modified));
+                device.read_heartbeat(reader, &formation, collection)?;
+            }
+            let is_anonymous = device.known_node_id().is_none() && device.exemption.is_none();
+            if is_anonymous && is_passing(reader, &formation, &key, device.peer.as_ref())? {
+                device.exemption = Some(Exemption::PassingClient);
+            }
+            if device.exemption.is_some() {
+                device.left_outstanding =
+                    known_outstanding(reader, &formation, &key, device.peer.as_ref())?;
             }
             listed.push(device);
         }
         let mut unreported = BTreeMap::new();
         for (key, stored) in departed {
-            if presence_after_removal(reader, org, app, &key, stored)? != Some(stored) {
+            // The row may belong to a device that only its heartbeat names.
+            let may_be_named =
+                !names.is_complete && query::revocation(reader, org, app, &key)?.is_none();
+            if !may_be_named
+                && presence_after_removal(reader, org, app, &key, stored)? != Some(stored)
+            {
                 unreported.insert(key, stored);
             }
         }
-        Ok(Self { formation, settings, devices: listed, departed: unreported, now })
+        let has_all_names = names.is_complete;
+        Ok(Self { formation, settings, devices: listed, departed: unreported, has_all_names, now })
     }
 
-    /// Returns a device's state as the leader has reported it.
-    pub fn state(&self, device: &Device) -> PresenceState {
-        let is_observed = self.formation.status == FormationStatus::Active;
-        match device.stored.state {
-            Some(PresenceState::Connected) if is_observed => PresenceState::Connected,
-            Some(PresenceState::Silent) if is_observed && self.misses_heartbeat(device, 0) => {
-                PresenceState::Silent
-            }
-            // The leader's report follows within seconds.
-            _ if device.connected_since.is_some() => PresenceState::Connected,
-            _ if device.stored.is_retired => PresenceState::Retired,
-            Some(PresenceState::Silent) if is_observed => PresenceState::Silent,
-            _ if device.last_contact.is_some() => PresenceState::Disconnected,
-            _ => PresenceState::NeverSeen,
-        }
+    /// Whether a device's absence can be a problem.
+    pub(super) fn expects_contact(&self, device: &Device) -> bool {
+        let is_silent = device.stored.state == Some(PresenceState::Silent);
+        device.exemption.is_none()
+            || device.stored.expectation.interval_ms.is_some()
+            || device.left_outstanding > 0
+            || (is_silent && !self.has_all_names)
     }
 
-    /// Whether a device's heartbeat is overdue, if it can have been sent only since a Unix time in ms.
-    fn misses_heartbeat(&self, device: &Device, since: u64) -> bool {
-        let due = device.heartbeat_at.zip(self.expectation(device).interval_ms);
-        !device.stored.is_retired
-            && due.is_some_and(|(at, ms)| self.now > at.max(since).saturating_add(ms))
-    }
-
-    /// Returns the state that a device should have. The leader has observed the formation since `observed_since`.
-    pub(super) fn next_state(&self, device: &Device, observed_since: u64) -> PresenceState {
-        let stored = &device.stored;
-        let now = self.now;
-        let last_seen = device.peer.as_ref().map(|peer| peer.last_seen);
-        // A connection shows that the mesh library runs, but not that the application does.
-        let expected_since = match stored.state {
-            Some(PresenceState::Silent) => Some(0),
-            _ => device.connected_since.map(|since| since.max(observed_since)),
-        };
-        if expected_since.is_some_and(|since| self.misses_heartbeat(device, since)) {
-            return PresenceState::Silent;
-        }
-        if device.connected_since.is_some() || last_seen.is_some_and(|at| now < at + LINGER_MS) {
-            return PresenceState::Connected;
-        }
-        // The device may have tried to make contact while nobody was listening.
-        let is_awaited = now < observed_since + RETURN_GRACE_MS
-            && last_seen
-                .or_else(|| device.known_until.and(device.last_contact))
-                .is_some_and(|at| at < observed_since);
-        if is_awaited && stored.state == Some(PresenceState::Connected) {
-            return PresenceState::Connected;
-        }
-        let has_returned = stored.state == Some(PresenceState::Retired)
-            && device.last_contact > Some(stored.since);
-        if stored.is_retired && !has_returned {
-            return PresenceState::Retired;
-        }
-        // A spare in storage isn't silent, unless an operator expects this very device.
-        let certified_at = stored.expectation.interval_ms.and(device.certified_at);
-        let expected_since = device.last_contact.or(certified_at);
-        let deadline = expected_since
-            .zip(self.expectation(device).interval_ms)
-            .map(|(at, ms)| at.saturating_add(ms));
-        let is_excused = is_awaited && stored.state != Some(PresenceState::Silent);
-        match deadline {
-            Some(deadline) if device.known_until.unwrap_or(now) > deadline && !is_excused => {
-                PresenceState::Silent
-            }
-            _ if device.last_contact.is_some() => PresenceState::Disconnected,
-            _ => PresenceState::NeverSeen,
-        }
-    }
-
-    /// Returns what applies to a device. It isn't muted unless that lasts beyond now.
-    pub fn expectation(&self, device: &Device) -> Expectation {
-        let mut expectation = device.stored.expectation.within(self.settings.expectation);
-        expectation.muted_until.take_if(|until| *until <= self.now);
-        expectation
-    }
-
-    /// Returns the devices whose silence is a problem.
-    pub fn silent(&self) -> impl Iterator<Item = &Device> {
-        let is_muted = |device: &Device| self.expectation(device).muted_until.is_some();
-        self.devices
-            .iter()
-            .filter(move |device| self.state(device) == PresenceState::Silent && !is_muted(device))
-    }
-
-    /// Returns the formation's settings, and the number of devices in each state.
-    pub fn summary(&self) -> FormationPresence {
-        let mut summary = FormationPresence::default();
-        let mut is_missed = false;
-        summary.interval_ms = self.settings.expectation.interval_ms;
-        summary.muted_until =
-            self.settings.expectation.muted_until.filter(|until| *until > self.now);
-        summary.heartbeat_collection.clone_from(&self.settings.heartbeat_collection);
-        for device in &self.devices {
-            let state = self.state(device);
-            let expectation = self.expectation(device);
-            is_missed |=
-                state == PresenceState::Disconnected && expectation == Expectation::default();
-            *match state {
-                PresenceState::Connected => &mut summary.connected,
-                PresenceState::Silent if expectation.muted_until.is_some() => &mut summary.muted,
-                PresenceState::Silent => &mut summary.silent,
-                PresenceState::Retired => &mut summary.retired,
-                PresenceState::NeverSeen => &mut summary.never_seen,
-                _ => &mut summary.disconnected,
-            } += 1;
-        }
-        let is_lost =
-            is_missed && summary.connected == 0 && self.formation.status == FormationStatus::Active;
-        summary.lost_since =
-            self.devices.iter().filter_map(|device| device.last_contact).max().filter(|_| is_lost);
-        summary
+    /// Whether a device may have a heartbeat under a node ID whose key couldn't be derived.
+    pub(super) fn may_have_unknown_heartbeat(&self, device: &Device) -> bool {
+        !self.has_all_names
+            && self.settings.heartbeat_collection.is_some()
+            && device.known_node_id().is_none()
     }
 
     /// Whether a device has never connected, and the formation has no heartbeats.
@@ -331,6 +320,7 @@ impl Roster {
         for device in self.devices.iter_mut().filter(|device| device.peer.is_none()) {
             if let Some(arrival) = evidence.get(&device.key) {
                 device.last_contact = device.last_contact.max(Some(arrival.observed_at));
+                device.relayed_at = device.relayed_at.max(Some(arrival.observed_at));
                 device.known_until = Some(read_at);
             }
         }
@@ -360,80 +350,69 @@ impl Roster {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use peat_gateway_state::ids::{AppId, OrgId};
-    use peat_gateway_state::record::EnrollmentPolicy;
+/// Gives derived node IDs to a formation's devices.
+struct Naming<'n> {
+    reader: &'n dyn Reader,
+    formation: &'n Formation,
+    settings: &'n PresenceSettings,
+    stored: &'n BTreeMap<PublicKey, DevicePresence>,
+}
 
-    use super::PresenceState::{Connected, Disconnected, Silent};
-    use super::*;
-
-    /// The second at which the new leader takes over.
-    const FAILOVER: u64 = 10_000;
-
-    /// Returns each second at which the new leader reports another state, for a device with an interval of 10 s.
-    fn transitions(
-        before: PresenceState,
-        last_seen: u64,
-        returns_at: u64,
-    ) -> Vec<(u64, PresenceState)> {
-        let formation = Formation {
-            org_id: OrgId::from_trusted("acme"),
-            app_id: AppId::from_trusted("field"),
-            mesh_id: String::new(),
-            enrollment_policy: EnrollmentPolicy::Open,
-            status: FormationStatus::Active,
-            created_at: 0,
-            revision: 0,
-            static_peers: Vec::new(),
-            documents: 0,
-            enrollment: None,
-            mesh_slot: None,
-            changed: None,
-            shared_port: None,
-        };
-        let (settings, devices, departed) = Default::default();
-        let mut roster = Roster { formation, settings, devices, departed, now: 0 };
-        roster.settings.expectation.interval_ms = Some(10_000);
-        let (peer_id, addresses, dialect, documents_behind, link, uncertified) = Default::default();
-        let last_seen = last_seen * 1000;
-        let peer =
-            Peer { peer_id, addresses, last_seen, dialect, documents_behind, link, uncertified };
-        let mut device = Device {
-            peer: Some(peer),
-            last_contact: Some(last_seen),
-            ..Device::new(PublicKey([0; 32]))
-        };
-        device.stored.state = Some(before);
-        let mut reported = Vec::new();
-        for second in FAILOVER..FAILOVER + 200 {
-            roster.now = second * 1000;
-            device.connected_since = (second >= returns_at).then_some(0);
-            let state = roster.next_state(&device, FAILOVER * 1000);
-            reported.extend(
-                (device.stored.state.replace(state) != Some(state)).then_some((second, state)),
-            );
+impl Naming<'_> {
+    /// Names the device that last connected with one of a node ID's keys. If none has, the heartbeat adds a device.
+    fn assign(
+        &self,
+        name: &MeshNodeId,
+        keys: &[PublicKey],
+        devices: &mut BTreeMap<PublicKey, Device>,
+    ) -> Result<(), ReadError> {
+        let org = &self.formation.org_id;
+        let app = &self.formation.app_id;
+        let mut owners = Vec::new();
+        let mut has_left = false;
+        for key in keys {
+            let owner = current_key(self.reader, org, app, key)?;
+            let is_replaced = owner != *key
+                && !former_keys(self.reader, org, app, &owner)?.has_kept_documents(*key);
+            if is_replaced || query::revocation(self.reader, org, app, &owner)?.is_some() {
+                has_left = true;
+            } else if devices.contains_key(&owner) && !owners.contains(&owner) {
+                owners.push(owner);
+            }
         }
-        reported
+        owners.sort_by_key(|owner| devices.get(owner).map(Device::recency));
+        let owner = match (owners.pop(), keys.first()) {
+            (Some(owner), _) => owner,
+            (None, Some(key)) if !has_left && self.has_heartbeat(name, key)? => *key,
+            (None, _) => return Ok(()),
+        };
+        let device = devices.entry(owner).or_insert_with(|| Device::new(owner));
+        // The name of the current key takes precedence over that of a former one.
+        if device.derived_name.is_none() || keys.contains(&owner) {
+            device.derived_name = Some(name.clone());
+        }
+        for other in owners {
+            if let Some(former) = devices.get_mut(&other).filter(|one| one.node_id.is_none()) {
+                former.exemption = Some(Exemption::FormerKey);
+            }
+        }
+        Ok(())
     }
 
-    /// However long the cluster was down, and however old its last record of the device is.
-    #[test]
-    fn no_state_gets_worse_before_a_device_has_had_time_to_return() {
-        for last_seen in [0, FAILOVER - 3600, FAILOVER - 60, FAILOVER - 11] {
-            for returns_at in FAILOVER..=FAILOVER + 60 {
-                assert_eq!(transitions(Connected, last_seen, returns_at), []);
-                for before in [Disconnected, Silent] {
-                    assert_eq!(
-                        transitions(before, last_seen, returns_at),
-                        [(returns_at, Connected)]
-                    );
-                }
-            }
-            for before in [Connected, Disconnected] {
-                assert_eq!(transitions(before, last_seen, u64::MAX), [(FAILOVER + 60, Silent)]);
-            }
-            assert_eq!(transitions(Silent, last_seen, u64::MAX), []);
-        }
+    /// A device whose heartbeat expires while it is silent must stay silent, so a deleted one counts if it was seen.
+    fn has_heartbeat(&self, name: &MeshNodeId, key: &PublicKey) -> Result<bool, ReadError> {
+        let Some(collection) = &self.settings.heartbeat_collection else { return Ok(false) };
+        let head = heartbeat(self.reader, self.formation, collection, name.as_str())?;
+        Ok(head.is_some_and(|head| !head.deleted || self.stored.contains_key(key)))
     }
+}
+
+fn heartbeat(
+    reader: &dyn Reader,
+    formation: &Formation,
+    collection: &str,
+    id: &str,
+) -> Result<Option<Document>, ReadError> {
+    let key = DocumentKey::from_trusted(format!("{collection}:{id}"));
+    query::document(reader, &formation.org_id, &formation.app_id, &key)
 }

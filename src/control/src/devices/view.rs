@@ -39,8 +39,11 @@ impl<'v> Viewer<'v> {
         let mut view = DevicePresenceView::default();
         view.endpoint_id = device.key.to_string();
         view.node_id =
-            device.node_id.as_ref().filter(|_| self.sees_certificates).map(ToString::to_string);
+            device.known_node_id().filter(|_| self.sees_certificates).map(ToString::to_string);
         view.state = state.word().to_owned();
+        let reason = self.roster.reason(device);
+        view.reason = reason.map(|reason| reason.word().to_owned());
+        view.explanation = reason.map(|reason| reason.to_string());
         view.since = match device.stored.state {
             _ if state == PresenceState::NeverSeen => None,
             Some(stored) if stored == state => Some(device.stored.since),
@@ -124,10 +127,11 @@ impl<'v> Viewer<'v> {
         detail.outstanding_documents.dedup();
         detail.contacts = hours.values().map(contact_view).collect();
         if let Some(peer) = device.peer.clone() {
-            let node_id = device.node_id.clone().filter(|_| self.sees_certificates);
-            let known = KnownPeer { peer, connected_since: device.connected_since, node_id };
+            let known = KnownPeer { peer, connected_since: device.connected_since, node_id: None };
             let report = self.roster.link_report(self.reader, device)?;
-            detail.link = Some(links::view(known, report, &self.settings));
+            let mut link = links::view(known, report, &self.settings);
+            links::add_presence(&mut link, self.roster, device, self.sees_certificates);
+            detail.link = Some(link);
         }
         Ok(detail)
     }

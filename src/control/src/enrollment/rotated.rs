@@ -7,7 +7,8 @@ use peat_gateway_state::record::Certificate;
 use super::authority::EncryptedGenesis;
 use super::{Enrolled, Enrollment, FormationRef};
 use crate::Error;
-use crate::formations::rotation::{has_derived_key, is_named_after_key, previous_genesis};
+use crate::formations::rotation::{has_derived_key, is_named_after_key};
+use crate::genesis::previous_genesis;
 
 impl Enrollment {
     /// Returns the current credentials for a device whose renewal at log index `index` has returned `certificate`.

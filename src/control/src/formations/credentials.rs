@@ -3,18 +3,18 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_cdc::sinks::credentials::SecretText;
-use peat_gateway_keys::SecretKind;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::identity::{EndpointId, endpoint_id};
+use peat_gateway_state::Command;
 use peat_gateway_state::command::ExportCredentials;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::Formation;
-use peat_gateway_state::{Command, query};
 use zeroize::Zeroizing;
 
 use super::Formations;
 use crate::access::{Operation, Resource, authorize};
-use crate::{Call, Error, Reply, Snapshot, app_id, binding, org_id, seal_domain};
+use crate::genesis::decrypt_genesis;
+use crate::{Call, Error, Reply, Snapshot, app_id, org_id};
 
 /// The device configuration of an existing peat-node mesh.
 #[derive(Clone, Debug)]
@@ -155,17 +155,6 @@ impl Formations {
         org: &OrgId,
         app: &AppId,
     ) -> Result<Reply<(Formation, Genesis)>, Error> {
-        let formation = query::formation(snapshot.reader(), org, app)?;
-        let sealed = query::genesis(snapshot.reader(), org, app)?;
-        let (formation, sealed) =
-            formation.zip(sealed).ok_or_else(|| Error::not_found("formation", app.as_str()))?;
-        let domain = seal_domain(&snapshot)?;
-        let index = snapshot.index();
-        // The key provider may be slow, and a snapshot keeps old rows from being deleted.
-        drop(snapshot);
-        let bound = binding(domain, org, SecretKind::Genesis, app.as_str(), sealed.record_version);
-        let genesis =
-            self.keyring.open_genesis(&bound, &sealed.envelope, &formation.mesh_id).await?;
-        Ok(Reply { value: (formation, genesis), index })
+        decrypt_genesis(&self.keyring, snapshot, org, app).await
     }
 }

@@ -22,10 +22,10 @@ use peat_gateway_api_types::{EnrollmentBody, FormationSpec, SpecUsage};
 use peat_gateway_keys::Keyring;
 use peat_gateway_net::guard;
 use peat_gateway_state::command::{DeleteFormation, Extension, SendDeletions, UpdateFormation};
-use peat_gateway_state::ids::AppId;
+use peat_gateway_state::ids::{AppId, PublicKey};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{EnrollmentSettings, Formation, FormationStatus, MeshAccess};
-use peat_gateway_state::{Command, Outcome, query};
+use peat_gateway_state::{Command, Outcome, ReadError, Reader, query};
 
 pub use self::credentials::{MeshCredentials, SharedKey};
 pub use self::ports::BoundPorts;
@@ -35,7 +35,8 @@ use crate::cluster::vitals::Nodes;
 #[doc(hidden)]
 #[expect(deprecated, reason = "released names")]
 pub use crate::compat::formations::{EnrollmentChanges, FormationChanges, NewFormation};
-use crate::devices::disconnections;
+use crate::devices::names::NameCache;
+use crate::devices::{disconnections, passing};
 use crate::formations::mesh_address::MeshAddresses;
 use crate::requests::specs::check_usage;
 use crate::requests::unit_checks::check_enrollment;
@@ -57,6 +58,7 @@ pub struct Formations {
     outbound: guard::Policy,
     interfaces: Arc<hosts::Interfaces>,
     identities: Arc<joining::Identities>,
+    pub(crate) names: NameCache,
     /// Only for the released methods that create a formation without a spec.
     pub(crate) creates_on_shared_port: bool,
 }
@@ -74,6 +76,7 @@ impl Formations {
             ports: BoundPorts::new(store.clone(), nodes),
             interfaces: Arc::default(),
             identities: Arc::default(),
+            names: NameCache::new(store.clone(), keyring.clone()),
             store,
             keyring,
             mesh_node_name,
@@ -82,6 +85,25 @@ impl Formations {
             shared_port: Arc::default(),
             creates_on_shared_port: false,
         }
+    }
+
+    /// Whether a key is a passing client without outstanding documents, so that no contact is expected of it.
+    ///
+    /// # Errors
+    /// The state can't be read.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn is_passing_client(
+        &self,
+        reader: &dyn Reader,
+        formation: &Formation,
+        key: &PublicKey,
+    ) -> Result<bool, ReadError> {
+        let peer = query::peer(reader, &formation.org_id, &formation.app_id, &key.to_string())?;
+        Ok(passing::known_outstanding(reader, formation, key, peer.as_ref())? == 0
+            && !self.names.has_name(formation, key)
+            && passing::is_passing(reader, formation, key, peer.as_ref())?)
     }
 
     /// Lists an organization's formations, ordered by ID, starting after `after`.

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_api_types::{RenewalGrace, RotationBody, RotationView, SecretText};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_keys::{Keyring, SecretKind};
+use peat_gateway_keys::SecretKind;
 use peat_gateway_mesh::certificate::{Claims, MeshCertificate};
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::identity::{SigningKey, endpoint_id};
@@ -21,7 +21,7 @@ use super::Formations;
 use crate::access::{Operation, Resource, authorize};
 use crate::enrollment::{BACKDATED_MS, certificates};
 use crate::formation_ref::FormationRef;
-use crate::store::Store;
+use crate::genesis::previous_genesis;
 use crate::{Call, Error, Kind, Reply, binding, seal_domain};
 
 impl Formations {
@@ -149,27 +149,6 @@ impl Formations {
         let command = ChangeTrust::new((scope.org.clone(), scope.app.clone()), change);
         Ok(self.store.propose(call, Extension::ChangeTrust(command).into()).await?.index)
     }
-}
-
-/// See [`Formations::previous_genesis`].
-pub(crate) async fn previous_genesis(
-    store: &Store,
-    keyring: &Keyring,
-    org: &OrgId,
-    app: &AppId,
-) -> Result<Option<Genesis>, Error> {
-    let snapshot = store.read_local().await?;
-    let formation = query::formation(snapshot.reader(), org, app)?;
-    let Some((formation, sealed)) =
-        formation.zip(query::previous_genesis(snapshot.reader(), org, app)?)
-    else {
-        return Ok(None);
-    };
-    let domain = seal_domain(&snapshot)?;
-    let record = keys::previous_genesis_record(app);
-    drop(snapshot);
-    let bound = binding(domain, org, SecretKind::Genesis, &record, sealed.record_version);
-    Ok(Some(keyring.open_genesis(&bound, &sealed.envelope, &formation.mesh_id).await?))
 }
 
 /// Whether anyone with the genesis's secret can compute a certificate's private key.

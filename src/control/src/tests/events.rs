@@ -19,6 +19,10 @@ const KEY: &str = "tracks:a/b:c";
 
 /// Appends one more change of the document to the journal, as an observer would.
 fn change(cluster: &Memory, document: &mut AutoCommit, value: i64) {
+    change_at(cluster, KEY, document, value);
+}
+
+pub(super) fn change_at(cluster: &Memory, key: &str, document: &mut AutoCommit, value: i64) {
     let before = document.get_heads();
     document.put(ROOT, "value", value).unwrap();
     document.commit();
@@ -42,7 +46,7 @@ fn change(cluster: &Memory, document: &mut AutoCommit, value: i64) {
         .collect();
     let batch = DocumentBatch {
         app_id: app_id("alpha").unwrap(),
-        document: DocumentKey::parse(KEY).unwrap(),
+        document: DocumentKey::parse(key).unwrap(),
         events,
         sender: None,
     };
@@ -55,7 +59,7 @@ fn change(cluster: &Memory, document: &mut AutoCommit, value: i64) {
     assert!(matches!(outcome, Outcome::Appended { known: 0, .. }), "{outcome:?}");
 }
 
-async fn with_formation() -> (Service, Arc<Memory>) {
+pub(super) async fn with_formation() -> (Service, Arc<Memory>) {
     let (service, cluster) = service().await;
     let new = NewFormation {
         app_id: "alpha".to_owned(),

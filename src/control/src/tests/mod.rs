@@ -7,6 +7,7 @@ mod enrollment;
 mod events;
 mod formations;
 mod keys;
+mod presence;
 mod quotas;
 mod sinks;
 

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use peat_gateway_api_types::FormationPresence;
-use peat_gateway_control::devices::roster::{Device, Roster};
+use peat_gateway_control::devices::roster::Device;
+use peat_gateway_control::internal::{ActiveRosters, PresenceReason};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::internal::{Diagnosis, INVALID_CERTIFICATES, kinds};
 use peat_gateway_host::periodic::Periodic;
@@ -41,10 +42,10 @@ pub(super) async fn watch(Context { registry, problems, handle, devices, .. }: C
     let mut is_lost = Series::register(&registry, &catalog::FORMATION_LOST);
     let lost_total = register(&registry, catalog::FORMATIONS_LOST.int_gauge());
     let refresh = async move || {
-        let gateway = devices.gateway();
+        let rosters = devices.active_rosters().await?;
         let before = problems.of_tenants(|one| one.problem.kind == ProblemKind::SILENT_DEVICES);
         let before = before.into_iter().map(|one| (one.org, one.problem.subject)).collect();
-        let all = handle.query_local(move |view| read(view, &gateway, &before)).await?;
+        let all = handle.query_local(move |view| read(view, &rosters, &before)).await?;
         let total = |at: usize| all.iter().map(|sample| counts(&sample.summary)[at]).sum();
         totals.replace(
             STATES.iter().enumerate().map(|(at, state)| ([(*state).to_owned()], total(at))),
@@ -95,7 +96,7 @@ fn counts(summary: &FormationPresence) -> [u64; STATES.len()] {
 /// `before` has the organization and the subject of each device that the last look has listed.
 fn read(
     view: &dyn Reader,
-    gateway: &str,
+    rosters: &ActiveRosters,
     before: &BTreeSet<(String, String)>,
 ) -> Result<Vec<Sample>, ReadError> {
     let mut samples = Vec::new();
@@ -105,8 +106,7 @@ fn read(
     for formation in query::active_formations(view)? {
         let org = formation.org_id.to_string();
         let app = formation.app_id.to_string();
-        let ids = (formation.org_id.clone(), formation.app_id.clone());
-        let roster = Roster::read(view, formation, gateway, unix_ms())?;
+        let roster = rosters.read(view, formation, unix_ms())?;
         let mut found = Vec::new();
         for device in &roster.devices {
             let subject = || format!("{app}/{}", device.name());
@@ -125,17 +125,9 @@ fn read(
                 _ if before.is_empty() || !before.contains(&(org.clone(), subject())) => continue,
                 _ => Some("no longer expected"),
             };
-            if problem.details.ending.is_none() {
-                let certificate = device
-                    .node_id
-                    .as_ref()
-                    .map(|node| query::certificate(view, &ids.0, &ids.1, node));
-                let expired_at = certificate
-                    .transpose()?
-                    .flatten()
-                    .map(|one| one.expires_at)
-                    .filter(|at| *at <= unix_ms());
-                problem = silent(&app, device, expired_at);
+            if let Some(reason) = roster.reason(device).filter(|_| problem.details.ending.is_none())
+            {
+                problem = silent(&app, device, reason);
             }
             found.push(problem.about(subject()).of_tenant(&org, Some(&app)));
         }
@@ -146,23 +138,27 @@ fn read(
     Ok(samples)
 }
 
-fn silent(app: &str, device: &Device, certificate_expired_at: Option<u64>) -> Problem {
-    let contact = match device.last_contact {
-        _ if device.is_connected() => {
-            "it is connected, but its heartbeat document is overdue".to_owned()
+fn silent(app: &str, device: &Device, reason: PresenceReason) -> Problem {
+    let name = device.name();
+    let cause = format!("{name} in formation {app} is silent: {reason}");
+    let diagnosed = |remedy: String| {
+        Problem::diagnosed(ProblemKind::SILENT_DEVICES, Diagnosis::new(cause.clone(), remedy))
+    };
+    match reason {
+        PresenceReason::CertificateExpired { .. } => {
+            let mut problem = diagnosed("let it renew, or enroll it again".to_owned());
+            problem.details.shared_cause = Some(INVALID_CERTIFICATES);
+            problem
         }
-        Some(at) => format!("its last contact was at {}", timestamp(at)),
-        None => "it has never been in contact".to_owned(),
-    };
-    let cause = format!("{} in formation {app} is silent: {contact}", device.name());
-    let Some(expired_at) = certificate_expired_at else {
-        return Problem::new(ProblemKind::SILENT_DEVICES, cause);
-    };
-    let cause = format!("{cause}, and its certificate expired at {}", timestamp(expired_at));
-    let diagnosis = Diagnosis::new(cause, "let it renew, or enroll it again");
-    let mut problem = Problem::diagnosed(ProblemKind::SILENT_DEVICES, diagnosis);
-    problem.details.shared_cause = Some(INVALID_CERTIFICATES);
-    problem
+        PresenceReason::HeartbeatOverdue { .. } => diagnosed(
+            "check that its application runs, and that each heartbeat changes the document"
+                .to_owned(),
+        ),
+        PresenceReason::DocumentsOutstanding { .. } => diagnosed(format!(
+            "reconnect it, or give up on the documents with `peat-gateway formation dismiss {app} --device {name}`"
+        )),
+        _ => Problem::new(ProblemKind::SILENT_DEVICES, cause),
+    }
 }
 
 fn excess_traffic(app: &str, device: &Device, since: u64) -> Problem {

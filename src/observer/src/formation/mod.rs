@@ -41,7 +41,7 @@ use crate::link::connection::{ARRIVALS_MAX, LinkServer};
 use crate::link::dialing::{self, DialContext};
 use crate::link::enrollment::EnrollmentHandler;
 use crate::link::own_certificate::OwnCertificate;
-use crate::link::targets::{Targets, targets};
+use crate::link::targets::{PassingClients, Targets, targets};
 pub(crate) use admission::Admission;
 pub(crate) use context::FormationContext;
 #[cfg(test)]
@@ -144,6 +144,11 @@ pub(crate) async fn run<J: Journal>(
         peer_errors: peer_errors.clone(),
         certificate: certificate.clone(),
         access: access.clone(),
+        passing: PassingClients::new(
+            context.proposer.journal.clone(),
+            context.observer.formations.clone(),
+            formation.clone(),
+        ),
         outbound: context.observer.formations.static_peer_guard(&org),
         shutdown: links_shutdown.clone(),
     };

@@ -5,7 +5,8 @@
 //! one connection per peer, and may close or lose track of the one that works.
 //!
 //! An attempt sends several kilobytes into a link that other devices may share, so attempts get rarer the longer a
-//! device stays away, and rarer still once another identity has its address.
+//! device stays away, and rarer still once another identity has its address. A passing client is dialed only for a
+//! moment, in case the gateway itself has ended the connection.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -24,10 +25,10 @@ use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::handshake::HandshakeError;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_mesh::link::Link;
-use peat_gateway_net::guard::{Guard, ResolveError};
+use peat_gateway_net::guard::Guard;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::access::Access;
@@ -37,7 +38,7 @@ use super::crossing::{Crossing, Crossings};
 use super::occupants::Occupants;
 use super::own_certificate::OwnCertificate;
 use super::peer_errors::FormationPeerErrors;
-use super::targets::{Target, Targets};
+use super::targets::{PassingClients, Target, Targets};
 use crate::device::timing::POLL_INTERVAL;
 
 /// Initial backoff before redialing a device. Doubles with each attempt.
@@ -59,13 +60,13 @@ const DISPLACED_DELAY: RedialDelay =
     RedialDelay { static_peer: Duration::from_secs(60), other: Duration::from_secs(3600) };
 /// How long a device that isn't a static peer is dialed after it was lost.
 const ABSENCE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+/// How long a passing client is dialed after it was lost. An unanswered attempt takes 10 s.
+const PASSING_REDIAL_TIME: Duration = Duration::from_secs(10);
 /// How long a device that has dialed the gateway gets to do so again. peat-node tries every 5 s.
 const OWN_REDIAL_TIME: Duration = POLL_INTERVAL.saturating_add(Duration::from_secs(2));
 /// Delay between closing a link and redialing the device. Without it, the device may mistake the new
 /// connection for the closed one.
 const RECONNECT_DELAY: Duration = Duration::from_millis(500);
-/// Timeout for resolving a device's hostname.
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of devices that are reported for connecting without authenticating. Bounded because
 /// anyone can connect.
 const SILENT_REPORTED_MAX: usize = 64;
@@ -136,6 +137,7 @@ pub(crate) struct DialContext {
     pub(crate) peer_errors: FormationPeerErrors,
     pub(crate) certificate: OwnCertificate,
     pub(crate) access: Access,
+    pub(crate) passing: PassingClients,
     pub(crate) outbound: Guard,
     pub(crate) shutdown: CancellationToken,
 }
@@ -290,6 +292,7 @@ async fn dial_with_backoff(
         if wait_for_inbound(inbound, target).await {
             delays = REDIAL_BACKOFF.build();
             lost_at = Instant::now();
+            target.had_link = true;
         }
         if !target.is_static && (target.addresses.is_empty() || lost_at.elapsed() > ABSENCE_MAX) {
             return;
@@ -302,12 +305,18 @@ async fn dial_with_backoff(
             }
             continue;
         };
+        let was_just_lost = target.had_link && lost_at.elapsed() < PASSING_REDIAL_TIME;
+        if !target.is_static && !was_just_lost && context.passing.contains(id).await {
+            // A certificate, a heartbeat or an operator may still make it a device.
+            pause(REDIAL_DELAY_MAX.max(absent_delay(lost_at.elapsed(), false)), inbound).await;
+            continue;
+        }
         // An absent device's certificate may expire, which matters only once it is back.
         if !context.access.may_dial(id, target.is_static).await {
             sleep(REDIAL_DELAY_MAX).await;
             continue;
         }
-        let mut sockets = resolve(context, id, target).await;
+        let mut sockets = target.resolve(id, &context.outbound, &context.peer_errors).await;
         let taken = sockets.extract_if(.., |socket| occupants.has_other(*socket, id)).count();
         if taken > 0 && sockets.is_empty() {
             // A static peer takes over as soon as its address is free, as when it moves to a new secret.
@@ -351,6 +360,7 @@ async fn dial_with_backoff(
                 crossing.set_outbound(None);
                 delays = REDIAL_BACKOFF.build();
                 lost_at = Instant::now();
+                target.had_link = true;
                 redials_if_empty = reason != Some(CloseReason::Silent);
                 if let Some(reason) = reason {
                     tracing::info!(peer = %id, ?reason, "reconnecting to device");
@@ -442,32 +452,10 @@ fn suggests_other_dialect(error: &LinkError) -> bool {
     )
 }
 
-/// Resolves addresses on every attempt, because pod addresses change.
-async fn resolve(context: &DialContext, id: EndpointId, target: &Target) -> Vec<SocketAddr> {
-    let guard = if target.is_static { &context.outbound } else { &Guard::unrestricted() };
-    let mut sockets = Vec::new();
-    let mut denial = None;
-    for address in &target.addresses {
-        let Some((host, Ok(port))) =
-            address.rsplit_once(':').map(|(host, port)| (host, port.parse()))
-        else {
-            continue;
-        };
-        match timeout(RESOLVE_TIMEOUT, guard.resolve(host, port)).await {
-            Ok(Ok(found)) => sockets.extend(found),
-            Ok(Err(ResolveError::Denied(denied))) => denial = denial.or(Some(denied)),
-            Ok(Err(error)) => tracing::debug!(%error, address, "failed to resolve device address"),
-            Err(_) => tracing::debug!(address, "timed out resolving device address"),
-        }
-    }
-    if let Some(denied) = denial.filter(|_| sockets.is_empty()) {
-        context.peer_errors.record_not_dialed(id, &denied.to_string());
-    }
-    sockets
-}
-
 #[cfg(test)]
 mod tests {
+    use tokio::time::timeout;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]

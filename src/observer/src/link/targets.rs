@@ -1,10 +1,25 @@
 //! Selects the devices that a formation dials.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
+use peat_gateway_control::formations::Formations;
+use peat_gateway_host::internal::spawn_blocking;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::identity::{self, EndpointId};
-use peat_gateway_state::record::{Peer, PeerDialect};
+use peat_gateway_net::guard::{Guard, ResolveError};
+use peat_gateway_state::ReadError;
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::record::{Formation, Peer, PeerDialect};
+use tokio::time::timeout;
+
+use super::peer_errors::FormationPeerErrors;
+use crate::journal::Journal;
+
+/// Timeout for resolving a device's hostname.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A device to dial.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +33,62 @@ pub(crate) struct Target {
     /// Whether an organization entered it, which makes it subject to the outbound policy. Other devices are dialed only
     /// at the address that they connected from.
     pub(crate) is_static: bool,
+    /// Whether it was connected when the formation was last observed, or has connected since.
+    pub(crate) had_link: bool,
+}
+
+impl Target {
+    /// Resolves addresses on every attempt, because pod addresses change.
+    pub(super) async fn resolve(
+        &self,
+        id: EndpointId,
+        outbound: &Guard,
+        peer_errors: &FormationPeerErrors,
+    ) -> Vec<SocketAddr> {
+        let guard = if self.is_static { outbound } else { &Guard::unrestricted() };
+        let mut sockets = Vec::new();
+        let mut denial = None;
+        for address in &self.addresses {
+            let Some((host, Ok(port))) =
+                address.rsplit_once(':').map(|(host, port)| (host, port.parse()))
+            else {
+                continue;
+            };
+            match timeout(RESOLVE_TIMEOUT, guard.resolve(host, port)).await {
+                Ok(Ok(found)) => sockets.extend(found),
+                Ok(Err(ResolveError::Denied(denied))) => denial = denial.or(Some(denied)),
+                Ok(Err(error)) => {
+                    tracing::debug!(%error, address, "failed to resolve device address")
+                }
+                Err(_) => tracing::debug!(address, "timed out resolving device address"),
+            }
+        }
+        if let Some(denied) = denial.filter(|_| sockets.is_empty()) {
+            peer_errors.record_not_dialed(id, &denied.to_string());
+        }
+        sockets
+    }
+}
+
+/// Recognizes the passing clients of one formation, which aren't worth dialing. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct PassingClients(Arc<dyn Fn(PublicKey) -> Result<bool, ReadError> + Send + Sync>);
+
+impl PassingClients {
+    pub(crate) fn new<J: Journal>(
+        journal: J,
+        formations: Arc<Formations>,
+        formation: Formation,
+    ) -> Self {
+        Self(Arc::new(move |key| formations.is_passing_client(&*journal.view(), &formation, &key)))
+    }
+
+    /// Returns whether the committed state shows a device to be a passing client.
+    pub(crate) async fn contains(&self, id: EndpointId) -> bool {
+        let is_passing = self.0.clone();
+        let key = PublicKey(*id.as_bytes());
+        matches!(spawn_blocking(move || is_passing(key)).await, Ok(Ok(true)))
+    }
 }
 
 /// Devices to dial, by endpoint ID.
@@ -61,6 +132,7 @@ pub(crate) fn targets(
         let target = found.entry(id).or_default();
         target.addresses.extend(peer.addresses.iter().cloned());
         target.dialect = dialect;
+        target.had_link = peer.link.is_some();
     }
     found.remove(&own);
     (found, unnamed)

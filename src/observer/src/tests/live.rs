@@ -12,6 +12,7 @@ use peat_gateway_mesh::identity;
 use peat_gateway_mesh::node::Change;
 use peat_gateway_state::ids::{DocumentKey, Epoch};
 use peat_gateway_state::record::{Peer, PeerLink};
+use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::fake_journal::{FakeJournal, Mode, SECRET};
@@ -167,6 +168,33 @@ async fn device_that_never_redials_is_dialed_after_the_gateway_closes_its_link()
     assert_eq!(dialed.unwrap().unwrap().peer_id(), id);
     observer.stop().await;
     device.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_leader_dials_a_passing_client_only_if_it_was_still_connected() {
+    let journal = FakeJournal::new();
+    let remember = async |name: &str, link| {
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        journal.stored.lock().unwrap().peers.push(Peer {
+            peer_id: identity::endpoint_id(&SECRET, name).to_string(),
+            addresses: vec![socket.local_addr().unwrap().to_string()],
+            last_seen: 1,
+            dialect: None,
+            documents_behind: Some(0),
+            link,
+            uncertified: Some(true),
+        });
+        socket
+    };
+    let gone = remember("gone", None).await;
+    let connected = remember("connected", Some(PeerLink { since: 1, epoch: Epoch(1) })).await;
+    let observer = Observer::start(journal.clone(), Vec::new());
+    // More packets than one flight has, so that a dial of the other client would have arrived too.
+    for _ in 0..4 {
+        timeout(WAIT_TIMEOUT, connected.recv(&mut [0; 1500])).await.expect("a dial").unwrap();
+    }
+    assert!(gone.try_recv(&mut [0; 1500]).is_err(), "the client that had left was dialed");
+    observer.stop().await;
 }
 
 /// A leader that fails soon after its election must leave the wait to its successor.

@@ -15,6 +15,7 @@
     devicePage,
     isMuted,
     mute,
+    presenceReason,
     presenceState,
     readVia,
     unmute,
@@ -69,14 +70,15 @@
     ...(brief ? [] : ['Interval', '']),
   ]}
   numeric={['Round trip', 'Outstanding', 'Interval']}
-  empty="No devices yet. A device is listed once it has connected or has a certificate."
+  empty="No devices yet. A device is listed once it has connected, or has a certificate or a heartbeat."
 >
   {#snippet cells(device)}
     {const relay = $derived(relayOf(device))}
     {const isConnected = $derived(device.state === 'connected')}
     <td><a href={devicePage(formation, device.endpoint_id)}><Name text={deviceName(device)} /></a></td>
     <td>
-      <State {...presenceState(device, !!relay)} />
+      <State {...presenceState(device)} />
+      {#if presenceReason(device)}<small title={device.explanation}>{presenceReason(device)}</small>{/if}
       {#if isMuted(device)}
         <small>
           {device.state === 'silent' ? '' : 'muted'} until <Time at={device.muted_until} only="clock" />

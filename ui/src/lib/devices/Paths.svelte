@@ -9,7 +9,7 @@
   import Name from '$lib/components/Name.svelte';
   import Part from '$lib/components/Part.svelte';
   import State from '$lib/components/State.svelte';
-  import { pathsOf } from '$lib/devices/paths';
+  import { hasConnection, pathsOf } from '$lib/devices/paths';
   import { type Device, deviceName, devicePage, presenceState } from '$lib/devices/presence';
   import { shortId } from '$lib/text/names';
   import { amount, counted } from '$lib/text/units';
@@ -24,8 +24,8 @@
   const expanded = new SvelteSet<string>();
 </script>
 
-{#snippet chip(device: Device, hasRelay = false)}
-  {const { tone, text } = $derived(presenceState(device, hasRelay))}
+{#snippet chip(device: Device)}
+  {const { tone, text } = $derived(presenceState(device))}
   <a class="chip" href={devicePage(formation, device.endpoint_id)} title={text}>
     <State {tone} />
     <span class="clip"><Name text={deviceName(device)} /></span>
@@ -43,12 +43,12 @@
   </button>
 {/snippet}
 
-{#snippet group(id: string, title: string, devices: Device[], hasRelay = false)}
+{#snippet group(id: string, title: string, devices: Device[])}
   <div class="group">
     <small>{title}: {counted(devices.length, 'device')}</small>
     <div class="chips">
       {#each expanded.has(id) ? devices : devices.slice(0, DEVICES_MAX) as device (device.endpoint_id)}
-        {@render chip(device, hasRelay)}
+        {@render chip(device)}
       {/each}
       {#if devices.length > DEVICES_MAX}
         {@render toggle(id, `${amount(devices.length - DEVICES_MAX)} more`)}
@@ -73,9 +73,9 @@
                 {#if direct.length}<li>{@render group('direct', 'Connected directly', direct)}</li>{/if}
                 {#each expanded.has('relays') ? relayed : relayed.slice(0, RELAYS_MAX) as { via, relay, devices } (via)}
                   {const name = $derived(relay ? deviceName(relay) : shortId(via))}
-                  <li class={{ broken: relay?.state !== 'connected' }}>
+                  <li class={{ broken: !relay || !hasConnection(relay) }}>
                     {#if relay}{@render chip(relay)}{:else}<span class="chip">{name}</span>{/if}
-                    <ul><li>{@render group(via, 'Through this relay', devices, true)}</li></ul>
+                    <ul><li>{@render group(via, 'Through this relay', devices)}</li></ul>
                   </li>
                 {/each}
                 {#if relayed.length > RELAYS_MAX}

@@ -16,7 +16,17 @@ export interface Paths {
   unreached: Device[];
 }
 
-/** Omits the devices that are retired or were never seen, unless they have a relay. */
+/** A silent device has a connection if only its heartbeat is overdue. */
+export function hasConnection({ state, keys }: Device): boolean {
+  return state === 'connected' || (state === 'silent' && !!keys?.some((key) => key.connected));
+}
+
+function isMissed(device: Device): boolean {
+  if (device.reason === 'passing_client' || device.reason === 'former_key') return false;
+  return !hasConnection(device) && (device.state === 'silent' || device.state === 'disconnected');
+}
+
+/** Omits the devices of which no contact is expected, unless they have a relay. */
 export function pathsOf(devices: Device[], relays: Schemas['RelayView'][]): Paths {
   const byId = new Map(devices.map((device) => [device.endpoint_id, device]));
   const viaOf = new Map(relays.map(({ endpoint_id, via }) => [endpoint_id, via]));
@@ -26,7 +36,7 @@ export function pathsOf(devices: Device[], relays: Schemas['RelayView'][]): Path
       STATE_ORDER.indexOf(one.state) - STATE_ORDER.indexOf(other.state) ||
       collator.compare(one.node_id ?? one.endpoint_id, other.node_id ?? other.endpoint_id),
   );
-  const isRelayed = ({ state, endpoint_id }: Device) => state !== 'connected' && viaOf.has(endpoint_id);
+  const isRelayed = (device: Device) => !hasConnection(device) && viaOf.has(device.endpoint_id);
   const groups = new Map<string, Device[]>();
   for (const device of sorted.filter(isRelayed)) {
     const via = viaOf.get(device.endpoint_id)!;
@@ -34,12 +44,12 @@ export function pathsOf(devices: Device[], relays: Schemas['RelayView'][]): Path
   }
   const others = sorted.filter((device) => !isRelayed(device) && !groups.has(device.endpoint_id));
   return {
-    direct: others.filter(({ state }) => state === 'connected'),
+    direct: others.filter(hasConnection),
     relayed: [...groups]
       .map(([via, devices]) => ({ via, relay: byId.get(via), devices }))
       .sort(
         (one, other) => other.devices.length - one.devices.length || collator.compare(one.via, other.via),
       ),
-    unreached: others.filter(({ state }) => state === 'silent' || state === 'disconnected'),
+    unreached: others.filter(isMissed),
   };
 }

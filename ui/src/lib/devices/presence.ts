@@ -17,8 +17,6 @@ type Identity = Pick<Device, 'endpoint_id' | 'node_id'>;
 
 export const STATES = ['connected', 'disconnected', 'silent', 'retired', 'never_seen'] as const;
 const PERMISSION = 'formation:update';
-/** Twice the precision of a device's last contact. */
-const RELAYED_CONTACT_MS_MAX = 120_000;
 
 /** Returns the page of a device, by node ID or endpoint ID. */
 export function devicePage(formation: InFormation, device: string): string {
@@ -40,14 +38,20 @@ export function readVia(formation: InFormation, { state, endpoint_id }: Device):
   return relays?.find((relay) => relay.endpoint_id === endpoint_id)?.via;
 }
 
-/** A device without a connection is shown as relayed if it has a relay and a recent contact. */
-export function presenceState(device: Device, hasRelay = false): { tone: Tone; text: string } {
-  const isRecent = connection.now - (device.last_contact ?? 0) < RELAYED_CONTACT_MS_MAX;
-  if (device.state === 'disconnected' && hasRelay && isRecent)
-    return orUnknown({ tone: 'well', text: 'relayed' });
+/** Returns the label of a device's state, which is the same on every page. */
+export function presenceState(device: Pick<Device, 'state' | 'reason' | 'muted_until'>): {
+  tone: Tone;
+  text: string;
+} {
+  if (device.reason === 'relayed') return orUnknown({ tone: 'well', text: 'relayed' });
   if (device.state === 'silent')
     return isMuted(device) ? { tone: 'off', text: 'silent, muted' } : { tone: 'warn', text: 'silent' };
   return orUnknown({ tone: device.state === 'connected' ? 'well' : 'off', text: inWords(device.state) });
+}
+
+/** Returns the reason for a state, unless its label already has it. */
+export function presenceReason({ reason }: Pick<Device, 'reason'>): string {
+  return reason && reason !== 'relayed' ? inWords(reason) : '';
 }
 
 /** Counts the devices, such as `12 devices, 9 connected, 1 silent`. The rest are relayed or disconnected. */

@@ -9,10 +9,10 @@
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
-  import { orUnknown } from '$lib/components/tone';
-  import { deviceName, devicePage } from '$lib/devices/presence';
-  import { checkLinks, dismissOutstanding, linkState, qualityOf, setBudget } from '$lib/formations/links';
+  import { STATES, deviceName, devicePage, presenceReason, presenceState } from '$lib/devices/presence';
+  import { checkLinks, dismissOutstanding, qualityOf, setBudget } from '$lib/formations/links';
   import ActButton from '$lib/forms/ActButton.svelte';
+  import { inWords } from '$lib/text/names';
   import { commandLine } from '$lib/text/shell';
   import { amount, byteSize, counted } from '$lib/text/units';
 
@@ -34,15 +34,17 @@
       noun: 'device',
       sorts: {
         Device: 'node_id',
-        State: 'connected',
+        State: 'state',
         Outstanding: 'outstanding',
         Traffic: 'bytes',
         Link: 'round_trip_ms',
         'Last check': 'checked_at',
       },
       shows: [
-        ['connected:true', 'connected'],
-        ['connected:false', 'offline'],
+        ...STATES.filter((state) => state !== 'never_seen').map((state): [string, string] => [
+          `state:${state}`,
+          inWords(state),
+        ]),
         ['complete:false', 'catching up'],
       ],
     }}
@@ -59,11 +61,16 @@
       <td>
         <a href={devicePage(formation, link.endpoint_id)}><Name text={deviceName(link)} /></a>
       </td>
-      <td><State {...orUnknown(linkState(link))} /></td>
+      <td>
+        {#if link.state}<State {...presenceState({ state: link.state, reason: link.reason })} />{/if}
+        {#if presenceReason(link)}<small>{presenceReason(link)}</small>{/if}
+      </td>
       <td>{amount(link.outstanding)}</td>
       <td>{byteSize(link.received_bytes + link.sent_bytes)}</td>
       <td>{qualityOf(link)}</td>
-      <td><Time at={link.checked_at} only="age" /></td>
+      <td>
+        {#if link.checking}checking{:else}<Time at={link.checked_at} only="age" />{/if}
+      </td>
     {/snippet}
     {#snippet details(link)}
       <dl>

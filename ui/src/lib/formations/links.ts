@@ -2,7 +2,6 @@
 
 import { send } from '$lib/api/client';
 import type { InFormation, Schemas } from '$lib/api/routes';
-import type { Tone } from '$lib/components/tone';
 import type { Act } from '$lib/forms/acts.svelte';
 import { commandLine } from '$lib/text/shell';
 import { clockTime } from '$lib/text/time';
@@ -15,11 +14,6 @@ const SHORT_ID_DIGITS = 10;
 
 function nameOf({ node_id, endpoint_id }: Link): string {
   return node_id ?? endpoint_id.slice(0, SHORT_ID_DIGITS);
-}
-
-export function linkState({ connected, checking, outstanding }: Link): { tone: Tone; text: string } {
-  if (!connected) return { tone: outstanding ? 'warn' : 'off', text: 'offline' };
-  return checking ? { tone: 'off', text: 'checking' } : { tone: 'well', text: 'connected' };
 }
 
 export function qualityOf({ round_trip_ms, loss, reconnects }: Link): string {

@@ -9,9 +9,10 @@ use super::*;
 use crate::devices::monitor::look;
 
 /// Applies what the leader would report now, and returns how many devices that concerns.
-async fn report(cluster: &Memory) -> usize {
+async fn report(service: &Service, cluster: &Memory) -> usize {
+    let rosters = service.devices.active_rosters().await.unwrap();
     let snapshot = cluster.read(Consistency::default(), READ_TIMEOUT).await.unwrap();
-    let (_, reports) = look(snapshot.reader(), "gateway", &BTreeMap::new()).unwrap();
+    let (_, reports) = look(snapshot.reader(), &rosters, &BTreeMap::new()).unwrap();
     let mut devices = 0;
     for (formation, transitions) in reports {
         devices += transitions.len();
@@ -32,8 +33,8 @@ async fn row_that_waits_for_a_successor_is_not_reported_again() {
     let revoking = RevocationRequest::default();
     service.certificates.revoke(&call(), "acme", "alpha", "drone-1", revoking).await.unwrap();
 
-    report(&cluster).await;
-    assert_eq!(report(&cluster).await, 0);
+    report(&service, &cluster).await;
+    assert_eq!(report(&service, &cluster).await, 0);
     let snapshot = cluster.read(Consistency::default(), READ_TIMEOUT).await.unwrap();
     let id = formation_ref::FormationRef::parse("acme", "alpha").unwrap();
     let kept = query::device_presence(snapshot.reader(), (&id.org, &id.app), &public(1)).unwrap();

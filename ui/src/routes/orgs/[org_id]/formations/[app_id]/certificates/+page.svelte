@@ -10,7 +10,6 @@
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
-  import { orUnknown } from '$lib/components/tone';
   import {
     certificateState,
     certificatePage,
@@ -58,8 +57,8 @@
         Expires: 'valid_until',
       },
       shows: [
-        ['connected:true', 'connected'],
-        ['connected:false', 'offline'],
+        ['connected:true', 'with a connection'],
+        ['connected:false', 'without a connection'],
         ['state:valid', 'valid'],
         ['state:expired', 'expired'],
         ['state:revoked', 'revoked'],
@@ -77,7 +76,7 @@
       <td><State {...certificateState(device, connection.now)} /></td>
       <td>
         {#if device.connected}
-          <State {...orUnknown({ tone: 'well', text: 'connected' })} />
+          now
         {:else}
           <Time at={device.last_seen} only="age" />
         {/if}

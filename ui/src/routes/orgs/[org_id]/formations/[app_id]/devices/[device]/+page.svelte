@@ -21,7 +21,6 @@
     isMuted,
     mute,
     presenceState,
-    readVia,
     replaceDevice,
     toggleRetired,
     unmute,
@@ -39,9 +38,11 @@
   let { params } = $props();
   const source = $derived(read('/orgs/{org_id}/formations/{app_id}/devices/{device}', params));
   const readsDocuments = $derived(session.may('document:read', params));
+  // A node ID may also be derived from the shared key, without a certificate.
+  const isCertified = $derived(source.data?.keys?.at(-1)?.certificate !== 'none');
   const certificate = $derived.by(() => {
     const [{ org_id, app_id }, node_id] = [params, source.data?.node_id];
-    return node_id
+    return node_id && isCertified
       ? read('/orgs/{org_id}/formations/{app_id}/certificates/{node_id}', { org_id, app_id, node_id }).data
       : undefined;
   });
@@ -76,7 +77,8 @@
       <dl>
         <dt>State</dt>
         <dd>
-          <State {...presenceState(device, !!readVia(params, device))} />
+          <State {...presenceState(device)} />
+          {#if device.explanation}<small>({device.explanation})</small>{/if}
           {#if device.retired && device.state !== 'retired'}<small>(retired once it disconnects)</small>{/if}
         </dd>
         <dt>Since</dt>
@@ -101,7 +103,7 @@
         {#if session.may('certificate:read', params)}
           <dt>Certificate</dt>
           <dd>
-            {#if device.node_id}
+            {#if device.node_id && isCertified}
               {#if certificate}<State {...certificateState(certificate, connection.now)} />{/if}
               <a href={certificatePage(params, device.node_id)}>View or revoke</a>
             {:else}
