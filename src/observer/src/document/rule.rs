@@ -4,7 +4,7 @@
 //! a version that the gateway has never seen is a write, unless it may be one that the gateway missed:
 //!
 //! ```text
-//!  from the device that delivered the current version ────────────► Replace
+//!  from the current version's source, except a relay's backlog ───► Replace
 //!  from a relay, after versions were missed ──────────────────────► Diverge
 //!  live, in place of the current version, and none were missed ───► Replace
 //!  anything else, such as a returning device's ───────────────────► ReplaceAndDiverge
@@ -67,6 +67,12 @@ impl Report {
         self.is_source && !self.is_relay
     }
 
+    /// Whether the device that delivered the current version has moved on. A relay may have picked up an old copy while it
+    /// was away.
+    fn continues_source(self) -> bool {
+        self.is_write && self.is_source && (self.is_live || !self.is_relay)
+    }
+
     /// Whether the version may be one that its writer has already replaced.
     fn may_be_old(self) -> bool {
         !self.is_write || (self.is_relay && self.gap == Gap::Certain)
@@ -97,9 +103,34 @@ pub(crate) fn decide(report: Report) -> Decision {
         Some(Ordering::Greater) => Decision::Replace,
         Some(Ordering::Less) if report.is_reset => Decision::Diverge,
         Some(Ordering::Less) => Decision::Ignore,
-        _ if !report.is_held || (report.is_write && report.is_source) => Decision::Replace,
+        _ if !report.is_held || report.continues_source() => Decision::Replace,
         _ if report.may_be_old() => Decision::Diverge,
         _ if report.is_successor() => Decision::Replace,
         _ => Decision::ReplaceAndDiverge,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backlog_of_a_relay_never_replaces_a_held_version_without_the_mark() {
+        for gap in [Gap::None, Gap::Possible, Gap::Certain] {
+            for is_source in [false, true] {
+                let report = Report {
+                    order: None,
+                    is_reset: false,
+                    is_write: true,
+                    is_live: false,
+                    is_source,
+                    is_relay: true,
+                    position: Position::Current,
+                    gap,
+                    is_held: true,
+                };
+                assert_ne!(decide(report), Decision::Replace, "{report:?}");
+            }
+        }
     }
 }
