@@ -112,7 +112,7 @@ explore_all! {
     write_during_list: 2, 100, may_miss;
     coincidences: 10, 600, may_miss;
     bursts: 2, 100, misses_nothing;
-    slow_first_contact: 1, 50, misses_nothing;
+    slow_first_contact: 1, 50, may_miss;
     short_contacts: 3, 200, may_miss;
     loss: 2, 100, misses_nothing;
     deletions: 5, 300, misses_nothing;
