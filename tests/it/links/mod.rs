@@ -203,7 +203,9 @@ fn every_short_contact_makes_progress_until_the_backlog_is_complete() {
                 && link["sent_bytes"].as_u64() > Some(0),
             "{link}"
         );
-        assert!(site.formation("links", &[]).contains("\nunit-7  connected  0 "));
+        let table = site.formation("links", &[]);
+        let row = table.lines().nth(1).expect("a row").split_whitespace();
+        assert!(row.take(4).eq(["unit-7", "connected", "-", "0"]), "{table}");
     });
 }
 
