@@ -29,7 +29,7 @@ pub(crate) use summary::DeviceSummary;
 /// How long after connecting a device still pushes its backlog, in frames that look like live writes. On a slow link,
 /// that lasts until the link is no longer busy.
 pub(crate) const OPENING_TIME: Duration = SPREAD_TIME;
-/// How long the first request waits for that push to end on a local network. On other links, it is that time.
+/// How long the first request waits for that push to end on a local network. Other links wait [`OPENING_TIME`].
 const LOCAL_FIRST_REQUEST_DELAY_MAX: Duration = PUSH_COOLDOWN;
 /// A check is worth its cost on a local network if the device has at most this many more documents than changes.
 const CHEAP_DOCUMENTS_MAX: u64 = 8;

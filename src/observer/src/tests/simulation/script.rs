@@ -40,7 +40,7 @@ pub(super) struct Script {
     pub is_cold: bool,
     /// Each with its time since that beginning.
     pub steps: Vec<(Duration, Step)>,
-    /// How long traffic and status are measured. The run goes on until every write has arrived.
+    /// How long traffic and status are measured. The run continues until every write has arrived.
     pub duration: Duration,
     pub random: SplitMix64,
 }
