@@ -75,6 +75,11 @@ fn misses_nothing(report: &Report) {
     assert_eq!(report.missed, 0, "{report:?}");
 }
 
+/// A lone write can follow one of a slow check's many pages.
+fn misses_at_most_one(report: &Report) {
+    assert!(report.missed <= 1, "{report:?}");
+}
+
 fn is_steady(report: &Report) {
     misses_nothing(report);
     assert!(report.complete_percent() >= 95.0, "{report:?}");
@@ -112,7 +117,7 @@ explore_all! {
     write_during_list: 2, 100, may_miss;
     coincidences: 10, 600, may_miss;
     bursts: 2, 100, misses_nothing;
-    slow_first_contact: 1, 50, may_miss;
+    slow_first_contact: 1, 50, misses_at_most_one;
     short_contacts: 3, 200, may_miss;
     loss: 2, 100, misses_nothing;
     deletions: 5, 300, misses_nothing;
