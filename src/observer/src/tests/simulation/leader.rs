@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use peat_gateway_control::completeness::CompletenessStatus;
 use peat_gateway_mesh::dialect::Dialect;
@@ -36,12 +36,16 @@ pub(super) type Stored = BTreeMap<PublicKey, DeviceSummary>;
 
 pub(super) struct Leader {
     pub(super) handles: BTreeMap<LinkId, LinkHandle>,
+    /// Until when received frames wait.
+    pub(super) busy_until: Instant,
     journal: FakeJournal,
     observation: Observation<FakeJournal>,
     links: Links,
     progress: Progress,
     summaries: Summaries,
     metrics: Metrics,
+    /// The frames that wait for the CPU, and those that it has taken.
+    received: VecDeque<Arrival>,
     frames: VecDeque<Arrival>,
     permits: Arc<Semaphore>,
     /// The items of the proposal in flight.
@@ -71,12 +75,14 @@ impl Leader {
         progress.publish(observation.devices.summarize(0, now.instant), now.instant);
         Self {
             handles: BTreeMap::new(),
+            busy_until: now.instant,
             journal,
             observation,
             links,
             progress,
             summaries,
             metrics,
+            received: VecDeque::new(),
             frames: VecDeque::new(),
             permits: Arc::new(Semaphore::new(1)),
             proposed: Vec::new(),
@@ -133,7 +139,7 @@ impl Leader {
         let permit = Arc::clone(&self.permits).try_acquire_many_owned(0).unwrap();
         let receipt = self.handles[&link].receipt(permit, None);
         let Delivery { frame, is_listed } = delivery;
-        self.frames.push_back(Arrival::Frame { link, frame, is_listed, receipt });
+        self.received.push_back(Arrival::Frame { link, frame, is_listed, receipt });
     }
 
     /// Asks for a check of all devices, as an operator does.
@@ -157,7 +163,13 @@ impl Leader {
     }
 
     /// Does the work that is due, and fills the outboxes. Returns when there is more.
-    pub(super) fn work(&mut self, now: Moment) -> Option<Instant> {
+    pub(super) fn work(&mut self, byte_time: Duration, now: Moment) -> Option<Instant> {
+        while let Some(arrival) = self.received.pop_front_if(|_| self.busy_until <= now.instant) {
+            if let Arrival::Frame { frame, .. } = &arrival {
+                self.busy_until = now.instant + byte_time * frame.payload.len() as u32;
+            }
+            self.frames.push_back(arrival);
+        }
         let is_due = |time: Option<Instant>| time.is_some_and(|time| time <= now.instant);
         if !self.frames.is_empty() || is_due(self.observation.deferred_until()) {
             observe(&mut self.observation, &mut self.frames, &self.metrics, || now).unwrap();
@@ -166,7 +178,11 @@ impl Leader {
             self.observation.review(now, now.unix_ms).unwrap();
         }
         self.links.dispatch(&mut self.observation, now);
-        self.review_due(now).into_iter().chain(self.observation.deferred_until()).min()
+        let next_frame_at = self.received.front().map(|_| self.busy_until);
+        [self.review_due(now), self.observation.deferred_until(), next_frame_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn review_due(&self, now: Moment) -> Option<Instant> {

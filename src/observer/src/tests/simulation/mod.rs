@@ -90,6 +90,19 @@ fn reconnects_once(report: &Report) {
     assert!(report.redials <= 1, "{report:?}");
 }
 
+/// Beyond a few checks, a device lists a document for each write, and once more if the list has met a write.
+fn lists_in_proportion(report: &Report) {
+    const CHECKS_MAX: u64 = 6;
+    let checked_max = report.writes + CHECKS_MAX * workloads::BULK_DOCUMENTS;
+    assert!(report.listed <= 2 * checked_max, "{report:?}");
+}
+
+/// Catching up takes no longer than the longest stall.
+fn recovers(report: &Report) {
+    misses_nothing(report);
+    assert!(report.wait_max <= Duration::from_secs(60), "{report:?}");
+}
+
 /// Declares two tests for each workload: with a few seeds, and with many for `./task test --long`.
 macro_rules! explore_all {
     ($($workload:ident: $few:literal, $many:literal, $check:ident;)*) => {
@@ -112,6 +125,10 @@ macro_rules! explore_all {
 explore_all! {
     idle: 1, 20, is_steady;
     steady: 2, 50, is_steady;
+    many_tracks: 2, 40, is_steady;
+    burst_among_tracks: 2, 50, misses_nothing;
+    bulk_writes: 1, 30, lists_in_proportion;
+    overload: 2, 40, recovers;
     check_while_writing: 2, 50, misses_nothing;
     check_without_a_pause: 1, 20, misses_nothing;
     write_during_list: 2, 100, may_miss;
@@ -122,6 +139,7 @@ explore_all! {
     loss: 2, 100, misses_nothing;
     deletions: 5, 300, misses_nothing;
     failover: 3, 200, reconnects_once;
+    persistent_stream: 6, 200, reconnects_once;
     polls: 2, 100, misses_nothing;
     echoes: 2, 100, misses_nothing;
     mission: 1, 40, misses_nothing;
@@ -139,6 +157,34 @@ fn burst_right_after_a_reconnect_is_found_although_its_documents_were_offered() 
         script.burst(connected_at + delay_ms, unit, &keys, 1);
         let report = World::run(script, false);
         assert_eq!(report.late, 0, "{delay_ms} ms: {report:?}");
+    }
+}
+
+/// The request for a document that the device has deleted meanwhile gets no response.
+#[test]
+fn unanswered_request_ends_while_large_positions_keep_arriving() {
+    let mut script = Script::new(0, 6);
+    let unit = script.add(Kind::PeatNode, Some(Path::KBIT_64));
+    script.members[unit].padding_bytes = 850;
+    let tracks = script.documents(unit, "tracks", 2);
+    script.write_in_turn(unit, &tracks, 500, 360_000);
+    script.at(5000, Step::Write(unit, "reports:gone".into()));
+    script.at(5050, Step::Delete(unit, "reports:gone".into()));
+    let report = World::run(script, false);
+    assert!(report.complete >= Duration::from_secs(240), "{report:?}");
+}
+
+/// Each message from the gateway makes a device store the document.
+#[test]
+fn document_that_changes_every_second_costs_its_device_one_message_per_change() {
+    for path in [Path::LOCAL, Path::MBIT_1, Path::KBIT_64] {
+        let mut script = Script::new(0, 2);
+        let unit = script.add(Kind::PeatNode, Some(path));
+        let keys = script.documents(unit, "reports", 20);
+        script.write_in_turn(unit, &keys[..1], 1000, 100_000);
+        let report = World::run(script, false);
+        assert!(report.load.writes <= report.writes + 5, "{path:?}: {report:?}");
+        assert!(report.wait_max <= Duration::from_secs(1), "{path:?}: {report:?}");
     }
 }
 

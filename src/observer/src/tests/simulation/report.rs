@@ -23,6 +23,8 @@ pub(super) struct Report {
     pub wait_max: Duration,
     /// The same, counting only the time in which the formation was `complete`.
     pub hidden_max: Duration,
+    /// The documents that devices have sent in lists.
+    pub listed: u64,
     /// The duration of the workload, to which the following figures refer.
     pub measured: Duration,
     pub complete: Duration,
@@ -46,6 +48,7 @@ impl Report {
         self.missed += other.missed;
         self.wait_max = self.wait_max.max(other.wait_max);
         self.hidden_max = self.hidden_max.max(other.hidden_max);
+        self.listed += other.listed;
         self.measured += other.measured;
         self.complete += other.complete;
         self.status_changes += other.status_changes;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
 
-use super::device::Kind;
+use super::device::{Kind, Streams};
 use super::network::Path;
 use crate::tests::random::Below as _;
 
@@ -14,6 +14,9 @@ pub(super) type Unit = usize;
 
 pub(super) struct Member {
     pub kind: Kind,
+    pub streams: Streams,
+    /// How much larger than the smallest its documents are.
+    pub padding_bytes: usize,
     /// `None` if it reaches the gateway only through other devices.
     pub uplink: Option<Path>,
     pub neighbors: Vec<Unit>,
@@ -32,6 +35,8 @@ pub(super) enum Step {
     Restore(Unit),
     RequestCheck,
     KillLeader,
+    /// The leader processes no frames for this long.
+    Stall(Duration),
 }
 
 pub(super) struct Script {
@@ -42,6 +47,8 @@ pub(super) struct Script {
     pub steps: Vec<(Duration, Step)>,
     /// How long traffic and status are measured. The run continues until every write has arrived.
     pub duration: Duration,
+    /// How long the leader takes to process a byte of a frame.
+    pub byte_time: Duration,
     pub random: SplitMix64,
 }
 
@@ -52,6 +59,7 @@ impl Script {
             is_cold: false,
             steps: Vec::new(),
             duration: Duration::from_secs(60 * minutes),
+            byte_time: Duration::ZERO,
             random: SplitMix64::seed_from_u64(seed),
         }
     }
@@ -65,7 +73,14 @@ impl Script {
     }
 
     pub(super) fn add(&mut self, kind: Kind, uplink: Option<Path>) -> Unit {
-        self.members.push(Member { kind, uplink, neighbors: Vec::new(), documents: Vec::new() });
+        self.members.push(Member {
+            kind,
+            streams: Streams::PerFrame,
+            padding_bytes: 0,
+            uplink,
+            neighbors: Vec::new(),
+            documents: Vec::new(),
+        });
         self.members.len() - 1
     }
 

@@ -1,6 +1,8 @@
 //! The workloads. A seed chooses a workload's links, sizes and times.
 
-use super::device::Kind;
+use std::time::Duration;
+
+use super::device::{Kind, Streams};
 use super::network::Path;
 use super::script::{Script, Step, Unit};
 
@@ -10,6 +12,8 @@ const ALL_PATHS: [Path; 4] = [Path::LOCAL, Path::MBIT_1, Path::KBIT_64, Path::KB
 const FAST_PATHS: [Path; 3] = [Path::LOCAL, Path::MBIT_1, Path::KBIT_64];
 /// A latest-only collection, and one with full histories.
 const COLLECTIONS: [&str; 2] = ["tracks", "reports"];
+/// The number of documents in [`bulk_writes`].
+pub(super) const BULK_DOCUMENTS: u64 = 300;
 
 /// A peat-node on one of these paths.
 fn peat_node(script: &mut Script, paths: &[Path]) -> Unit {
@@ -42,6 +46,63 @@ pub(super) fn steady(seed: u64) -> Script {
     script.write_in_turn(unit, &tracks[..1], SECOND, 9 * MINUTE);
     script.write_in_turn(unit, &commands, 9 * SECOND, 9 * MINUTE);
     script.write_in_turn(unit, &reports, 20 * SECOND, 9 * MINUTE);
+    script
+}
+
+/// Up to 36 positions a second of up to 1 KB, as from the relay of a whole fleet, and a command every 9 s.
+pub(super) fn many_tracks(seed: u64) -> Script {
+    let mut script = Script::new(seed, 3);
+    let unit = peat_node(&mut script, &[Path::LOCAL, Path::MBIT_1]);
+    script.members[unit].padding_bytes = script.pick(&[0, 200, 750]);
+    let count = script.pick(&[4, 12, 25, 36]);
+    for track in script.documents(unit, "tracks", count) {
+        script.write_in_turn(unit, &[track], SECOND, 170 * SECOND);
+    }
+    let commands = script.documents(unit, "commands", 60);
+    script.write_in_turn(unit, &commands, 9 * SECOND, 170 * SECOND);
+    script
+}
+
+/// The same for half a minute, in which the device exceeds its limit: with many documents, or by rewriting one.
+pub(super) fn burst_among_tracks(seed: u64) -> Script {
+    let mut script = many_tracks(seed);
+    script.steps.retain(|(time, _)| time.as_secs() < 30);
+    let mut keys = script.documents(0, "beacons", 130);
+    let at = 10 * SECOND + script.below(10 * SECOND);
+    if script.below(2) == 0 {
+        script.burst(at, 0, &vec![keys[0].clone(); 1000], 3);
+        keys.truncate(4);
+    }
+    script.burst(at + SECOND, 0, &keys, 1);
+    script
+}
+
+/// For an hour, a few of a device's many documents are written together, again and again.
+pub(super) fn bulk_writes(seed: u64) -> Script {
+    let mut script = Script::new(seed, 60);
+    let unit = peat_node(&mut script, &FAST_PATHS);
+    let keys = script.documents(unit, "tracks", BULK_DOCUMENTS);
+    let count = 10 + script.below(20) as usize;
+    let interval = 20 * SECOND + script.below(2 * MINUTE);
+    let times = (0..58 * MINUTE).step_by(interval as usize);
+    for (at, keys) in times.zip(keys.chunks(count).cycle()) {
+        script.burst(at, unit, keys, 2);
+    }
+    script
+}
+
+/// A slow leader stalls for 10 to 30 s, while a device adds four changes a second to a history.
+pub(super) fn overload(seed: u64) -> Script {
+    let mut script = Script::new(seed, 3);
+    script.byte_time = Duration::from_micros(script.pick(&[50, 100]));
+    let unit = peat_node(&mut script, &[Path::LOCAL, Path::MBIT_1]);
+    let report = script.documents(unit, "reports", 1);
+    script.write_in_turn(unit, &report, SECOND / 4, 2 * MINUTE);
+    let stall = Duration::from_secs(10 + script.below(20));
+    script.at(10 * SECOND, Step::Stall(stall));
+    if script.below(2) == 0 {
+        script.at(7 * SECOND, Step::KillLeader);
+    }
     script
 }
 
@@ -203,6 +264,16 @@ pub(super) fn failover(seed: u64) -> Script {
     script.write_in_turn(unit, &keys, 3 * SECOND, 3 * MINUTE);
     let at = 30 * SECOND + script.below(MINUTE);
     script.at(at, Step::KillLeader);
+    script
+}
+
+/// The same with a persistent stream. In half of the runs, the device begins to write only afterward.
+pub(super) fn persistent_stream(seed: u64) -> Script {
+    let mut script = failover(seed);
+    script.members[0].streams = script.pick(&[Streams::Expiring, Streams::Lasting]);
+    if script.below(2) == 0 {
+        script.steps.retain(|(time, step)| time.as_secs() > 90 || !matches!(step, Step::Write(..)));
+    }
     script
 }
 

@@ -51,3 +51,25 @@ impl Kind {
         (self == Self::PeatProtocol).then_some(Duration::from_secs(60))
     }
 }
+
+/// How a device uses its connection's streams. A persistent stream stays on the connection on which it was opened, even
+/// if that is dead, or if the device has lost track of it.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(in crate::tests::simulation) enum Streams {
+    PerFrame,
+    /// Pushes and replies share a stream, which is replaced after 30 s (`sync_channel.rs` of peat-mesh 0.6).
+    Expiring,
+    /// Lists use it too, and it lasts as long as its connection. This follows the changelog of peat-mesh 0.9.
+    Lasting,
+}
+
+impl Streams {
+    /// Returns how long a persistent stream is used.
+    pub(in crate::tests::simulation) fn age_max(self) -> Duration {
+        match self {
+            Self::PerFrame => Duration::ZERO,
+            Self::Expiring => Duration::from_secs(30),
+            Self::Lasting => Duration::MAX,
+        }
+    }
+}

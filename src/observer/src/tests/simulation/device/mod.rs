@@ -17,7 +17,7 @@ use peat_gateway_mesh::tombstone::{Direction, TOMBSTONE_BATCH_KEY, Tombstone};
 use crate::reply::LinkId;
 pub(super) use flow_control::COOLDOWN;
 use flow_control::FlowControl;
-pub(super) use kind::Kind;
+pub(super) use kind::{Kind, Streams};
 pub(super) use store::Version;
 use store::{Reconciled, Store};
 
@@ -42,6 +42,7 @@ pub(super) enum Task {
 
 /// What a device wants done.
 pub(super) enum Effect {
+    /// Send on the persistent stream, or else on the connection in the device's table, if there is either.
     Send(Frame),
     SendBatch(Vec<Frame>),
     /// End a request's stream, with the response that belongs on that stream.
@@ -69,6 +70,7 @@ pub(super) struct Device {
     pub(super) load: Load,
     /// How long the device takes to read a document.
     read_time: Duration,
+    padding_bytes: usize,
     collections: Collections,
     store: Store,
     flow_control: FlowControl,
@@ -80,13 +82,14 @@ pub(super) struct Device {
 }
 
 impl Device {
-    pub(super) fn new(kind: Kind, read_time: Duration) -> Self {
+    pub(super) fn new(kind: Kind, read_time: Duration, padding_bytes: usize) -> Self {
         let poll = (kind == Kind::PeatMesh).then_some(Effect::Later(POLL_INTERVAL, Task::Poll));
         Self {
             kind,
             has_entry: false,
             load: Load::default(),
             read_time,
+            padding_bytes,
             collections: Collections::default(),
             store: Store::default(),
             flow_control: FlowControl::new(),
@@ -132,7 +135,8 @@ impl Device {
     pub(super) fn write(&mut self, key: &str, number: u64, now: Duration) -> Version {
         let is_rebased = self.kind.keeps_one_change() && self.is_latest_only(key);
         let before = self.store.documents.remove(key).filter(|_| !is_rebased);
-        let version = Version::write(before.map(|version| version.document), number);
+        let history = before.map(|version| version.document);
+        let version = Version::write(history, number, self.padding_bytes);
         self.store.documents.insert(key.to_owned(), version.clone());
         if self.kind != Kind::PeatMesh {
             self.states.remove(key);
@@ -328,7 +332,7 @@ impl Device {
         assert_eq!(document.get_heads(), heads, "the gateway changed {key} on a device (INV-18)");
         self.load.writes += 1;
         match document.generate_sync_message(state) {
-            Some(reply) if self.has_entry => {
+            Some(reply) => {
                 let payload = reply.encode().into();
                 self.effects.push(Effect::Send(Frame {
                     key: key.clone(),
@@ -336,7 +340,6 @@ impl Device {
                     payload,
                 }));
             }
-            Some(_) => {}
             None => *state = State { shared_heads: state.shared_heads.clone(), ..State::new() },
         }
         if self.kind.echoes() {

@@ -9,6 +9,8 @@ use bytes::Bytes;
 use negentropy::{Id, Negentropy, NegentropyStorageVector};
 use peat_gateway_mesh::negentropy::item_id;
 use peat_gateway_mesh::tombstone::Tombstone;
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use sha2::{Digest as _, Sha256};
 
 /// A version of a document.
@@ -21,8 +23,8 @@ pub(in crate::tests::simulation) struct Version {
 }
 
 impl Version {
-    /// Writes on top of `history`, with a new actor as in peat-mesh. A new document has about 250 bytes.
-    pub(super) fn write(history: Option<Automerge>, number: u64) -> Self {
+    /// Writes on top of `history`, with a new actor as in peat-mesh. A new document has about 250 bytes, plus padding.
+    pub(super) fn write(history: Option<Automerge>, number: u64, padding_bytes: usize) -> Self {
         let is_new = history.is_none();
         let mut document = history.unwrap_or_default();
         let digest = Sha256::digest(number.to_be_bytes());
@@ -30,6 +32,12 @@ impl Version {
         let written = document.transact::<_, _, AutomergeError>(|transaction| {
             if is_new {
                 transaction.put(ROOT, "note", hex::encode(digest))?;
+            }
+            if is_new && padding_bytes > 0 {
+                // Random bytes keep their size when the document is compressed.
+                let mut padding = vec![0; padding_bytes];
+                SplitMix64::seed_from_u64(number).fill_bytes(&mut padding);
+                transaction.put(ROOT, "padding", padding)?;
             }
             transaction.put(ROOT, "number", number)
         });

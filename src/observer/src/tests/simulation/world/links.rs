@@ -72,13 +72,13 @@ impl World {
         let node = &mut self.nodes[unit];
         node.link = None;
         if self.leader.is_some() && !node.is_uplink_down {
-            node.device.disconnect();
+            node.disconnect(link);
         } else {
             let kind = node.device.kind;
             // The device's timeout starts with its next keep-alive.
             let ends_at = connection.heard_at + kind.keep_alive_interval() + kind.idle_timeout();
-            self.agenda
-                .after(ends_at.saturating_sub(self.agenda.now()), Event::LingeringEnds(unit));
+            let delay = ends_at.saturating_sub(self.agenda.now());
+            self.agenda.after(delay, Event::LingeringEnds(unit, link));
         }
         if let Some(leader) = &mut self.leader {
             leader.disconnect(link, self.agenda.moment());
@@ -86,11 +86,11 @@ impl World {
         }
     }
 
-    /// Removes the gateway from a device's table. If there is a newer connection, the device then reads it, but never
-    /// sends on it.
-    pub(super) fn end_lingering(&mut self, unit: Unit) {
+    /// Removes the gateway from a device's table. If there is a newer connection, the device then reads it, but opens
+    /// no stream on it.
+    pub(super) fn end_lingering(&mut self, unit: Unit, link: LinkId) {
         self.trace(format_args!("unit {unit} drops its entry"));
-        self.nodes[unit].device.disconnect();
+        self.nodes[unit].disconnect(link);
     }
 
     /// Sends keep-alives, and closes the connections that have timed out or are too old.

@@ -1,6 +1,7 @@
 //! Runs a script: passes events between the devices, their links and the leader, and tells the ledger.
 
 mod links;
+mod streams;
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -10,7 +11,7 @@ use peat_gateway_control::completeness::CompletenessStatus;
 use peat_gateway_mesh::identity::{EndpointId, endpoint_id};
 
 use super::agenda::Agenda;
-use super::device::{COOLDOWN, Device, Effect, Task, Version};
+use super::device::{COOLDOWN, Device, Effect, Streams, Task, Version};
 use super::leader::{Leader, Stored};
 use super::ledger::Ledger;
 use super::network::{Connection, Packet, Path, Piece, Toward};
@@ -20,6 +21,7 @@ use crate::journal::Journal as _;
 use crate::reply::LinkId;
 use crate::tests::fake_journal::{FakeJournal, SECRET};
 use crate::tests::harness::{app, key, org};
+use streams::Stream;
 
 const ROUND: Duration = Duration::from_secs(1);
 const COMMIT_TIME: Duration = Duration::from_millis(10);
@@ -47,7 +49,7 @@ enum Event {
     Dial(Unit),
     Connect(Unit),
     /// A connection that the device still had in its table times out.
-    LingeringEnds(Unit),
+    LingeringEnds(Unit, LinkId),
     Transmit(LinkId, Toward),
     Arrive(LinkId, Toward, Packet),
     /// The leader has work that is due.
@@ -63,6 +65,8 @@ struct Node {
     uplink: Option<Path>,
     is_uplink_down: bool,
     link: Option<LinkId>,
+    streams: Streams,
+    stream: Option<Stream>,
     is_dialing: bool,
     writes_during_next_list: bool,
 }
@@ -146,11 +150,13 @@ impl World {
         let read_time = Duration::from_micros(self.script.pick(&[200, 1000, 2000]));
         let member = &self.script.members[unit];
         self.nodes.push(Node {
-            device: Device::new(member.kind, read_time),
+            device: Device::new(member.kind, read_time, member.padding_bytes),
             id: endpoint_id(&SECRET, &format!("unit-{unit}")),
             uplink: member.uplink,
             is_uplink_down: false,
             link: None,
+            streams: member.streams,
+            stream: None,
             is_dialing: false,
             writes_during_next_list: false,
         });
@@ -264,7 +270,7 @@ impl World {
             }
             Event::Dial(unit) => self.try_dial(unit),
             Event::Connect(unit) => self.connect(unit),
-            Event::LingeringEnds(unit) => self.end_lingering(unit),
+            Event::LingeringEnds(unit, link) => self.end_lingering(unit, link),
             Event::Transmit(link, toward) => self.transmit(link, toward),
             Event::Arrive(link, toward, packet) => self.arrive(link, toward, packet),
             Event::Wake => self.wakes_at = None,
@@ -306,6 +312,9 @@ impl World {
             Step::RequestCheck => {
                 self.leader.iter_mut().for_each(|leader| leader.request_check(moment))
             }
+            Step::Stall(time) => {
+                self.leader.iter_mut().for_each(|leader| leader.busy_until = moment.instant + time);
+            }
             Step::KillLeader => {
                 let leader = self.leader.take().expect("failovers don't overlap");
                 self.agenda.after(ELECTION_TIME, Event::Elect(leader.stored()));
@@ -337,10 +346,9 @@ impl World {
 
     fn apply_effects(&mut self, unit: Unit) {
         for effect in self.nodes[unit].device.take_effects() {
-            let link = self.nodes[unit].link;
             match effect {
                 Effect::Later(delay, task) => self.agenda.after(delay, Event::Task(unit, task)),
-                Effect::Send(frame) => self.send(link, Toward::Gateway, Piece::Frame(frame)),
+                Effect::Send(frame) => self.send_frame(unit, frame),
                 Effect::SendBatch(frames) => {
                     if std::mem::take(&mut self.nodes[unit].writes_during_next_list) {
                         let key = self.script.pick(&frames).key;
@@ -348,11 +356,7 @@ impl World {
                             Duration::from_millis(self.script.below(COOLDOWN.as_millis() as u64));
                         self.agenda.after(delay, Event::Step(Step::Write(unit, key)));
                     }
-                    let is_listed = frames.len() > 1;
-                    self.send(link, Toward::Gateway, Piece::BatchStart(frames.len() as u64));
-                    for frame in frames {
-                        self.send(link, Toward::Gateway, Piece::Entry { frame, is_listed });
-                    }
+                    self.send_list(unit, frames);
                 }
                 Effect::Finish { link, request, response } => {
                     for piece in
@@ -369,7 +373,7 @@ impl World {
     fn run_leader(&mut self) {
         let now = self.agenda.moment();
         let Some(leader) = &mut self.leader else { return };
-        let due = leader.work(now);
+        let due = leader.work(self.script.byte_time, now);
         if leader.propose() {
             self.agenda.after(COMMIT_TIME, Event::Commit);
         }
