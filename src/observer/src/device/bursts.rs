@@ -9,7 +9,7 @@ const BURST_PUSHES: u64 = 90;
 /// The pushes in a round from which a burst continues.
 const BURST_ROUND_PUSHES_MIN: u64 = 25;
 /// The changes in a round that suggest a bulk write. A device's limiter refills in steps of this size.
-pub(super) const BULK_CHANGES_MIN: u64 = 10;
+const BULK_CHANGES_MIN: u64 = 10;
 /// The time between those steps. A device that was still dropping writes after that would have pushed another.
 const REFILL_PERIOD: Duration = Duration::from_millis(100);
 /// Maximum number of responses that are expected at once. Many replies get none.
@@ -24,6 +24,8 @@ struct Round {
     others: u64,
     /// Messages that brought or announced something new, including responses.
     news: u64,
+    /// Pushes that continue a [rhythm](super::rhythm), even if another device was the first with their versions.
+    periodic: u64,
 }
 
 /// The messages of consecutive rounds.
@@ -58,6 +60,8 @@ pub(super) struct Activity {
     pub limit: Limit,
     /// The pushes that announced something new.
     pub changes: u64,
+    /// Whether those suggest a bulk write.
+    pub is_bulk: bool,
     /// Until when the device may have dropped writes.
     pub until: Instant,
 }
@@ -69,7 +73,8 @@ pub(super) struct Bursts {
     run: Run,
     pushed_at: Instant,
     is_bursting: bool,
-    is_idle: bool,
+    /// The pushes of the last round.
+    last_pushes: u64,
     responses_expected: u64,
 }
 
@@ -80,7 +85,7 @@ impl Bursts {
             run: Run::default(),
             pushed_at: now,
             is_bursting: false,
-            is_idle: true,
+            last_pushes: 0,
             responses_expected: 0,
         }
     }
@@ -96,16 +101,34 @@ impl Bursts {
         }
     }
 
+    /// Records that such a message was a periodic update.
+    pub(super) fn record_periodic(&mut self) {
+        self.round.periodic += 1;
+    }
+
+    /// Returns the pushes of the current round, in which the gateway has sent `frames_sent`.
+    fn pushes(&self, frames_sent: u64) -> u64 {
+        // Polls and echoes use up the device's limit like any other push.
+        self.round.changes + self.round.others.saturating_sub(self.responses_expected + frames_sent)
+    }
+
+    /// Whether those are mostly periodic updates, and too few for a burst that began in the last round.
+    pub(super) fn is_routine(&self, frames_sent: u64) -> bool {
+        let pushes = self.pushes(frames_sent);
+        let is_periodic = 2 * self.round.periodic >= pushes.max(1);
+        is_periodic && self.last_pushes + pushes < BURST_PUSHES
+    }
+
     /// Ends a round in which the gateway sent `frames_sent`. On a link that `is_busy`, a burst arrives spread out.
     pub(super) fn record_round(&mut self, frames_sent: u64, is_busy: bool) -> Activity {
+        let pushes = self.pushes(frames_sent);
+        let is_rapid = pushes >= BURST_ROUND_PUSHES_MIN && !self.is_routine(frames_sent);
         let round = std::mem::take(&mut self.round);
         let expected = self.responses_expected + frames_sent;
         self.responses_expected = expected.saturating_sub(round.others).min(RESPONSES_EXPECTED_MAX);
-        // Polls and echoes use up the device's limit like any other push.
-        let pushes = round.changes + round.others.saturating_sub(expected);
-        self.is_idle = pushes == 0;
+        self.last_pushes = pushes;
         let is_spread = is_busy && (pushes > 0 || self.is_bursting);
-        self.is_bursting = pushes >= BURST_ROUND_PUSHES_MIN || is_spread;
+        self.is_bursting = is_rapid || is_spread;
         let latest = Run { pushes, news: round.news };
         let run = self.run + latest;
         self.run = if self.is_bursting { run } else { latest };
@@ -119,7 +142,9 @@ impl Bursts {
         } else {
             Limit::Unreached
         };
-        Activity { limit, changes: round.changes, until: self.pushed_at + REFILL_PERIOD }
+        let sporadic = round.changes.saturating_sub(round.periodic);
+        let is_bulk = round.changes >= BULK_CHANGES_MIN && 2 * sporadic >= BULK_CHANGES_MIN;
+        Activity { limit, changes: round.changes, is_bulk, until: self.pushed_at + REFILL_PERIOD }
     }
 
     /// Whether the device is in a burst, so that a check would miss the rest of it.
@@ -134,7 +159,7 @@ impl Bursts {
 
     /// Whether the device pushed nothing in the last round.
     pub(super) fn is_idle(&self) -> bool {
-        self.is_idle
+        self.last_pushes == 0
     }
 }
 

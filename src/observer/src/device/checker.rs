@@ -16,7 +16,7 @@ use crate::moment::Moment;
 const RESPONSE_TIMEOUT: Duration = POLL_INTERVAL.saturating_add(REORDER_WINDOW);
 /// How much that grows per document, for devices that close the request's stream before they prepare the list.
 const RESPONSE_TIMEOUT_PER_DOCUMENT: Duration = Duration::from_millis(1);
-/// How long a request may be without progress on a link that never becomes quiet.
+/// How long a request may be without progress while the device keeps its stream open.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 /// The number of withheld lists in a row after which the device is redialed and asked for its whole list. If it
 /// withholds that too, its circuit breaker is open.
@@ -328,9 +328,8 @@ impl Checker {
         let pass = self.pass.as_mut()?;
         let is_drained = sample.stats.reconciliations >= self.requests && sample.in_transit() == 0;
         let elapsed = now - std::mem::replace(&mut flight.judged_at, now);
-        // A local network has no queue in which the response could wait.
-        let is_clear = is_drained && (!meter.is_busy || meter.is_local());
-        if is_clear {
+        // A device with a queue ends its packets in the middle of frames, so the response can't be waiting behind others.
+        if is_drained {
             flight.quiet_time += elapsed;
         }
         if sample.in_transit() > 0 {
@@ -338,7 +337,7 @@ impl Checker {
         }
         let documents = self.schedule.documents.max(pass.check.documents() as u64);
         let timeout = RESPONSE_TIMEOUT + RESPONSE_TIMEOUT_PER_DOCUMENT.mul_f64(documents as f64);
-        let is_quiet = is_clear && flight.quiet_time > meter.timeout(timeout);
+        let is_quiet = is_drained && flight.quiet_time > meter.timeout(timeout);
         let has_timed_out = is_quiet || now - flight.progress_at > REQUEST_TIMEOUT;
         let entries = sample.stats.entries_announced - flight.entries_before;
         let outcome = pass.check.end_request(entries, is_drained, has_timed_out)?;

@@ -70,6 +70,16 @@ impl Sample {
     }
 }
 
+/// What a link has carried in a round.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(super) enum Traffic {
+    /// A backlog or a list.
+    Transfer,
+    /// Periodic updates, which can be large enough to fill packets without a queue.
+    Routine,
+    Other,
+}
+
 /// How fast the gateway may reply on a link.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Pace {
@@ -114,7 +124,7 @@ pub(super) struct Meter {
     rates: VecDeque<u64>,
     /// When the latest rate was taken, and the base round-trip time then.
     rated: Option<(Instant, Duration)>,
-    /// Whether full packets are arriving.
+    /// Whether packets are arriving that a queue may have filled.
     pub(super) is_busy: bool,
     /// For how long nothing has arrived; zero if something did in the last round.
     silence: Duration,
@@ -155,7 +165,7 @@ impl Meter {
         before: &LinkStats,
         after: &LinkStats,
         elapsed: Duration,
-        is_transfer: bool,
+        traffic: Traffic,
         now: Instant,
     ) {
         push(&mut self.round_trips, after.round_trip, ROUND_TRIP_SAMPLES);
@@ -174,6 +184,9 @@ impl Meter {
             self.congested_at = Some(now);
         }
         self.congested_at.take_if(|at| now > *at + CONGESTION_MEMORY);
+        let is_mid_frame = before.frames_expected > 0 && after.frames_expected > 0;
+        self.is_busy &= traffic != Traffic::Routine || self.is_congested() || is_mid_frame;
+        let is_transfer = traffic == Traffic::Transfer;
         let certain = bytes.saturating_sub(PACKET_BYTES_MAX).max(bytes * 2 / 3);
         let rate = per_second(certain, elapsed.max(Duration::from_secs(1)));
         if (is_transfer || Some(rate) > self.capacity()) && bytes >= PACKET_BYTES / 2 {
@@ -297,7 +310,8 @@ mod tests {
         after.received_bytes = bytes;
         after.received_datagrams = bytes.div_ceil(PACKET_BYTES);
         after.round_trip = Duration::from_millis(round_trip_ms);
-        meter.record_round(&LinkStats::default(), &after, SECOND, bytes > 0, now);
+        let traffic = if bytes > 0 { Traffic::Transfer } else { Traffic::Other };
+        meter.record_round(&LinkStats::default(), &after, SECOND, traffic, now);
     }
 
     #[test]

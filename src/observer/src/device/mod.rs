@@ -27,6 +27,7 @@ mod message;
 mod meter;
 mod outstanding;
 mod positions;
+mod rhythm;
 mod schedule;
 #[cfg(test)]
 mod tests;

@@ -264,14 +264,15 @@ fn device_that_was_never_asked_for_a_list_gets_a_spot_check() {
 /// A page ends only by its timeout if the device has deleted one of its documents since the comparison.
 #[test]
 fn request_times_out_unless_its_response_may_be_queued_behind_other_traffic() {
-    let seconds_until_next_request = |round_trip_ms, busy_rounds_of_five| {
+    let seconds_until_next_request = |round_trip_ms, queued_rounds_of_five| {
         let mut fixture = Fixture::new();
         fixture.sample.stats.round_trip = Duration::from_millis(round_trip_ms);
         fixture.devices.attach(LINK, LinkTraits::default(), fixture.sample, fixture.now);
         let mut requests = (0..400).filter(|round| {
             let before = fixture.sample.stats;
             let stats = &mut fixture.sample.stats;
-            stats.received_bytes += if round % 5 < busy_rounds_of_five { 1200 } else { 60 };
+            stats.frames_expected = u64::from(round % 5 < queued_rounds_of_five);
+            stats.received_bytes += 1200;
             stats.received_datagrams += 1;
             fixture.now.instant += Duration::from_secs(1);
             let (_, actions) =
@@ -285,13 +286,13 @@ fn request_times_out_unless_its_response_may_be_queued_behind_other_traffic() {
         requests.next().expect("the request times out") - first
     };
     // A device with many documents fills the link at each poll, and so is never quiet for the whole timeout.
-    for (round_trip_ms, busy, expected) in
-        [(300, 0, 8..12), (300, 1, 10..15), (300, 2, 13..20), (300, 5, 300..305), (1, 5, 6..10)]
+    for (round_trip_ms, queued, expected) in
+        [(300, 0, 8..12), (300, 1, 10..15), (300, 2, 13..20), (300, 4, 40..50), (1, 0, 6..10)]
     {
-        let seconds = seconds_until_next_request(round_trip_ms, busy);
+        let seconds = seconds_until_next_request(round_trip_ms, queued);
         assert!(
             expected.contains(&seconds),
-            "{seconds} s at {round_trip_ms} ms, {busy} busy rounds"
+            "{seconds} s at {round_trip_ms} ms, {queued} rounds with a queue"
         );
     }
 }

@@ -54,6 +54,9 @@ impl Tracker {
             }
         } else if is_news || !handling.is_listed {
             connection.bursts.record_message(handling.is_response, is_news, now);
+            if is_change && !handling.is_response && connection.rhythm.record_push(document, now) {
+                connection.bursts.record_periodic();
+            }
             let is_push = !handling.is_response && (is_news || mention.is_snapshot);
             if is_push && is_news {
                 self.doubts.listed.record_push(|| position_of(document), is_irregular, now);

@@ -11,15 +11,16 @@ use peat_gateway_state::ids::DocumentKey;
 
 use super::Action;
 use super::account::Account;
-use super::bursts::{Activity, BULK_CHANGES_MIN, Bursts, Limit};
+use super::bursts::{Activity, Bursts, Limit};
 use super::check::{Check, Index, Response};
 use super::checker::{Cause, Checker, Finished};
 use super::doubts::Doubts;
 use super::excess::Excess;
 use super::liveness::{LinkTraits, Liveness, Verdict};
-use super::meter::{Meter, Pace, Sample};
+use super::meter::{Meter, Pace, Sample, Traffic};
 use super::outstanding::Outstanding;
 use super::positions::Held;
+use super::rhythm::Rhythm;
 use super::timing::{IDLE_TIMEOUT, POLL_INTERVAL, PUSH_COOLDOWN, SPREAD_TIME};
 use crate::memory::MemoryBudget;
 use crate::moment::Moment;
@@ -65,6 +66,7 @@ struct Connection {
     requested_at: Instant,
     liveness: Liveness,
     bursts: Bursts,
+    rhythm: Rhythm,
 }
 
 /// One device.
@@ -142,6 +144,7 @@ impl Tracker {
             requested_at: now,
             liveness: Liveness::new(traits, now),
             bursts: Bursts::new(now),
+            rhythm: Rhythm::default(),
         });
     }
 
@@ -208,14 +211,23 @@ impl Tracker {
         let Some(connection) = &mut self.connection else { return };
         let before = std::mem::replace(&mut connection.sample, sample);
         let elapsed = now - std::mem::replace(&mut connection.sampled_at, now);
+        let frames_sent = sample.frames_sent - before.frames_sent;
+        let traffic = if is_transferring {
+            Traffic::Transfer
+        } else if connection.bursts.is_routine(frames_sent) {
+            Traffic::Routine
+        } else {
+            Traffic::Other
+        };
         let meter = &mut self.meter;
-        meter.record_round(&before.stats, &sample.stats, elapsed, is_transferring, now);
+        meter.record_round(&before.stats, &sample.stats, elapsed, traffic, now);
+        connection.rhythm.record_round(now);
         self.checker.background.earn(elapsed);
         self.doubts.listed.record_round(meter.timeout(POLL_INTERVAL), now);
         let bursts = &mut connection.bursts;
         // Only a packet that isn't full shows that a burst has ended, and not merely the link.
         let is_busy = meter.is_busy || (meter.is_silent() && bursts.is_bursting());
-        let activity = bursts.record_round(sample.frames_sent - before.frames_sent, is_busy);
+        let activity = bursts.record_round(frames_sent, is_busy);
         let abandoned = sample.stats.frames_abandoned - before.stats.frames_abandoned;
         if abandoned > 0 {
             self.doubts.add_probable_loss(now, abandoned);
@@ -263,7 +275,7 @@ impl Tracker {
 
     /// Adds the doubt that follows from a round's pushes.
     fn record_activity(&mut self, activity: Activity, now: Moment) {
-        let Activity { limit, changes, until } = activity;
+        let Activity { limit, changes, is_bulk, until } = activity;
         let schedule = &self.checker.schedule;
         // A check that follows the device's offers causes more of them, and so would never be the last.
         let expects_offers = self.checker.is_starting() || schedule.expects_offers(now.instant);
@@ -271,7 +283,7 @@ impl Tracker {
         let is_cheap = self.is_unlimited(now)
             && changes > 0
             && changes + CHEAP_DOCUMENTS_MAX >= schedule.documents;
-        let is_suspect = (changes >= BULK_CHANGES_MIN || is_cheap) && !self.checker.is_starting();
+        let is_suspect = (is_bulk || is_cheap) && !self.checker.is_starting();
         if limit == Limit::Exceeded {
             self.doubts.add_probable_loss(until, 1);
         } else if is_strained || is_suspect {
