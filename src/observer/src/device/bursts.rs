@@ -58,6 +58,7 @@ pub(super) enum Limit {
 #[derive(Clone, Copy)]
 pub(super) struct Activity {
     pub limit: Limit,
+    pub pushes: u64,
     /// The pushes that announced something new.
     pub changes: u64,
     /// Whether those suggest a bulk write.
@@ -144,7 +145,13 @@ impl Bursts {
         };
         let sporadic = round.changes.saturating_sub(round.periodic);
         let is_bulk = round.changes >= BULK_CHANGES_MIN && 2 * sporadic >= BULK_CHANGES_MIN;
-        Activity { limit, changes: round.changes, is_bulk, until: self.pushed_at + REFILL_PERIOD }
+        Activity {
+            limit,
+            pushes,
+            changes: round.changes,
+            is_bulk,
+            until: self.pushed_at + REFILL_PERIOD,
+        }
     }
 
     /// Whether the device is in a burst, so that a check would miss the rest of it.

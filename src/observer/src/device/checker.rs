@@ -31,7 +31,9 @@ const SPOT_CHECK_BYTES: usize = 2048;
 /// Why a full check starts.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Cause {
-    /// The device may have dropped writes, or hasn't been checked for too long.
+    /// The device may have dropped writes.
+    Precaution,
+    /// The device has probably dropped writes, or hasn't been checked for too long.
     Doubt,
     Connect,
     /// An operator asked for it at this Unix time in ms, so it doesn't wait for background time.
@@ -221,6 +223,9 @@ impl Checker {
         self.pass.take_if(|pass| pass.check.is_keys_only());
         let is_first =
             cause == Cause::Connect || (self.cause() == Some(Cause::Connect) && self.is_starting());
+        if cause == Cause::Precaution {
+            self.schedule.record_precaution();
+        }
         self.schedule.record_start(is_first, now.instant);
         let documents = self.schedule.documents;
         let lists_all = self.ignores_fingerprints || (is_unlimited && documents > 0);

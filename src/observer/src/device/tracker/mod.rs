@@ -32,8 +32,6 @@ pub(crate) use summary::DeviceSummary;
 pub(crate) const OPENING_TIME: Duration = SPREAD_TIME;
 /// How long the first request waits for that push to end on a local network. Other links wait [`OPENING_TIME`].
 const LOCAL_FIRST_REQUEST_DELAY_MAX: Duration = PUSH_COOLDOWN;
-/// A check is worth its cost on a local network if the device has at most this many more documents than changes.
-const CHEAP_DOCUMENTS_MAX: u64 = 8;
 /// Live writes may take half of a link, which is this part of a window per round. More are a backlog.
 const LIVE_WINDOW_DIVISOR: usize = 6;
 /// How long requests wait while the device pushes a backlog, which may make them unnecessary.
@@ -275,20 +273,20 @@ impl Tracker {
 
     /// Adds the doubt that follows from a round's pushes.
     fn record_activity(&mut self, activity: Activity, now: Moment) {
-        let Activity { limit, changes, is_bulk, until } = activity;
+        let Activity { limit, pushes, changes, is_bulk, until } = activity;
         let schedule = &self.checker.schedule;
         // A check that follows the device's offers causes more of them, and so would never be the last.
         let expects_offers = self.checker.is_starting() || schedule.expects_offers(now.instant);
         let is_strained = limit == Limit::Strained && !expects_offers;
-        let is_cheap = self.is_unlimited(now)
-            && changes > 0
-            && changes + CHEAP_DOCUMENTS_MAX >= schedule.documents;
+        let is_cheap = self.is_unlimited(now) && changes > 0 && schedule.is_cheap(changes);
         let is_suspect = (is_bulk || is_cheap) && !self.checker.is_starting();
         if limit == Limit::Exceeded {
             self.doubts.add_probable_loss(until, 1);
         } else if is_strained || is_suspect {
             self.doubts.add_possible_loss(until);
         }
+        let has_possible_loss = self.doubts.possible_loss_until().is_some();
+        self.checker.schedule.record_round(pushes, has_possible_loss, now.instant);
     }
 
     /// Compares a round's traffic with the device's changes. An urgent check explains any, and a local network

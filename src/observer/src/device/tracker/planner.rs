@@ -76,12 +76,16 @@ impl Tracker {
         let is_uncovered = |until: Instant| until <= now && !self.checker.covers(until);
         let is_urgent = self.doubts.probable_loss_until().is_some_and(is_uncovered)
             && schedule.allows_urgent_check(bursts, now);
+        // Only a probable loss is worth starting over.
+        if !is_urgent && self.checker.cause().is_some() {
+            return None;
+        }
+        if is_urgent || schedule.is_check_due(&self.meter, now) {
+            return Some(Cause::Doubt);
+        }
         let is_precaution =
             self.doubts.possible_loss_until().is_some() && schedule.allows_precaution(bursts, now);
-        let is_wanted = is_precaution || schedule.is_check_due(&self.meter, now);
-        // Only a probable loss is worth starting over.
-        let is_due = is_urgent || (is_wanted && self.checker.cause().is_none());
-        is_due.then_some(Cause::Doubt)
+        is_precaution.then_some(Cause::Precaution)
     }
 
     /// Finds out which documents the device has, with a full check if it can't describe them otherwise.
@@ -89,7 +93,7 @@ impl Tracker {
         if self.checker.compares_fingerprints() {
             self.checker.check_or_start(now).start_keys_only(self.held.digest);
         } else {
-            self.doubts.add_possible_loss(now.instant);
+            self.start_check(Cause::Doubt, now);
         }
     }
 }
