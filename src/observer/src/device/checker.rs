@@ -380,6 +380,11 @@ impl Checker {
             .then_some(Action::Redial)
     }
 
+    /// Records that the missing lists may have gone to a dead connection, and so say nothing about the device.
+    pub(super) fn forget_withheld(&mut self) {
+        self.withheld = 0;
+    }
+
     /// Ends the current pass if it is finished.
     pub(super) fn finish(&mut self, now: Instant) -> Option<Finished> {
         let pass = self.pass.as_mut().filter(|pass| pass.check.is_finished())?;

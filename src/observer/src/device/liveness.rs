@@ -4,6 +4,10 @@
 //! the device still reads it, but never sends on it again. An old connection takes up to 35 s to time out, so a new one
 //! is probed for that long, and redialed if the device doesn't respond.
 //!
+//! A device with a persistent stream defeats those probes. It keeps writing to the old connection, which no redial
+//! changes. Or it responds on the new one, even once it has lost track of that. So it is redialed exactly once, when the
+//! old connection must have ended.
+//!
 //! No timeout runs while the device is sending or has yet to process a request, and each grows with the round-trip time.
 
 use std::time::{Duration, Instant};
@@ -51,8 +55,8 @@ pub(super) enum Verdict {
     Probe,
     /// Redial, because the device doesn't respond.
     Unresponsive,
-    /// Redial, because the device can't be probed.
-    Empty,
+    /// Redial, because the device can't be probed, or its responses prove nothing.
+    Unproven,
 }
 
 /// The liveness of one link.
@@ -62,6 +66,12 @@ pub(super) struct Liveness {
     suspect_until: Option<Instant>,
     /// Whether the device has mentioned a document on this link.
     pub(super) has_documents: bool,
+    /// Whether it has done so outside of a list, which shows that it no longer writes to an old connection.
+    pub(super) has_pushed: bool,
+    /// When the device's connection to the previous leader must have ended, if this link opened before that.
+    lingers_until: Option<Instant>,
+    /// Whether the link is going to be redialed then.
+    awaits_redial: bool,
     /// When the device last sent a frame that wasn't the response to a probe, or was last probed.
     idle_since: Instant,
     /// Since when the response to a probe is due.
@@ -80,6 +90,9 @@ impl Liveness {
             watched_until: now + WATCH_PERIOD,
             suspect_until: traits.failover_at.map(|at| at + WATCH_PERIOD),
             has_documents: false,
+            has_pushed: false,
+            lingers_until: None,
+            awaits_redial: false,
             idle_since: now,
             probed_at: None,
             flowed_at: now,
@@ -90,6 +103,24 @@ impl Liveness {
 
     pub(super) fn may_be_forgotten(&self) -> bool {
         self.traits.may_be_forgotten
+    }
+
+    /// Records that the device's last connection was to the previous leader.
+    pub(super) fn record_takeover(&mut self, now: Instant) {
+        let until = self.traits.failover_at.map(|at| at + CONNECTION_LINGER);
+        self.lingers_until = until.filter(|until| now < *until);
+    }
+
+    /// Whether the link can't be trusted, and is open only because a redial wouldn't help yet.
+    pub(super) fn awaits_redial(&self) -> bool {
+        self.awaits_redial
+    }
+
+    /// Records that the device doesn't respond. Returns whether to redial it now.
+    pub(super) fn record_silence(&mut self, now: Instant) -> bool {
+        let may_linger = self.lingers_until.is_some_and(|until| now < until);
+        self.awaits_redial = may_linger && !self.has_pushed;
+        !self.awaits_redial
     }
 
     /// Records that another connection to the device has ended.
@@ -126,6 +157,14 @@ impl Liveness {
         if is_sending || after.queued_replies > 0 {
             self.calm_since = now;
         }
+        // On a persistent stream, every message is a batch.
+        let has_list = is_listing || stats.reconciliations != before.stats.reconciliations;
+        let has_batch = stats.entries_announced != before.stats.entries_announced;
+        let has_persistent_stream = self.probed_at.is_some() && has_batch && !has_list;
+        self.awaits_redial |= has_persistent_stream && self.lingers_until.is_some();
+        if self.awaits_redial {
+            return (Some(now) >= self.lingers_until).then_some(Verdict::Unproven);
+        }
         let frames = stats.events.saturating_sub(before.stats.events);
         if is_sending || is_listing || frames > u64::from(self.probed_at.is_some()) {
             self.idle_since = now;
@@ -138,14 +177,15 @@ impl Liveness {
             if stats.open_requests > 0 {
                 *probed_at = now;
             }
-            return (now - *probed_at > meter.timeout(timeout)).then_some(Verdict::Unresponsive);
+            let has_timed_out = now - *probed_at > meter.timeout(timeout);
+            return (has_timed_out && self.record_silence(now)).then_some(Verdict::Unresponsive);
         }
         if !self.traits.may_be_forgotten {
             return None;
         }
         if now >= self.watched_until {
             let is_redialed = std::mem::take(&mut self.traits.redials_if_empty);
-            return (is_redialed && !self.has_documents).then_some(Verdict::Empty);
+            return (is_redialed && !self.has_documents).then_some(Verdict::Unproven);
         }
         let is_due = now - self.idle_since >= meter.timeout(interval);
         if is_due {
@@ -269,7 +309,7 @@ mod tests {
     fn device_without_documents_is_redialed_once_its_old_connection_must_have_ended() {
         let traits = LinkTraits { redials_if_empty: true, ..forgetful(None) };
         let (_, closed) = watch(traits, Duration::ZERO, |sample, _, _| sample.stats.events += 2);
-        assert_eq!(closed, Some((40, Verdict::Empty)));
+        assert_eq!(closed, Some((40, Verdict::Unproven)));
     }
 
     #[test]

@@ -42,6 +42,7 @@ impl Tracker {
             return;
         };
         connection.liveness.has_documents = true;
+        connection.liveness.has_pushed |= !handling.is_listed;
         if has_events {
             connection.liveness.record_progress();
         }

@@ -121,7 +121,10 @@ impl Tracker {
         let now = moment.instant;
         // Either the connection to the previous leader has ended, or the device is too slow for the short timeout.
         traits.failover_at.take_if(|_| self.has_timed_out);
-        self.awaited_until = None;
+        let mut liveness = Liveness::new(traits, now);
+        if self.awaited_until.take().is_some() {
+            liveness.record_takeover(now);
+        }
         self.account.report.outstanding_sample = None;
         self.meter.connect(sample.stats.round_trip);
         self.checker.connect(sample.stats.reconciliations, now);
@@ -140,7 +143,7 @@ impl Tracker {
             excess_pushes: 0,
             critical_pushes: 0,
             requested_at: now,
-            liveness: Liveness::new(traits, now),
+            liveness,
             bursts: Bursts::new(now),
             rhythm: Rhythm::default(),
         });
@@ -254,10 +257,14 @@ impl Tracker {
         let is_listing = self.checker.is_waiting();
         let verdict = liveness.judge(&before, &sample, meter, is_listing, now);
         self.has_timed_out |= verdict == Some(Verdict::Unresponsive);
+        if liveness.awaits_redial() {
+            self.doubts.add_probable_loss(now, 0);
+            self.checker.forget_withheld();
+        }
         actions.extend(verdict.map(|verdict| match verdict {
             Verdict::Probe => Action::Probe,
             Verdict::Unresponsive => Action::TimeOut,
-            Verdict::Empty => Action::Redial,
+            Verdict::Unproven => Action::Redial,
         }));
         if let Some(time) = liveness.lost_until(&sample, meter, now) {
             let lost = self.outstanding.requested_until(time).take(REMINDERS_MAX);
@@ -320,12 +327,16 @@ impl Tracker {
         actions: &mut Vec<Action>,
     ) {
         let now = moment.instant;
-        let Some(connection) = self.connection.as_ref().filter(|one| one.may_request) else {
+        let Some(Connection { may_request: true, liveness, .. }) = &mut self.connection else {
             return;
         };
-        let may_be_forgotten = connection.liveness.may_be_forgotten();
+        if liveness.awaits_redial() {
+            return;
+        }
         match self.checker.end_request(sample, &self.meter, now) {
-            Some(Action::Redial) if may_be_forgotten => return actions.push(Action::Redial),
+            Some(Action::Redial) if liveness.may_be_forgotten() => {
+                return actions.extend(liveness.record_silence(now).then_some(Action::Redial));
+            }
             Some(Action::Redial) | None => {}
             Some(action) => actions.push(action),
         }
