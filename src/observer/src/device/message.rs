@@ -26,7 +26,7 @@ pub(crate) struct Handling {
     pub is_critical: bool,
     /// Whether the device may have got this version while it was connected.
     pub may_be_live: bool,
-    /// Whether the link is busy, so that the response to an earlier request may be in flight.
+    /// Whether the link or the gateway is busy, so that the response to an earlier request may be in flight.
     pub is_receiving: bool,
     pub round_trip: Duration,
     /// How long a probe has to wait, because the device may respond with the whole document.

@@ -52,7 +52,9 @@ impl Tracker {
             Source { link, is_backlog, needs_probe }
         });
         let is_receiving = connection.is_some_and(|connection| {
-            connection.sample.stats.frames_expected > 0 || (self.meter.is_busy && !is_local)
+            let has_queue =
+                connection.sample.stats.frames_expected > 0 || connection.late_frames > 0;
+            has_queue || (self.meter.is_busy && !is_local)
         });
         Handling {
             source,

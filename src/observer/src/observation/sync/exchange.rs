@@ -38,7 +38,7 @@ use automerge::{Change, ChangeHash};
 
 use super::orphan_budget::{OrphanBudget, Reservation};
 use super::search::Search;
-use crate::device::timing::POLL_INTERVAL;
+use crate::device::timing::{IDLE_TIMEOUT, POLL_INTERVAL};
 use crate::document::graph;
 use crate::document::replica::Replica;
 
@@ -46,6 +46,8 @@ use crate::document::replica::Replica;
 const STALLED_REPLIES_BEFORE_RESET: u32 = 2;
 /// How long the document isn't requested on this link if restarting the sync made no progress either.
 pub(crate) const REQUEST_RETRY_DELAY: Duration = POLL_INTERVAL;
+/// How long a request may be in flight before newer changes are requested anyway.
+const REQUEST_WAIT_MAX: Duration = IDLE_TIMEOUT;
 /// Minimum time between two confirmations of the same offer. Some devices store a document on each
 /// confirmation and offer whatever they store, which would cause a busy loop. Others offer everything every
 /// five seconds and drop a peer after five offers without a reply, so the interval must be shorter than that.
@@ -260,8 +262,10 @@ impl Exchange {
             return self.confirm(have, announcement, now);
         }
         let is_repeated = announcement.new_changes == 0 && self.requested == needs.hashes;
-        if is_repeated && announcement.is_receiving {
-            // Asking again would make the device send the changes a second time. If they don't come, a reminder asks.
+        if announcement.is_receiving && (is_repeated || self.crosses_request(announcement, now)) {
+            // Asking again would make the device send the changes a second time, and so lengthen the queue that delays
+            // them. If they don't come, a reminder asks.
+            self.requested = needs.hashes;
             return None;
         }
         // As in Automerge, a device needs no filter if ancestors are requested by hash.
@@ -305,6 +309,13 @@ impl Exchange {
         // Empty heads make the device reset its record of the changes that it has sent.
         let heads = if restart { Vec::new() } else { self.shared.clone() };
         Some(message(heads, needs.hashes, vec![have]))
+    }
+
+    /// Whether the device made an offer before it got the latest request, whose response then has these changes too.
+    fn crosses_request(&self, announcement: &Announcement, now: Instant) -> bool {
+        let is_offer = !announcement.carried_changes && !announcement.is_reset();
+        let is_recent = self.requested_at.is_some_and(|at| now < at + REQUEST_WAIT_MAX);
+        is_offer && is_recent && self.is_incomplete() && !self.is_probed
     }
 
     /// Whether an announcement of the gateway's own heads can be handled without the replica.
