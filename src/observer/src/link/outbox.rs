@@ -19,7 +19,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep_until;
 
 use crate::device::Pace;
-use crate::reply::Urgency;
+use crate::reply::{ACK_DELAY, Urgency};
 
 /// Maximum number of documents with a queued reply. Further replies are dropped.
 pub(crate) const REPLIES_MAX: usize = 200_000;
@@ -60,6 +60,12 @@ struct Inner {
     filled: Notify,
 }
 
+/// An acknowledgment that waits for the document's next reply to replace it.
+struct DeferredAck {
+    frame: Frame,
+    due_at: Instant,
+}
+
 struct Queue {
     /// Frames that are sent before any reply.
     requests: VecDeque<Frame>,
@@ -69,6 +75,8 @@ struct Queue {
     orders: [VecDeque<DocumentKey>; Urgency::Optional as usize + 1],
     /// The number of replies that aren't optional.
     required: u64,
+    /// Only one, because a poll counts each unacknowledged document as a failure, and five open a circuit breaker.
+    deferred: Option<DeferredAck>,
     pace: Pace,
     /// Optional acks that were sent from a congested queue, oldest first.
     echoing: VecDeque<(DocumentKey, Instant)>,
@@ -86,6 +94,7 @@ impl Default for Outbox {
             bytes: 0,
             orders: Default::default(),
             required: 0,
+            deferred: None,
             pace: Pace::UNLIMITED,
             echoing: VecDeque::new(),
             burst_remaining: OPTIONAL_ACK_BURST,
@@ -114,10 +123,20 @@ impl Outbox {
         &self,
         document: DocumentKey,
         payload: Bytes,
-        urgency: Urgency,
+        mut urgency: Urgency,
         now: Instant,
     ) {
         let mut queue = self.queue();
+        let is_deferrable = urgency == Urgency::Deferrable;
+        if is_deferrable && queue.deferred.is_none() && !queue.replies.contains_key(&document) {
+            let frame = sync_frame(&document, payload);
+            queue.deferred = Some(DeferredAck { frame, due_at: now + ACK_DELAY });
+            return self.inner.filled.notify_one();
+        }
+        let replaced = queue.deferred.take_if(|ack| ack.frame.key == document.as_str());
+        if is_deferrable || replaced.is_some() {
+            urgency = Urgency::Live;
+        }
         let echo_window = queue.echo_window();
         let is_echo = |(sent, at): &(_, Instant)| *sent == document && now - *at < echo_window;
         if urgency == Urgency::Optional && queue.echoing.iter().any(is_echo) {
@@ -167,7 +186,11 @@ impl Outbox {
     /// Takes the next frame that a link with this `load` allows, or returns what it waits for.
     pub(crate) fn try_pop(&self, load: usize, now: Instant) -> Next {
         let mut queue = self.queue();
-        let next = queue.next(load, now);
+        let ack_due_at = queue.deferred.as_ref().map(|ack| ack.due_at);
+        let next = match (queue.next(load, now), ack_due_at) {
+            (Next::Nothing, Some(due_at)) => Next::Later(due_at),
+            (next, _) => next,
+        };
         queue.taken += u64::from(matches!(next, Next::Frame(_)));
         next
     }
@@ -197,7 +220,7 @@ impl Outbox {
 /// What an [`Outbox`] has for its link.
 pub(crate) enum Next {
     Frame(Frame),
-    /// Only an optional ack is queued, and it is due at this time.
+    /// Only an ack that can wait is queued, and it is due at this time.
     Later(Instant),
     /// The queued replies wait for the link to have room.
     Blocked,
@@ -214,6 +237,9 @@ impl Queue {
     }
 
     fn next(&mut self, load: usize, now: Instant) -> Next {
+        if let Some(ack) = self.deferred.take_if(|ack| ack.due_at <= now) {
+            return Next::Frame(ack.frame);
+        }
         if let Some(request) = self.requests.pop_front() {
             return Next::Frame(request);
         }
@@ -262,7 +288,7 @@ impl Queue {
             return None;
         }
         let (payload, _) = self.remove(&document)?;
-        Some(Frame { key: document.as_str().to_owned(), kind: FrameKind::DeltaSync, payload })
+        Some(sync_frame(&document, payload))
     }
 
     fn remove(&mut self, document: &DocumentKey) -> Option<(Bytes, Urgency)> {
@@ -271,6 +297,10 @@ impl Queue {
         self.required -= u64::from(urgency != Urgency::Optional);
         Some((payload, urgency))
     }
+}
+
+fn sync_frame(document: &DocumentKey, payload: Bytes) -> Frame {
+    Frame { key: document.as_str().to_owned(), kind: FrameKind::DeltaSync, payload }
 }
 
 #[cfg(test)]
@@ -389,5 +419,22 @@ mod tests {
         assert_eq!(outbox.counts().queued_replies, 2);
         pop(&outbox).unwrap();
         assert_eq!(outbox.counts().queued_replies, 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_ack_is_deferred_until_a_reply_replaces_it_or_its_delay_ends() {
+        let outbox = Outbox::default();
+        outbox.reply(key(1), "ack".into(), Urgency::Deferrable, now());
+        outbox.reply(key(2), "ack".into(), Urgency::Deferrable, now());
+        assert_eq!(pop(&outbox).unwrap().0, "docs:2");
+        assert_eq!(pop(&outbox), None);
+        outbox.reply(key(1), "request".into(), Urgency::Live, now());
+        assert_eq!(pop(&outbox).unwrap().1, "request");
+
+        let started = now();
+        outbox.reply(key(1), "last".into(), Urgency::Deferrable, started);
+        assert_eq!(next(&outbox).await.payload, "last");
+        assert_eq!(now() - started, ACK_DELAY);
+        assert_eq!(pop(&outbox), None);
     }
 }

@@ -41,6 +41,7 @@ use super::search::Search;
 use crate::device::timing::{IDLE_TIMEOUT, POLL_INTERVAL};
 use crate::document::graph;
 use crate::document::replica::Replica;
+use crate::reply::ACK_DELAY;
 
 /// After this many consecutive replies without progress, the next reply makes the device restart the sync.
 const STALLED_REPLIES_BEFORE_RESET: u32 = 2;
@@ -48,6 +49,8 @@ const STALLED_REPLIES_BEFORE_RESET: u32 = 2;
 pub(crate) const REQUEST_RETRY_DELAY: Duration = POLL_INTERVAL;
 /// How long a request may be in flight before newer changes are requested anyway.
 const REQUEST_WAIT_MAX: Duration = IDLE_TIMEOUT;
+/// Writes that are closer than this are acknowledged immediately, because their writer may be waiting for that.
+const REWRITE_INTERVAL_MIN: Duration = Duration::from_millis(250);
 /// Minimum time between two confirmations of the same offer. Some devices store a document on each
 /// confirmation and offer whatever they store, which would cause a busy loop. Others offer everything every
 /// five seconds and drop a peer after five offers without a reply, so the interval must be shorter than that.
@@ -109,7 +112,10 @@ pub(crate) struct Exchange {
     last_reply: Option<(Vec<ChangeHash>, Instant)>,
     /// The hashes that the latest reply requested.
     requested: Vec<ChangeHash>,
+    /// When changes were last requested, unless the device has since repeated an offer.
     requested_at: Option<Instant>,
+    /// Whether the request in flight has followed a finished one within [`ACK_DELAY`].
+    is_rewritten: bool,
     stalled_replies: u32,
     /// Boxed, because few exchanges have one.
     search: Option<Box<Search>>,
@@ -129,6 +135,7 @@ impl Exchange {
             last_reply: None,
             requested: Vec::new(),
             requested_at: None,
+            is_rewritten: false,
             stalled_replies: 0,
             search: None,
             is_probed: false,
@@ -203,6 +210,11 @@ impl Exchange {
         !self.requested.is_empty()
     }
 
+    /// Whether the device is likely to write again, and to discard its sync state, before it needs an acknowledgment.
+    pub(crate) fn is_rewritten(&self) -> bool {
+        self.is_rewritten
+    }
+
     /// Returns the hashes that the latest reply requested.
     pub(crate) fn requested(&self) -> &[ChangeHash] {
         &self.requested
@@ -266,6 +278,7 @@ impl Exchange {
             // Asking again would make the device send the changes a second time, and so lengthen the queue that delays
             // them. If they don't come, a reminder asks.
             self.requested = needs.hashes;
+            self.is_rewritten = false;
             return None;
         }
         // As in Automerge, a device needs no filter if ancestors are requested by hash.
@@ -294,6 +307,8 @@ impl Exchange {
         } else if self.stalled_replies == STALLED_REPLIES_BEFORE_RESET {
             restart = true;
         }
+        let is_soon = |at: Instant| (REWRITE_INTERVAL_MIN..ACK_DELAY).contains(&(now - at));
+        self.is_rewritten = !self.is_incomplete() && self.requested_at.is_some_and(is_soon);
         self.requested.clone_from(&needs.hashes);
         self.requested_at = Some(now);
         self.last_reply = None;
@@ -370,6 +385,9 @@ impl Exchange {
         now: Instant,
     ) -> Option<Message> {
         self.requested = Vec::new();
+        // A device that polls or echoes counts a failure whenever it finds the document unacknowledged.
+        self.requested_at.take_if(|_| !announcement.carried_changes);
+        self.is_rewritten = false;
         self.stalled_replies = 0;
         self.orphans = HashMap::new();
         self.search = None;

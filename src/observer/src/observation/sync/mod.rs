@@ -225,8 +225,14 @@ impl<J: Journal> Observation<J> {
             self.store.earlier_heads(document)
         })?;
         let is_rechecked = exchange.is_rechecked();
+        let is_rewrite = exchange.is_rewritten() && carried_changes;
         let reply = exchange.reply(replica, &announcement, self.now.instant);
         let is_urgent = is_rechecked || announcement.carried_changes || exchange.is_incomplete();
+        let urgency = match urgency(handling) {
+            Urgency::Live if is_rewrite && !exchange.is_incomplete() => Urgency::Deferrable,
+            urgency if is_urgent => urgency,
+            _ => Urgency::Optional,
+        };
         // An announcement that was overtaken by the tombstone refers to changes that will never arrive.
         if !has_tombstone
             || replica.is_diverged()
@@ -235,7 +241,6 @@ impl<J: Journal> Observation<J> {
             self.put_exchange(link, document, exchange);
         }
         if let Some(message) = reply {
-            let urgency = if is_urgent { urgency(handling) } else { Urgency::Optional };
             let payload = message.encode().into();
             let reply = SyncReply { link, document: document.clone(), payload, urgency };
             self.output.reply_when_committed(replica.newest_ticket, reply);
