@@ -4,6 +4,8 @@
 use std::ops::Add;
 use std::time::{Duration, Instant};
 
+use super::rhythm::Timing;
+
 /// The pushes in a row from which a device is assumed to have reached its limit.
 const BURST_PUSHES: u64 = 90;
 /// The pushes in a round from which a burst continues.
@@ -92,19 +94,24 @@ impl Bursts {
     }
 
     /// Records a message that wasn't part of a list.
-    pub(super) fn record_message(&mut self, is_response: bool, is_news: bool, now: Instant) {
+    pub(super) fn record_message(
+        &mut self,
+        timing: Timing,
+        is_response: bool,
+        is_news: bool,
+        now: Instant,
+    ) {
+        if timing == Timing::Delayed {
+            return;
+        }
         let is_change = is_news && !is_response;
+        self.round.periodic += u64::from(timing == Timing::Periodic);
         self.round.changes += u64::from(is_change);
         self.round.others += u64::from(!is_change);
         self.round.news += u64::from(is_news);
         if !is_response {
             self.pushed_at = now;
         }
-    }
-
-    /// Records that such a message was a periodic update.
-    pub(super) fn record_periodic(&mut self) {
-        self.round.periodic += 1;
     }
 
     /// Returns the pushes of the current round, in which the gateway has sent `frames_sent`.
@@ -178,10 +185,10 @@ mod tests {
     fn limits(offers: u64, is_busy: bool, changes: &[u64]) -> Vec<Limit> {
         let now = Instant::now();
         let mut bursts = Bursts::new(now);
-        (0..offers).for_each(|_| bursts.record_message(false, false, now));
+        (0..offers).for_each(|_| bursts.record_message(Timing::Sporadic, false, false, now));
         bursts.record_round(0, false);
         let round = |count: &u64| {
-            (0..*count).for_each(|_| bursts.record_message(false, true, now));
+            (0..*count).for_each(|_| bursts.record_message(Timing::Sporadic, false, true, now));
             bursts.record_round(0, is_busy && *count > 0).limit
         };
         changes.iter().map(round).collect()
@@ -219,7 +226,7 @@ mod tests {
         let now = Instant::now();
         for (frames_sent, limit) in [(100, Limit::Unreached), (0, Limit::Strained)] {
             let mut bursts = Bursts::new(now);
-            (0..100).for_each(|_| bursts.record_message(false, false, now));
+            (0..100).for_each(|_| bursts.record_message(Timing::Sporadic, false, false, now));
             assert_eq!(bursts.record_round(frames_sent, false).limit, limit);
         }
     }

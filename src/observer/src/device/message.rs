@@ -42,4 +42,6 @@ pub(crate) struct Effect {
     pub is_change: bool,
     /// Whether it is a live update of a document that the device doesn't update regularly.
     pub is_irregular: bool,
+    /// Whether the device has updated the document lately, and so may be about to do so again.
+    pub is_active: bool,
 }

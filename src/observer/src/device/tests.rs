@@ -51,7 +51,8 @@ impl Fixture {
         let mention = Mention { is_listed, is_snapshot: true, bytes: 250 };
         let handling = self.devices.classify(LINK, &document, mention).unwrap();
         let has_events = pending.is_none();
-        let effect = Effect { pending, has_events, is_change: true, is_irregular: false };
+        let effect =
+            Effect { pending, has_events, is_change: true, is_irregular: false, is_active: false };
         self.devices.record_message(&document, mention, handling, effect, self.now.instant);
         handling
     }

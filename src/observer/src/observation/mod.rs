@@ -174,11 +174,11 @@ impl<J: Journal> Observation<J> {
         };
         let Some(handling) = self.devices.classify(link, &document, mention) else { return Ok(()) };
         let ticket = self.output.newest_ticket();
-        let Novelty { is_change, is_irregular } =
+        let Novelty { is_change, is_irregular, is_active } =
             self.take_version(&document, mention, handling, message)?;
         let pending = self.pending(link, &document);
         let has_events = self.output.newest_ticket() > ticket;
-        let effect = Effect { pending, has_events, is_change, is_irregular };
+        let effect = Effect { pending, has_events, is_change, is_irregular, is_active };
         self.devices.record_message(&document, mention, handling, effect, self.now.instant);
         Ok(())
     }
@@ -214,7 +214,7 @@ impl<J: Journal> Observation<J> {
     ) -> Result<Novelty, ReadError> {
         let link = handling.source.link;
         // The versions of a document that is ignored or on hold aren't compared, so any may be a change.
-        let skipped = Ok(Novelty { is_change: true, is_irregular: false });
+        let skipped = Ok(Novelty { is_change: true, ..Novelty::default() });
         let is_live = self.links.is_live(link, self.now.instant) && handling.may_be_live;
         let Some(state) = self.links.get_mut(link) else { return skipped };
         if handling.probe_delay.is_zero() {

@@ -1,11 +1,11 @@
-//! The documents that a device has listed while it was writing, or pushed in a backlog that is too large to probe.
+//! The documents that a device has listed or offered while it was writing, or pushed in a backlog that is too large to probe.
 //!
 //! peat-mesh doesn't push a document that it has just listed, so a write at that moment goes unannounced. The next write
 //! or its probe makes up for that in a document that changes regularly. If the device is updating other documents, those
 //! that it listed meanwhile are listed again once it pauses.
 //!
-//! That list may meet a write too. Its own doubt isn't urgent, and each further list waits twice as long as the last, so
-//! that no pattern of writes keeps a device listing.
+//! A list's doubt never makes a formation leave `complete`. If a check has already done that, the status also waits for
+//! the first repetition. Each further one waits twice as long as the last, so no pattern of writes keeps a device listing.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -17,6 +17,14 @@ use crate::memory::{Charge, MemoryBudget, Usage};
 const ENTRY_BYTES: usize = 24;
 /// Maximum number of times that the waits double. The recurring check comes earlier than that.
 const DOUBLINGS_MAX: u32 = 12;
+
+/// The progress of the repetition that the status waits for.
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum Awaited {
+    /// It starts if any document is in doubt.
+    Pending,
+    Arriving,
+}
 
 /// One device's documents that wait for another list, by position.
 pub(in crate::device) struct Listed {
@@ -31,8 +39,7 @@ pub(in crate::device) struct Listed {
     window: Duration,
     /// How often documents have been listed again since the last check of all of them.
     repeats: u32,
-    /// Whether the latest of those lists is still arriving.
-    is_repeating: bool,
+    awaited: Option<Awaited>,
     charge: Charge,
 }
 
@@ -45,15 +52,20 @@ impl Listed {
             written_at: None,
             window: POLL_INTERVAL,
             repeats: 0,
-            is_repeating: false,
+            awaited: None,
             charge: budget.charge(Usage::SyncState, 0),
         }
     }
 
     /// Records a list's entry, which includes any write that was suppressed earlier.
     pub(in crate::device) fn record_entry(&mut self, position: u64, now: Instant) {
+        self.doubted.remove(&position);
+        self.record_offer(position, now);
+    }
+
+    /// Records that the device has sent a document, which starts its cooldown.
+    pub(in crate::device) fn record_offer(&mut self, position: u64, now: Instant) {
         if self.has_paused(self.window, now) {
-            self.doubted.remove(&position);
             self.recent.push_back((now, position));
         } else {
             self.doubted.insert(position);
@@ -90,14 +102,15 @@ impl Listed {
         self.charge.set((self.recent.len() + self.doubted.len()) * ENTRY_BYTES);
     }
 
-    /// Records that a check of all documents has started, whose lists get their first repetition again.
-    pub(in crate::device) fn record_check_start(&mut self) {
+    /// Records that a check of all documents has started, and whether the status waits for it.
+    pub(in crate::device) fn record_check_start(&mut self, is_awaited: bool) {
         self.repeats = 0;
+        self.awaited = (is_awaited || self.is_urgent()).then_some(Awaited::Pending);
     }
 
     /// Records that no list is arriving.
     pub(in crate::device) fn record_check_end(&mut self) {
-        self.is_repeating = false;
+        self.awaited.take_if(|awaited| *awaited == Awaited::Arriving);
     }
 
     /// Forgets the documents, because the link has closed. The next connect adds doubt about all of them.
@@ -105,14 +118,13 @@ impl Listed {
         self.recent = VecDeque::new();
         self.doubted.clear();
         self.since = None;
-        self.is_repeating = false;
+        self.awaited = None;
         self.charge.set(0);
     }
 
-    /// Whether documents wait for their first repetition, or for its end.
+    /// Whether the status waits for a repetition, or for its end.
     pub(super) fn is_urgent(&self) -> bool {
-        let is_waiting = self.repeats == 0 && !self.doubted.is_empty();
-        is_waiting || (self.repeats <= 1 && self.is_repeating)
+        self.awaited.is_some_and(|awaited| awaited == Awaited::Arriving || !self.doubted.is_empty())
     }
 
     /// Takes the documents to list again, if the device has paused or they have waited for `patience`.
@@ -129,7 +141,7 @@ impl Listed {
         }
         self.since = None;
         self.repeats += 1;
-        self.is_repeating = true;
+        self.awaited = self.awaited.map(|_| Awaited::Arriving);
         Some(std::mem::take(&mut self.doubted))
     }
 
@@ -152,7 +164,12 @@ mod tests {
 
     /// Lists document 1 in round 10, while the device updates another one in the rounds that `writes` selects.
     fn run(is_irregular: bool, writes: impl Fn(u32) -> bool) -> Outcome {
+        run_check(true, is_irregular, writes)
+    }
+
+    fn run_check(is_awaited: bool, is_irregular: bool, writes: impl Fn(u32) -> bool) -> Outcome {
         let mut listed = Listed::new(&MemoryBudget::of_bytes(1 << 20));
+        listed.record_check_start(is_awaited);
         let mut outcome = Outcome { repeated: Vec::new(), urgent: Vec::new() };
         let start = Instant::now();
         for round in 0..3600 {
@@ -189,6 +206,16 @@ mod tests {
             let Outcome { repeated, urgent } = run(true, |round| round % period == 10 % period);
             assert!((1..=6).contains(&repeated.len()), "every {period} s: {repeated:?}");
             assert_eq!(urgent.last(), repeated.first(), "every {period} s");
+        }
+    }
+
+    #[test]
+    fn lists_of_a_background_check_are_repeated_alike_but_never_urgent() {
+        for period in 1..120 {
+            let writes = |round| round % period == 10 % period;
+            let Outcome { repeated, urgent } = run_check(false, true, writes);
+            assert_eq!(repeated, run(true, writes).repeated, "every {period} s");
+            assert_eq!(urgent, [0; 0], "every {period} s");
         }
     }
 

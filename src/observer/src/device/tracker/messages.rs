@@ -8,6 +8,7 @@ use super::Tracker;
 use crate::device::check::position_of;
 use crate::device::checker::Sentinel;
 use crate::device::outstanding::{Pending, Source};
+use crate::device::rhythm::Timing;
 use crate::device::{Effect, Handling, Mention, expires};
 use crate::reply::LinkId;
 
@@ -18,22 +19,27 @@ impl Tracker {
         document: &DocumentKey,
         mention: Mention,
         handling: Handling,
-        effect: Effect,
+        mut effect: Effect,
         now: Instant,
     ) {
-        let Effect { pending, has_events, is_change, is_irregular } = effect;
+        let Effect { has_events, is_change, is_active, .. } = effect;
         let link = handling.source.link;
         if is_change || has_events {
             self.excess.record_change(mention.bytes);
         }
-        let is_announced = matches!(pending, Some(Pending::Requested(_) | Pending::Deferred));
+        let is_announced =
+            matches!(effect.pending, Some(Pending::Requested(_) | Pending::Deferred));
         let is_news = has_events || (is_announced && !handling.is_response);
         if has_events {
             // Progress restarts the entry's clock.
             self.outstanding.remove(document);
         }
-        self.record_pending(document, pending, handling.source, now);
-        if !has_events {
+        self.record_pending(document, effect.pending.take(), handling.source, now);
+        let is_entry = handling.is_listed && self.checker.is_waiting();
+        let is_writing = self.connection.as_ref().is_some_and(|one| one.rhythm.is_writing());
+        // The update that a list suppresses may be the document's last, so that no later one makes up for it.
+        let may_hide_update = is_entry && is_active && is_writing;
+        if !has_events && !may_hide_update {
             self.doubts.pushed.record_repetition(document, now);
         } else if handling.source.needs_probe {
             self.record_push(link, document, handling.probe_delay, now);
@@ -48,34 +54,61 @@ impl Tracker {
         }
         let has_content = mention.is_snapshot || has_events;
         self.meter.record_message(mention.bytes, handling.is_listed, has_content);
-        if handling.is_listed && self.checker.is_waiting() {
+        if self.checker.is_waiting() {
+            connection.rhythm.record_list(now);
+        }
+        // The offers that follow a connect spare the check an entry, and start the same cooldown.
+        let is_offer = connection.is_opening && !is_news && !handling.is_response;
+        match handling.position {
+            Some(position) if is_entry => self.doubts.listed.record_entry(position, now),
+            Some(position) if is_offer => self.doubts.listed.record_offer(position, now),
+            _ => {}
+        }
+        if is_entry {
             self.checker.record_listed(is_news, now);
-            if let Some(position) = handling.position {
-                self.doubts.listed.record_entry(position, now);
-            }
         } else if is_news || !handling.is_listed {
-            connection.bursts.record_message(handling.is_response, is_news, now);
-            if is_change && !handling.is_response && connection.rhythm.record_push(document, now) {
-                connection.bursts.record_periodic();
-            }
-            let is_push = !handling.is_response && (is_news || mention.is_snapshot);
-            if is_push && is_news {
-                self.doubts.listed.record_push(|| position_of(document), is_irregular, now);
-            }
-            connection.excess_pushes += usize::from(is_push);
-            connection.critical_pushes += usize::from(is_push && handling.is_critical);
-            if is_push && !handling.source.needs_probe {
-                // The check that follows a connect skips the documents that the device has pushed.
-                let is_skipped = connection.is_opening || self.checker.is_starting();
-                if is_skipped && is_news {
-                    self.doubts.listed.add(position_of(document));
-                }
-                if !is_skipped {
-                    self.doubts.add_possible_loss(now);
-                }
-            }
+            self.record_unlisted(document, mention, handling, &effect, is_news, now);
         }
         self.record_report(document, mention, handling, is_news, now);
+        if let Some(check) = self.checker.check_mut().filter(|_| handling.is_listed) {
+            check.probed +=
+                usize::from((is_news || may_hide_update) && handling.source.needs_probe);
+        }
+    }
+
+    /// Records a message on the primary link that no list explains: a push, a poll or a response.
+    fn record_unlisted(
+        &mut self,
+        document: &DocumentKey,
+        mention: Mention,
+        handling: Handling,
+        effect: &Effect,
+        is_news: bool,
+        now: Instant,
+    ) {
+        let Some(connection) = &mut self.connection else { return };
+        let timing = if effect.is_change && !handling.is_response {
+            connection.rhythm.record_push(document, now)
+        } else {
+            Timing::Sporadic
+        };
+        connection.bursts.record_message(timing, handling.is_response, is_news, now);
+        let is_push = !handling.is_response && (is_news || mention.is_snapshot);
+        if is_push && is_news {
+            self.doubts.listed.record_push(|| position_of(document), effect.is_irregular, now);
+        }
+        connection.excess_pushes += usize::from(is_push);
+        connection.critical_pushes += usize::from(is_push && handling.is_critical);
+        if is_push && !handling.source.needs_probe {
+            // The check that follows a connect skips the documents that the device has pushed.
+            let is_skipped = connection.is_opening || self.checker.is_starting();
+            if is_skipped && is_news {
+                self.doubts.listed.add(position_of(document));
+            }
+            if !is_skipped {
+                self.doubts.add_possible_loss(now);
+            }
+        }
     }
 
     /// Records that the device has reported its version of a document on the primary link.
@@ -92,11 +125,8 @@ impl Tracker {
             let sentinel = Sentinel { expires: expires(document), bytes: mention.bytes, position };
             self.checker.sentinel = Some(self.checker.sentinel.unwrap_or(sentinel).min(sentinel));
         }
-        if let Some(position) = handling.position
-            && let Some(check) = self.checker.record_report(position, is_news, now)
-        {
-            check.probed +=
-                usize::from(is_news && handling.is_listed && handling.source.needs_probe);
+        if let Some(position) = handling.position {
+            self.checker.record_report(position, is_news, now);
             if is_news && !handling.is_response {
                 self.doubts.record_found();
             }

@@ -62,7 +62,9 @@ impl Tracker {
         // A device that has just connected may have many more documents than at its last check.
         let is_unlimited = cause != Cause::Connect && self.is_unlimited(now);
         self.checker.start(cause, is_unlimited, now);
-        self.doubts.listed.record_check_start();
+        let is_awaited =
+            self.doubts.probable_loss_until().is_some() || matches!(cause, Cause::Request(_));
+        self.doubts.listed.record_check_start(is_awaited);
     }
 
     /// Returns why a check of all documents has to start, or to start over.

@@ -17,6 +17,8 @@ pub(crate) struct Novelty {
     pub is_change: bool,
     /// Whether it is a live update of a document that the device doesn't update regularly.
     pub is_irregular: bool,
+    /// Whether the device's previous update is so recent that another one now would be regular.
+    pub is_active: bool,
 }
 
 /// Who mentioned a document, and how.
@@ -53,6 +55,7 @@ impl DeviceVersions {
         let before = std::mem::replace(&mut holding.latest, latest);
         let index = holding.device;
         let age = now.saturating_sub(holding.updated_at);
+        let is_active = holding.updated_at > 0 && age <= REGULAR_SECONDS;
         if before == latest {
             if holding.position == Position::Current && u64::from(age) > REORDER_WINDOW.as_secs() {
                 let tracked = self.documents.get_mut(&self.fingerprint(document));
@@ -62,13 +65,13 @@ impl DeviceVersions {
                     .filter(|one| one.source == index)
                     .for_each(|one| one.unsettled = [0; 4]);
             }
-            return Novelty::default();
+            return Novelty { is_active, ..Novelty::default() };
         }
-        let is_regular = holding.updated_at > 0 && age <= REGULAR_SECONDS;
         if before != 0 {
             holding.updated_at = now;
         }
-        Novelty { is_change: true, is_irregular: before != 0 && holding.is_live && !is_regular }
+        let is_irregular = before != 0 && holding.is_live && !is_active;
+        Novelty { is_change: true, is_irregular, is_active }
     }
 
     /// Whether the version that a device has just reported may have been replaced by an earlier one that arrived later.
