@@ -167,6 +167,18 @@ impl Checker {
         self.flight.is_some()
     }
 
+    /// Returns for how long the response to the request in flight could have arrived, and hasn't; `None` without a request.
+    pub(super) fn quiet_time(&self) -> Option<Duration> {
+        let flight = self.flight.as_ref()?;
+        Some(flight.quiet_time.saturating_sub(self.preparation_time()))
+    }
+
+    /// Returns how long the device may take to prepare a list.
+    fn preparation_time(&self) -> Duration {
+        let documents = self.check().map_or(0, Check::documents) as u64;
+        RESPONSE_TIMEOUT_PER_DOCUMENT.mul_f64(documents.max(self.schedule.documents) as f64)
+    }
+
     /// Whether a check has started to which the device hasn't responded yet.
     pub(super) fn is_starting(&self) -> bool {
         self.pass.as_ref().is_some_and(|pass| pass.is_new)
@@ -285,17 +297,11 @@ impl Checker {
         }
     }
 
-    /// Records that the device has reported its version of a document, and returns the check that this spares a request.
-    pub(super) fn record_report(
-        &mut self,
-        position: u64,
-        is_news: bool,
-        now: Instant,
-    ) -> Option<&mut Check> {
-        let pass = self.pass.as_mut()?;
+    /// Records that the device has reported its version of a document, which spares the check a request.
+    pub(super) fn record_report(&mut self, position: u64, is_news: bool, now: Instant) {
+        let Some(pass) = &mut self.pass else { return };
         pass.began_at.get_or_insert(now);
         pass.check.record_report(position, is_news);
-        Some(&mut pass.check)
     }
 
     /// Records a listed document.
@@ -329,6 +335,7 @@ impl Checker {
         meter: &Meter,
         now: Instant,
     ) -> Option<Action> {
+        let timeout = RESPONSE_TIMEOUT + self.preparation_time();
         let flight = self.flight.as_mut()?;
         let pass = self.pass.as_mut()?;
         let is_drained = sample.stats.reconciliations >= self.requests && sample.in_transit() == 0;
@@ -340,8 +347,6 @@ impl Checker {
         if sample.in_transit() > 0 {
             flight.progress_at = now;
         }
-        let documents = self.schedule.documents.max(pass.check.documents() as u64);
-        let timeout = RESPONSE_TIMEOUT + RESPONSE_TIMEOUT_PER_DOCUMENT.mul_f64(documents as f64);
         let is_quiet = is_drained && flight.quiet_time > meter.timeout(timeout);
         let has_timed_out = is_quiet || now - flight.progress_at > REQUEST_TIMEOUT;
         let entries = sample.stats.entries_announced - flight.entries_before;

@@ -108,12 +108,17 @@ impl Liveness {
     /// Records that the device's last connection was to the previous leader.
     pub(super) fn record_takeover(&mut self, now: Instant) {
         let until = self.traits.failover_at.map(|at| at + CONNECTION_LINGER);
-        self.lingers_until = until.filter(|until| now < *until);
+        self.lingers_until = until.filter(|until| self.traits.may_be_forgotten && now < *until);
     }
 
     /// Whether the link can't be trusted, and is open only because a redial wouldn't help yet.
     pub(super) fn awaits_redial(&self) -> bool {
         self.awaits_redial
+    }
+
+    /// Whether requests have to wait. One would cancel an unanswered probe, and take longer to reveal a dead link.
+    pub(super) fn is_in_doubt(&self, now: Instant) -> bool {
+        self.awaits_redial || self.probed_at.is_some_and(|at| now >= at + REORDER_WINDOW)
     }
 
     /// Records that the device doesn't respond. Returns whether to redial it now.
@@ -135,15 +140,17 @@ impl Liveness {
         self.probed_at = None;
     }
 
-    /// Judges a round. While `is_listing`, the device may be too busy to respond, and the list tests the link anyway.
+    /// Judges a round. A check's request, which has gone without a response for `quiet_time`, takes the place of probes,
+    /// because the device may be too busy for those.
     pub(super) fn judge(
         &mut self,
         before: &Sample,
         after: &Sample,
         meter: &Meter,
-        is_listing: bool,
+        quiet_time: Option<Duration>,
         now: Instant,
     ) -> Option<Verdict> {
+        let is_listing = quiet_time.is_some();
         let stats = &after.stats;
         let has_data = stats.received_chunks != before.stats.received_chunks;
         if has_data || stats.frames_expected == 0 || after.unprocessed > 0 {
@@ -164,6 +171,9 @@ impl Liveness {
         self.awaits_redial |= has_persistent_stream && self.lingers_until.is_some();
         if self.awaits_redial {
             return (Some(now) >= self.lingers_until).then_some(Verdict::Unproven);
+        }
+        if quiet_time.is_some_and(|time| self.is_list_overdue(time, meter, now)) {
+            return Some(Verdict::Unresponsive);
         }
         let frames = stats.events.saturating_sub(before.stats.events);
         if is_sending || is_listing || frames > u64::from(self.probed_at.is_some()) {
@@ -193,6 +203,13 @@ impl Liveness {
             self.probed_at = Some(now);
         }
         is_due.then_some(Verdict::Probe)
+    }
+
+    /// Whether a missing list shows that the end of the previous leader's connection has taken this one with it.
+    fn is_list_overdue(&self, quiet_time: Duration, meter: &Meter, now: Instant) -> bool {
+        let has_ended = self.lingers_until.is_some_and(|until| until <= now);
+        let was_watched = now < self.watched_until + quiet_time;
+        has_ended && was_watched && quiet_time > meter.timeout(SUSPECT.timeout)
     }
 
     /// Returns the time until which requests count as lost; `None` while their responses may still be queued.
@@ -243,7 +260,7 @@ mod tests {
         for round in 1..600 {
             let before = sample;
             device(&mut sample, round, was_probed);
-            let verdict = liveness.judge(&before, &sample, &meter, false, start + SECOND * round);
+            let verdict = liveness.judge(&before, &sample, &meter, None, start + SECOND * round);
             was_probed = verdict == Some(Verdict::Probe);
             probes += u32::from(was_probed);
             if let Some(verdict) = verdict.filter(|_| !was_probed) {
@@ -294,7 +311,7 @@ mod tests {
         let mut liveness = Liveness::new(forgetful(Some(start)), start);
         let mut meter = Meter::new();
         meter.is_busy = true;
-        let verdict = liveness.judge(&sample, &sample, &meter, false, start + SECOND);
+        let verdict = liveness.judge(&sample, &sample, &meter, None, start + SECOND);
         assert_eq!(verdict, Some(Verdict::Probe));
     }
 

@@ -60,7 +60,7 @@ pub(crate) use tracker::{DeviceSummary, OPENING_TIME};
 
 /// How long the index is kept after its last use. Devices tend to reconnect together.
 const INDEX_RETENTION: Duration = Duration::from_secs(300);
-/// How long a new leader waits for the devices of its predecessor, whose last summaries may not have been stored.
+/// How long the status waits for a device that is redialed, or that was connected to the previous leader.
 pub(crate) const RECONNECT_TIME: Duration = timing::POLL_INTERVAL.saturating_mul(3);
 
 /// What to do on a device's link.

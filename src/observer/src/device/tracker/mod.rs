@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_state::ids::DocumentKey;
 
-use super::Action;
 use super::account::Account;
 use super::bursts::{Activity, Bursts, Limit};
 use super::check::{Check, Index, Response};
@@ -22,6 +21,7 @@ use super::outstanding::Outstanding;
 use super::positions::Held;
 use super::rhythm::Rhythm;
 use super::timing::{IDLE_TIMEOUT, POLL_INTERVAL, PUSH_COOLDOWN, SPREAD_TIME};
+use super::{Action, RECONNECT_TIME};
 use crate::memory::MemoryBudget;
 use crate::moment::Moment;
 use crate::reply::LinkId;
@@ -75,15 +75,15 @@ pub(super) struct Tracker {
     pub(super) account: Account,
     /// The open links, oldest first. There are two while a device moves, or if its key was copied.
     pub(super) links: Vec<LinkId>,
-    /// Until when a device that was connected to the previous leader counts as being checked.
+    /// Until when a device counts as being checked, after the previous leader's or this one's link to it has ended.
     pub(super) awaited_until: Option<Instant>,
     pub(super) meter: Meter,
     pub(super) held: Held,
     /// The outstanding documents that a check didn't find on the device.
     pub(super) vanished: Vec<DocumentKey>,
     excess: Excess,
-    /// Whether the gateway has closed a link because the device didn't respond.
-    has_timed_out: bool,
+    /// Whether the gateway has closed a link in order to open another.
+    was_redialed: bool,
     connection: Option<Connection>,
 }
 
@@ -100,7 +100,7 @@ impl Tracker {
             held: Held::new(memory),
             vanished: Vec::new(),
             excess: Excess::default(),
-            has_timed_out: false,
+            was_redialed: false,
             connection: None,
         }
     }
@@ -120,7 +120,7 @@ impl Tracker {
     ) {
         let now = moment.instant;
         // Either the connection to the previous leader has ended, or the device is too slow for the short timeout.
-        traits.failover_at.take_if(|_| self.has_timed_out);
+        traits.failover_at.take_if(|_| self.was_redialed);
         let mut liveness = Liveness::new(traits, now);
         if self.awaited_until.take().is_some() {
             liveness.record_takeover(now);
@@ -254,9 +254,7 @@ impl Tracker {
                 .saturating_sub(check.map_or(0, Check::page_remainder)),
         };
         let liveness = &mut connection.liveness;
-        let is_listing = self.checker.is_waiting();
-        let verdict = liveness.judge(&before, &sample, meter, is_listing, now);
-        self.has_timed_out |= verdict == Some(Verdict::Unresponsive);
+        let verdict = liveness.judge(&before, &sample, meter, self.checker.quiet_time(), now);
         if liveness.awaits_redial() {
             self.doubts.add_probable_loss(now, 0);
             self.checker.forget_withheld();
@@ -275,7 +273,17 @@ impl Tracker {
                 self.outstanding.give_up_on_requests(REMINDED_TIME_MAX, now);
             }
         }
+        if verdict.is_some_and(|verdict| verdict != Verdict::Probe) {
+            self.record_redial(now);
+        }
         self.record_activity(activity, moment);
+    }
+
+    /// Records that the gateway closes the link. The device is still there, and may have writes that it couldn't push.
+    fn record_redial(&mut self, now: Instant) {
+        self.was_redialed = true;
+        self.awaited_until = Some(now + RECONNECT_TIME);
+        self.doubts.add_probable_loss(now, 0);
     }
 
     /// Adds the doubt that follows from a round's pushes.
@@ -330,12 +338,16 @@ impl Tracker {
         let Some(Connection { may_request: true, liveness, .. }) = &mut self.connection else {
             return;
         };
-        if liveness.awaits_redial() {
+        if liveness.is_in_doubt(now) {
             return;
         }
         match self.checker.end_request(sample, &self.meter, now) {
             Some(Action::Redial) if liveness.may_be_forgotten() => {
-                return actions.extend(liveness.record_silence(now).then_some(Action::Redial));
+                if liveness.record_silence(now) {
+                    self.record_redial(now);
+                    actions.push(Action::Redial);
+                }
+                return;
             }
             Some(Action::Redial) | None => {}
             Some(action) => actions.push(action),

@@ -88,6 +88,13 @@ fn is_steady(report: &Report) {
 fn reconnects_once(report: &Report) {
     misses_nothing(report);
     assert!(report.redials <= 1, "{report:?}");
+    assert!(report.forgotten_max <= Duration::from_secs(15), "{report:?}");
+}
+
+/// A check that causes another would keep the formation from being `complete`.
+fn ends_its_check(report: &Report) {
+    misses_nothing(report);
+    assert!(report.complete_percent() >= 50.0, "{report:?}");
 }
 
 /// Beyond a few checks, a device lists a document for each write, and once more if the list has met a write.
@@ -126,6 +133,7 @@ explore_all! {
     idle: 1, 20, is_steady;
     steady: 2, 50, is_steady;
     many_tracks: 2, 40, is_steady;
+    check_among_tracks: 1, 20, ends_its_check;
     burst_among_tracks: 2, 50, misses_nothing;
     bulk_writes: 1, 30, lists_in_proportion;
     overload: 2, 40, recovers;
@@ -139,6 +147,7 @@ explore_all! {
     loss: 2, 100, misses_nothing;
     deletions: 5, 300, misses_nothing;
     failover: 3, 200, reconnects_once;
+    failover_during_check: 4, 100, reconnects_once;
     persistent_stream: 6, 200, reconnects_once;
     polls: 2, 100, misses_nothing;
     echoes: 2, 100, misses_nothing;

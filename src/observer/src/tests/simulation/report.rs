@@ -33,6 +33,8 @@ pub(super) struct Report {
     pub bytes: u64,
     /// The links that the gateway has closed.
     pub redials: u64,
+    /// The longest time for which a link stayed open although its device had lost track of it.
+    pub forgotten_max: Duration,
     pub load: Load,
     /// The devices that have stopped pushing to the gateway.
     pub open_breakers: u64,
@@ -54,6 +56,7 @@ impl Report {
         self.status_changes += other.status_changes;
         self.bytes += other.bytes;
         self.redials += other.redials;
+        self.forgotten_max = self.forgotten_max.max(other.forgotten_max);
         self.load.reads += other.load.reads;
         self.load.writes += other.load.writes;
         self.open_breakers += other.open_breakers;

@@ -63,6 +63,15 @@ pub(super) fn many_tracks(seed: u64) -> Script {
     script
 }
 
+/// The same with up to 600 KB of other documents, and a check.
+pub(super) fn check_among_tracks(seed: u64) -> Script {
+    let mut script = many_tracks(seed);
+    let count = script.pick(&[0, 200, 600]);
+    script.documents(0, "beacons", count);
+    script.at(10 * SECOND, Step::RequestCheck);
+    script
+}
+
 /// The same for half a minute, in which the device exceeds its limit: with many documents, or by rewriting one.
 pub(super) fn burst_among_tracks(seed: u64) -> Script {
     let mut script = many_tracks(seed);
@@ -267,7 +276,16 @@ pub(super) fn failover(seed: u64) -> Script {
     script
 }
 
-/// The same with a persistent stream. In half of the runs, the device begins to write only afterward.
+/// The same, but a check is running when the device's connection to the previous leader times out.
+pub(super) fn failover_during_check(seed: u64) -> Script {
+    let mut script = failover(seed);
+    let (killed_at, _) = script.steps.last().expect("the last step is the failover");
+    let at = killed_at.as_millis() as u64 + 25 * SECOND + script.below(12 * SECOND);
+    script.at(at, Step::RequestCheck);
+    script
+}
+
+/// A failover with a persistent stream. In half of the runs, the device begins to write only afterward.
 pub(super) fn persistent_stream(seed: u64) -> Script {
     let mut script = failover(seed);
     script.members[0].streams = script.pick(&[Streams::Expiring, Streams::Lasting]);

@@ -58,6 +58,7 @@ impl World {
         leader.connect(link, node.id, node.device.kind, &connection, self.agenda.moment());
         self.links.insert(link, Link { unit, opened_at, connection });
         node.is_dialing = false;
+        node.is_redialed = false;
         node.link = Some(link);
         node.device.connect();
         self.apply_effects(unit);
@@ -119,6 +120,7 @@ impl World {
             if let Some(reason) = handle.close.reason() {
                 self.trace(format_args!("the gateway closes link {link}: {reason:?}"));
                 self.redials += 1;
+                self.nodes[self.links[&link].unit].is_redialed = true;
                 self.close(link);
                 continue;
             }

@@ -67,6 +67,10 @@ struct Node {
     link: Option<LinkId>,
     streams: Streams,
     stream: Option<Stream>,
+    /// For how long the device has had no entry for its open link.
+    forgotten: Duration,
+    /// Whether the gateway has closed the last link, and no other has opened yet.
+    is_redialed: bool,
     is_dialing: bool,
     writes_during_next_list: bool,
 }
@@ -157,6 +161,8 @@ impl World {
             link: None,
             streams: member.streams,
             stream: None,
+            forgotten: Duration::ZERO,
+            is_redialed: false,
             is_dialing: false,
             writes_during_next_list: false,
         });
@@ -242,6 +248,14 @@ impl World {
         let held =
             |key: &str| connected.clone().map(|node| node.device.number(key)).max().unwrap_or(0);
         self.ledger.record_wait(ROUND, status, held);
+        for node in &mut self.nodes {
+            let is_forgotten = node.link.is_some() && !node.device.has_entry;
+            node.forgotten = if is_forgotten { node.forgotten + ROUND } else { Duration::ZERO };
+            self.ledger.report.forgotten_max = self.ledger.report.forgotten_max.max(node.forgotten);
+            node.is_redialed &= !node.is_uplink_down;
+            let is_hidden = node.is_redialed && status == CompletenessStatus::Complete;
+            assert!(!is_hidden, "the formation is complete while a device is redialed (INV-13)");
+        }
         if status != CompletenessStatus::Complete {
             self.trace(format_args!("status {status:?}"));
         }
