@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use peat_gateway_mesh::endpoint::PEER_STREAMS_MAX;
 use peat_gateway_mesh::link::LinkStats;
 
-use super::timing::POLL_INTERVAL;
+use super::timing::{POLL_INTERVAL, REORDER_WINDOW};
 
 /// How long one page of documents may occupy the link. A write crosses the queue twice, and must arrive within 10 s.
 const PAGE_TIME: Duration = Duration::from_secs(3);
@@ -250,6 +250,11 @@ impl Meter {
     /// Whether the device sends as much as the link carries.
     pub(super) fn is_congested(&self) -> bool {
         self.congested_at.is_some()
+    }
+
+    /// Returns for how long after a transfer its queue may show on the link.
+    pub(super) fn drain_time(&self) -> Duration {
+        if self.is_congested() { CONGESTION_MEMORY + REORDER_WINDOW } else { REORDER_WINDOW }
     }
 
     /// Returns the measured capacity toward the gateway, in bytes per second.

@@ -8,8 +8,6 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_state::ids::DocumentKey;
 
-use super::timing::REORDER_WINDOW;
-
 /// Pushes that are closer than this may hide many more writes, each of which counts toward the device's limit.
 const PERIOD_MIN: Duration = Duration::from_millis(150);
 /// How long a document is remembered.
@@ -52,9 +50,9 @@ impl Rhythm {
         !self.pushed_at.is_empty()
     }
 
-    /// Records that a list is arriving.
-    pub(super) fn record_list(&mut self, now: Instant) {
-        self.delayed_until = Some(now + REORDER_WINDOW);
+    /// Records that a list is arriving, whose queue may last until this time.
+    pub(super) fn record_list(&mut self, until: Instant) {
+        self.delayed_until = Some(until);
     }
 
     /// Forgets the documents that have become quiet.
@@ -96,7 +94,7 @@ mod tests {
         let mut rhythm = Rhythm::default();
         let key = DocumentKey::from_trusted("tracks:1".to_owned());
         let start = Instant::now();
-        rhythm.record_list(start);
+        rhythm.record_list(start + Duration::from_secs(1));
         let timings = [0, 1, 2000, 2001]
             .map(|ms| rhythm.record_push(&key, start + Duration::from_millis(ms)));
         assert_eq!(

@@ -55,7 +55,7 @@ impl Tracker {
         let has_content = mention.is_snapshot || has_events;
         self.meter.record_message(mention.bytes, handling.is_listed, has_content);
         if self.checker.is_waiting() {
-            connection.rhythm.record_list(now);
+            connection.rhythm.record_list(now + self.meter.drain_time());
         }
         // The offers that follow a connect spare the check an entry, and start the same cooldown.
         let is_offer = connection.is_opening && !is_news && !handling.is_response;
