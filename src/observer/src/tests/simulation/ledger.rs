@@ -1,6 +1,6 @@
 //! Follows every write from its device to the journal. It knows nothing of how the gateway decides.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use automerge::ChangeHash;
@@ -19,6 +19,12 @@ struct Write {
     hidden: Duration,
 }
 
+impl Write {
+    fn new(number: u64, is_deletion: bool) -> Self {
+        Self { number, is_deletion, waited: Duration::ZERO, hidden: Duration::ZERO }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Ledger {
     pub(super) report: Report,
@@ -27,6 +33,8 @@ pub(super) struct Ledger {
     pending: BTreeMap<String, VecDeque<Write>>,
     /// The newest write of each document that the gateway has shown.
     shown: BTreeMap<String, u64>,
+    /// All writes that it has shown.
+    seen: BTreeSet<u64>,
     status: Option<CompletenessStatus>,
 }
 
@@ -47,8 +55,7 @@ impl Ledger {
 
     fn add(&mut self, key: &str, number: u64, is_deletion: bool) {
         self.report.writes += 1;
-        let write = Write { number, is_deletion, waited: Duration::ZERO, hidden: Duration::ZERO };
-        self.pending.entry(key.to_owned()).or_default().push_back(write);
+        self.pending.entry(key.to_owned()).or_default().push_back(Write::new(number, is_deletion));
     }
 
     /// Stops waiting for the writes of a document that no device has any more.
@@ -63,11 +70,16 @@ impl Ledger {
         let number = heads.map(|head| self.numbers[head]).max().unwrap_or(0);
         if let Some(document) = current {
             let shown = self.shown.entry(key.to_owned()).or_default();
-            let is_marked = document.divergence.is_some();
-            assert!(
-                number >= *shown || is_marked,
-                "{key} went back from write {shown} to {number} (INV-12)"
-            );
+            let is_new = self.seen.insert(number);
+            if number < *shown && document.divergence.is_none() {
+                assert!(is_new, "{key} went back from write {shown} to {number} (INV-12)");
+                self.report.overtaken += 1;
+                // The later write has to arrive again.
+                self.pending
+                    .entry(key.to_owned())
+                    .or_default()
+                    .push_front(Write::new(*shown, false));
+            }
             *shown = number.max(*shown);
         }
         let Some(writes) = self.pending.get_mut(key) else { return };

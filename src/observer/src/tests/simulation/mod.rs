@@ -48,7 +48,11 @@ fn explore(name: &str, workload: Workload, seeds: u64, check: fn(&Report)) {
             let script = workload(seed);
             // Its second offer of all documents comes sooner than a slow link's replies, whatever the peer does.
             let may_open_breaker = script.members.iter().any(|one| one.kind == Kind::PeatProtocol);
+            // A lost packet can reorder two versions that have nothing to order them by, which is a limit of INV-12.
+            let mut uplinks = script.members.iter().filter_map(|one| one.uplink);
+            let may_reorder = uplinks.any(|path| path.loss_percent > 0);
             let report = World::run(script, traced.is_some());
+            assert!(report.overtaken == 0 || may_reorder, "{report:?}");
             assert!(report.hidden_max <= HIDDEN_TIME_MAX, "{report:?}");
             assert!(report.open_breakers == 0 || may_open_breaker, "{report:?}");
             check(&report);
@@ -75,13 +79,19 @@ fn misses_nothing(report: &Report) {
     assert_eq!(report.missed, 0, "{report:?}");
 }
 
-/// A lone write can follow one of a slow check's many pages.
+/// A lone write can follow a list.
 fn misses_at_most_one(report: &Report) {
     assert!(report.missed <= 1, "{report:?}");
 }
 
 fn is_steady(report: &Report) {
     misses_nothing(report);
+    assert!(report.complete_percent() >= 95.0, "{report:?}");
+}
+
+/// The first updates of many tracks are a bulk write, and so cause a check.
+fn is_steady_despite_a_check(report: &Report) {
+    misses_at_most_one(report);
     assert!(report.complete_percent() >= 95.0, "{report:?}");
 }
 
@@ -132,7 +142,7 @@ macro_rules! explore_all {
 explore_all! {
     idle: 1, 20, is_steady;
     steady: 2, 50, is_steady;
-    many_tracks: 2, 40, is_steady;
+    many_tracks: 2, 40, is_steady_despite_a_check;
     check_among_tracks: 1, 20, ends_its_check;
     burst_among_tracks: 2, 50, misses_nothing;
     bulk_writes: 1, 30, lists_in_proportion;

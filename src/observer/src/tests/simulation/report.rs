@@ -19,6 +19,8 @@ pub(super) struct Report {
     pub writes: u64,
     pub late: u64,
     pub missed: u64,
+    /// The versions that were shown without a mark after a later one, which had overtaken them.
+    pub overtaken: u64,
     /// The longest time for which a connected device had a write that the journal lacked.
     pub wait_max: Duration,
     /// The same, counting only the time in which the formation was `complete`.
@@ -48,6 +50,7 @@ impl Report {
         self.writes += other.writes;
         self.late += other.late;
         self.missed += other.missed;
+        self.overtaken += other.overtaken;
         self.wait_max = self.wait_max.max(other.wait_max);
         self.hidden_max = self.hidden_max.max(other.hidden_max);
         self.listed += other.listed;
