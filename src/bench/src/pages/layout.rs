@@ -73,7 +73,6 @@ pub(super) const SECTIONS: &[Section] = &[
                 ("The leader's CPU time per change, µs", "fleet/steady/leader-cpu"),
                 ("The same if each device writes only every 5 s, µs", "fleet/infrequent"),
                 ("The leader's memory, MiB", "fleet/steady/leader-memory"),
-                ("UDP datagrams per change, in both directions", "fleet/steady/datagrams"),
             ],
         }],
     },
@@ -88,7 +87,17 @@ pub(super) const SECTIONS: &[Section] = &[
             lines: &[
                 ("automerge-repo, on Node.js", "fleet/automerge-repo"),
                 ("samod, in Rust, with 100 devices", "fleet/samod"),
-                ("The floor, which only receives and applies changes", "fleet/floor"),
+            ],
+        }],
+    },
+    Section {
+        name: "floor",
+        tables: &[Table {
+            subject: "Per change, with 1,000 devices",
+            columns: &[("Three gateway nodes", ours), ("The floor", theirs)],
+            lines: &[
+                ("CPU time, µs", "fleet/floor"),
+                ("UDP datagrams, in both directions", "fleet/steady/datagrams"),
             ],
         }],
     },
