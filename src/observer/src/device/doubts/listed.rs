@@ -4,8 +4,8 @@
 //! or its probe makes up for that in a document that changes regularly. If the device is updating other documents, those
 //! that it listed meanwhile are listed again once it pauses.
 //!
-//! A list's doubt never makes a formation leave `complete`. If a check has already done that, the status also waits for
-//! the first repetition. Each further one waits twice as long as the last, so no pattern of writes keeps a device listing.
+//! The status waits for a repetition only if it has waited for the last check, and then only for the first
+//! one. Each further one waits twice as long as the last, so no pattern of writes keeps a device listing.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
