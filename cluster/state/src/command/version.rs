@@ -31,7 +31,7 @@
 //! # Adding a command or a new form of one
 //!
 //! 1. A new command is a variant of [`super::Extension`]. It gets the next free number, and an arm in that
-//!    type's `minimum_version` with the version of the release that introduces it, currently 10. It also gets a row
+//!    type's `minimum_version` with the version of the release that introduces it, currently 11. It also gets a row
 //!    in `description`. Neither match has a `_` arm, so the compiler enforces this.
 //! 2. A new *form* of a variant (an optional field that is set, a new variant of a nested enum such as
 //!    [`crate::record::SinkKind`], or a value that triggers new behavior in `apply`) requires the new
