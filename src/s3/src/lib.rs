@@ -6,6 +6,7 @@
 
 mod bucket;
 mod error;
+mod listing;
 mod transport;
 
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.

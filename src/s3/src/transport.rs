@@ -10,6 +10,8 @@ use object_store::{ClientOptions, CredentialProvider};
 use peat_gateway_keys::AwsIdentity;
 use reqwest::header::RETRY_AFTER;
 
+use crate::listing;
+
 /// Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Transport {
@@ -45,9 +47,13 @@ impl HttpConnector for Transport {
 #[async_trait::async_trait]
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let is_listing = listing::is_listing(&request);
         let response = HttpService::call(&self.http, request).await?;
         if let Some(header) = response.headers().get(RETRY_AFTER) {
             self.latest().retry_after = header.to_str().ok().map(str::to_owned);
+        }
+        if is_listing && response.status().is_success() {
+            return listing::filter(response).await;
         }
         Ok(response)
     }

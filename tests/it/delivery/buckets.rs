@@ -32,7 +32,7 @@ fn sinks_and_backups_meet_the_demands_of_a_production_bucket() {
     };
     fs::write(&bundle, &front.ca.pem).expect("a file");
     set_key("retired");
-    front.set(Rules { is_locked: true, ..Rules::default() });
+    front.set(Rules { is_locked: true, has_odd_keys: true, ..Rules::default() });
     let backups = format!("s3://lake/backups?endpoint={PROXIED_URL}");
     let kek = "ab".repeat(32);
     let settings = [

@@ -19,6 +19,9 @@ use super::object_store::ObjectStore;
 /// The server's name behind the proxy. It doesn't resolve, so only the proxy leads there.
 pub const PROXIED_URL: &str = "https://objects.test";
 
+const ODD_KEYS: &str = "<Contents><Key>peat/a&#x9;note</Key><Size>1</Size><LastModified>2027-01-01T00:00:00Z</LastModified>\
+                        </Contents><CommonPrefixes><Prefix>peat//</Prefix></CommonPrefixes>";
+
 #[derive(Clone, Default)]
 pub struct Rules {
     /// Uploads need a checksum, as with a default Object Lock retention.
@@ -27,6 +30,8 @@ pub struct Rules {
     pub kms_key: Option<&'static str>,
     /// Requests with this method, whose path contains this text, are denied.
     pub denied: Option<(Method, &'static str)>,
+    /// Every listing also has keys that Amazon S3 allows. The server would normalize them.
+    pub has_odd_keys: bool,
 }
 
 struct Shared {
@@ -161,8 +166,15 @@ async fn serve(
                 .headers(headers)
                 .body(body);
             let response = request.send().await.expect("the server responds");
-            (response.status(), response.headers().clone(), response.bytes().await.expect("a body"))
-                .into_response()
+            if rules.has_odd_keys && query.contains("list-type") {
+                let end = "</ListBucketResult>";
+                let listing = response.text().await.expect("a listing");
+                listing.replace(end, &format!("{ODD_KEYS}{end}")).into_response()
+            } else {
+                let status = response.status();
+                let headers = response.headers().clone();
+                (status, headers, response.bytes().await.expect("a body")).into_response()
+            }
         }
     };
     shared
