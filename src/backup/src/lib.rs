@@ -13,6 +13,7 @@
 
 #[cfg_attr(not(feature = "s3"), path = "no_bucket/mod.rs")]
 mod bucket;
+mod choice;
 mod compat;
 mod encryption;
 mod error;
@@ -59,6 +60,7 @@ pub use status::BackupControl;
 
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 pub mod internal {
+    pub use super::choice::newest_in;
     pub use super::side_files::SideFiles;
 }
 

@@ -23,7 +23,8 @@ pub(super) struct Arguments {
     /// Data directory of the most up-to-date stopped node, which becomes the new cluster's first node
     #[arg(long, value_name = "DIR", value_parser = path_argument())]
     data_dir: PathBuf,
-    /// Take the state from this snapshot, if the directory is unreadable
+    /// If the data is unreadable, take the state from this snapshot file or s3:// URL. A directory or a prefix selects its
+    /// newest backup
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     from_snapshot: Option<PathBuf>,
     /// Also keep the last log entries, which may never have been acknowledged

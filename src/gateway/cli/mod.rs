@@ -7,7 +7,7 @@
 //!                             └─► config check, completions
 //! ```
 
-mod encrypted_backup;
+mod backup_source;
 mod help;
 mod man_pages;
 #[cfg(test)]
@@ -131,7 +131,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
             on_all_cores(peat_gateway_mesh_node::run(*arguments))?
         }
         Some(Command::Client(mut command)) => {
-            let _decrypted = encrypted_backup::decrypt_source(&mut command)?;
+            let _decrypted = backup_source::resolve(&mut command)?;
             peat_gateway_cli::run(*command)
         }
         Some(Command::Monitoring(command)) => command.run(),

@@ -51,6 +51,12 @@ fn backups_are_encrypted_and_retained_and_only_an_intact_one_restores() {
             by_prefix
         );
 
+        assert_eq!(
+            site.cli(&format!("snapshot inspect {} -o json", text(&copy))).json(),
+            by_prefix,
+            "a copy of the bucket"
+        );
+
         let recovery =
             site.cli(r#"cluster recover --data-dir . --from-snapshot "$PEAT_BACKUP_DIR""#);
         assert!(recovery.failed(4).contains("--i-accept-data-loss="));

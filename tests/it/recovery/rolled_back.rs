@@ -53,8 +53,12 @@ async fn roll_back(site: &mut Site, stored: impl Fn() -> BTreeSet<String>, delet
     assert!(newest.first() > ahead.last(), "the cluster has overtaken them");
     assert_eq!(stored(), &ahead | &newest);
     wait_problem(site, true).await;
-    if newest.iter().any(|name| name.ends_with(".enc")) {
-        let choices = site.cli(r#"snapshot inspect "$PEAT_BACKUP_DIR""#).failed(1);
+    for command in [
+        "snapshot inspect",
+        "snapshot restore --data-dir new",
+        "cluster recover --data-dir . --from-snapshot",
+    ] {
+        let choices = site.cli(&format!(r#"{command} "$PEAT_BACKUP_DIR""#)).failed(1);
         for side in [&ahead, &newest] {
             assert!(choices.contains(side.last().expect("a backup")), "{choices}");
         }

@@ -9,7 +9,6 @@
 mod client;
 pub(super) mod files;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::sync::Arc;
 
@@ -24,13 +23,13 @@ use peat_gateway_keys::stream::{Encryptor, Header};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use super::BackupFile;
 use super::encryption::{ENCRYPTED_EXTENSION, decrypt};
 use super::error::SaveError;
-use super::names::OwnFiles;
+use super::names::{Name, OwnFiles};
 use super::retention::{MARKS_FOLDER, marked_names};
 use super::save::{Job, Saved};
 use super::side_files::SideFiles;
+use super::{BackupFile, choice};
 use client::Client;
 
 /// Returns the job's node's snapshots, ordered by index. Blocks.
@@ -39,9 +38,14 @@ pub(super) fn list(url: &BucketUrl, job: &Job) -> io::Result<Vec<BackupFile>> {
 }
 
 fn own_objects(client: &Client, own: &OwnFiles) -> io::Result<Vec<BackupFile>> {
+    objects(client, |name| own.index_in(name))
+}
+
+/// Returns the encrypted snapshots for whose name `index_in` returns an index, ordered by name.
+fn objects(client: &Client, index_in: impl Fn(&str) -> Option<u64>) -> io::Result<Vec<BackupFile>> {
     let describe = |object: &ObjectMeta| {
         let name = object.location.filename()?;
-        let index = own.index_in(name.strip_suffix(ENCRYPTED_EXTENSION)?)?;
+        let index = index_in(name.strip_suffix(ENCRYPTED_EXTENSION)?)?;
         let saved_at = object.last_modified.timestamp_millis();
         Some(BackupFile { name: name.to_owned(), index, bytes: object.size, saved_at })
     };
@@ -133,37 +137,9 @@ pub(super) fn open<T>(
         Some(name) => name,
         None => {
             let marked = marked_names(&SideFiles::in_bucket(prefix, MARKS_FOLDER))?;
-            newest(&client.list()?, &marked)?
+            let backups = objects(&client, |name| Some(Name::parse(name)?.index))?;
+            choice::newest(&backups, &marked)?.name.clone()
         }
     };
     read(&name, &mut client.download(&name)?)
-}
-
-/// Chooses by log index, because a node that is cut off keeps uploading an old state. Between clusters, only the operator
-/// can choose: the one that uploaded last may be an empty replacement. The same goes for the two sides of a rollback.
-fn newest(objects: &[ObjectMeta], marked: &BTreeSet<String>) -> io::Result<String> {
-    let mut newest = BTreeMap::new();
-    for object in objects {
-        let name = object.location.filename().filter(|name| name.ends_with(ENCRYPTED_EXTENSION));
-        let Some(name) = name else { continue };
-        if let Some(cluster) = name.strip_prefix("peat-").and_then(|rest| rest.split('-').next()) {
-            newest.insert((cluster, marked.contains(name)), (name, object));
-        }
-    }
-    match newest.into_values().collect::<Vec<_>>().as_slice() {
-        [(name, _)] => Ok((*name).to_owned()),
-        [] => Err(io::Error::other(
-            "there are no backups under this prefix; check PEAT_BACKUP_DIR of the old cluster",
-        )),
-        several => {
-            let line = |(name, object): &(&str, &ObjectMeta)| {
-                let note = if marked.contains(*name) { ", lost in a rollback" } else { "" };
-                format!("\n  {name} ({}, {} bytes{note})", object.last_modified, object.size)
-            };
-            let lines: String = several.iter().map(line).collect();
-            Err(io::Error::other(format!(
-                "the prefix has backups of several clusters or histories; add one of these names to it:{lines}"
-            )))
-        }
-    }
 }

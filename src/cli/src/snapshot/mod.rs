@@ -46,14 +46,14 @@ enum Verb {
     },
     /// Verify a snapshot and summarize its contents
     Inspect {
-        /// Snapshot file, - for stdin, or the s3:// URL of a backup or of its prefix
+        /// Snapshot file, - for stdin, or the s3:// URL of a backup. A directory or a prefix selects its newest backup
         #[arg(value_parser = path_argument())]
         file: PathBuf,
     },
     /// Create the data directory of a new cluster from a snapshot; runs offline
     Restore {
-        /// File written by `snapshot save`, `org move start` or a scheduled backup, or the s3:// URL of a backup. A prefix selects its
-        /// newest backup
+        /// File written by `snapshot save`, `org move start` or a scheduled backup, or the s3:// URL of a backup. A directory or a prefix
+        /// selects its newest backup
         #[arg(value_parser = path_argument())]
         file: PathBuf,
         /// Data directory of the new cluster's first node; must not contain data

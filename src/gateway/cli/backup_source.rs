@@ -1,7 +1,10 @@
-//! Lets `snapshot inspect`, `snapshot restore` and `cluster recover` read a backup that is encrypted with the server's keys.
+//! Lets `snapshot inspect`, `snapshot restore` and `cluster recover` read a file, a directory or a bucket alike, and
+//! decrypt a backup with the server's keys.
 
-use std::fs;
+use std::path::Path;
+use std::{fs, io};
 
+use peat_gateway_backup::internal::newest_in;
 use peat_gateway_backup::{Decrypted, Encrypted};
 use peat_gateway_cli::runtime::on_all_cores;
 use peat_gateway_cli::{Command, Exit, Failure};
@@ -13,9 +16,13 @@ use crate::serve::keyring;
 /// be writable. Its leftovers are deleted, so the name must be one that no operator would choose.
 const FOLDER: &str = "decrypted.tmp";
 
-/// If the command reads an encrypted backup, makes it read a decrypted file, which exists until the result is dropped.
-pub(super) fn decrypt_source(command: &mut Command) -> Result<Option<Decrypted>, Failure> {
+/// Makes the command read a snapshot file. If that had to be decrypted, it exists until the result is dropped.
+pub(super) fn resolve(command: &mut Command) -> Result<Option<Decrypted>, Failure> {
     let Some((source, data_dir)) = command.snapshot_source() else { return Ok(None) };
+    if source.is_dir() {
+        *source = newest_in(source).map_err(|error| unreadable(source, &error))?;
+        eprintln!("chose {}", source.display());
+    }
     let found = Encrypted::find(source).map_err(|problem| Failure::new(Exit::Usage, problem))?;
     let Some(backup) = found else { return Ok(None) };
     let keyring = keyring::configured(&super::load(&Flags::default())?)?.ok_or_else(|| {
@@ -38,13 +45,14 @@ pub(super) fn decrypt_source(command: &mut Command) -> Result<Option<Decrypted>,
     };
     let decrypting =
         async { tokio::task::spawn_blocking(move || backup.decrypt_into(&folder, &keyring)).await };
-    let decrypted = on_all_cores(decrypting)?.map_err(std::io::Error::other)?.map_err(|error| {
-        Failure::new(
-            Exit::Failed,
-            format!("could not read the backup at {}: {error}", source.display()),
-        )
-    })?;
+    let decrypted = on_all_cores(decrypting)?.map_err(io::Error::other)?;
+    let decrypted = decrypted.map_err(|error| unreadable(source, &error))?;
     *source = decrypted.path();
     eprintln!("decrypted {}", source.file_name().unwrap_or_default().display());
     Ok(Some(decrypted))
+}
+
+fn unreadable(source: &Path, error: &io::Error) -> Failure {
+    let message = format!("could not read the backup at {}: {error}", source.display());
+    Failure::new(Exit::Failed, message)
 }
