@@ -371,6 +371,14 @@ impl Handle {
         self.parts.core.leader()
     }
 
+    /// Returns the time since this node last heard from a leader, or as the leader from a quorum.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn leader_age(&self) -> Option<Duration> {
+        self.parts.core.leader_age()
+    }
+
     /// Checks that this node is ready to serve: its disk and data are healthy, it has recovered, it has heard
     /// from a leader within three election timeouts, and its apply lag is within the limit. An orchestrated
     /// node must also be a voter.

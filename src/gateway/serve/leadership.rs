@@ -20,7 +20,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::initialize::{check_key, initialize};
+use super::initialize::initialize;
+use super::key_check::check_key;
 use super::leadership_error::LeadershipError;
 
 /// Timeout for the leader tasks to stop. The observer and delivery use their own timeouts of two seconds.

@@ -12,6 +12,7 @@ mod check;
 mod held;
 mod http;
 mod initialize;
+mod key_check;
 pub(crate) mod keyring;
 mod leader_tasks;
 mod leadership;
@@ -152,12 +153,14 @@ where
     };
     let handle = node.handle();
     info!(node_id = %handle.node_id(), bind = %config.gateway.bind, "node started");
-    let keyring = match open_keyring(&config, &node).await {
-        Ok(keyring) => keyring,
-        Err(error) => {
-            node.abandon().await;
-            return Err(error);
-        }
+    let opened = tokio::select! {
+        opened = open_keyring(&config, &handle) => opened.map(Some),
+        reason = node.failed() => Err(ServeError::Failed(reason)),
+        () = shutdown.cancelled() => Ok(None),
+    };
+    let Ok(Some(keyring)) = opened else {
+        node.abandon().await;
+        return opened.map(drop);
     };
 
     let registry = Registry::new();
@@ -205,7 +208,7 @@ where
         server.serve(listener).await;
     });
     http::announce_ui(&config);
-    let key_check = initialize::watch_key_check(&handle, &keyring, &problems);
+    let key_check = key_check::watch_key_check(&handle, &keyring, &problems);
     let held_problems = problems.clone();
     let watched = watch::Context {
         handle: handle.clone(),
@@ -312,9 +315,12 @@ where
 
 /// Opens this node's keys. The node has locked and checked the data directory, so a key file may be
 /// created there.
-async fn open_keyring(config: &Config, node: &Node) -> Result<Keyring, ServeError> {
+async fn open_keyring(
+    config: &Config,
+    handle: &peat_gateway_cluster::Handle,
+) -> Result<Keyring, ServeError> {
     let keyring = keyring::open(config)?;
-    initialize::check_key_at_start(&node.handle(), &keyring).await?;
+    key_check::check_key_at_start(handle, &keyring).await?;
     Ok(keyring)
 }
 

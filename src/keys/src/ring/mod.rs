@@ -16,7 +16,7 @@ mod rotation;
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use peat_gateway_host::problems::{Problem, ProblemKind};
 use prometheus::Registry;
@@ -71,6 +71,8 @@ struct Ring {
     keys: Vec<Key>,
     /// The index of the active key, which encrypts new secrets.
     sealing: AtomicUsize,
+    /// Whether the cluster's key is known not to be among `keys`. No other node could decrypt what this one encrypts.
+    lacks_active_key: AtomicBool,
     data_keys: DataKeys,
     metrics: Metrics,
 }
@@ -106,7 +108,13 @@ impl Keyring {
             keys.push(key);
         }
         let data_keys = DataKeys::new(metrics.data_keys.clone());
-        Self(Arc::new(Ring { keys, sealing: AtomicUsize::new(0), data_keys, metrics }))
+        Self(Arc::new(Ring {
+            keys,
+            sealing: AtomicUsize::new(0),
+            lacks_active_key: AtomicBool::new(false),
+            data_keys,
+            metrics,
+        }))
     }
 
     /// Creates a keyring that wraps data keys with one local key-encryption key.
@@ -158,12 +166,14 @@ impl Keyring {
     }
 
     /// Activates the key that encrypted the cluster's key check. Returns `false` if this keyring doesn't
-    /// have that key.
+    /// have that key, after which [`Keyring::seal`] fails until a key is activated.
     pub fn activate(&self, key_check: &[u8]) -> bool {
         let Some(at) = sealed_with(key_check).and_then(|name| self.position(&name)) else {
+            self.0.lacks_active_key.store(true, Ordering::Release);
             return false;
         };
         self.0.sealing.store(at, Ordering::Relaxed);
+        self.0.lacks_active_key.store(false, Ordering::Release);
         if let Ok(parsed) = Envelope::parse(key_check) {
             self.sealing().record_version(parsed.wrapped_key);
         }
@@ -173,8 +183,12 @@ impl Keyring {
     /// Encrypts a secret with a new data key.
     ///
     /// # Errors
-    /// `TooLarge`, or `Unavailable` if the provider or the random number generator fails.
+    /// `TooLarge`, or `Unavailable` if the provider or the random number generator fails, or the active key is missing.
     pub async fn seal(&self, binding: &Binding<'_>, secret: &[u8]) -> Result<Vec<u8>, KeyError> {
+        if self.0.lacks_active_key.load(Ordering::Acquire) {
+            let reason = "this node doesn't have the cluster's active key, or is still catching up";
+            return Err(KeyError::Unavailable(reason.to_owned()));
+        }
         self.seal_under(self.sealing(), binding, secret).await
     }
 
