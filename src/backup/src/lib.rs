@@ -42,6 +42,7 @@ use peat_gateway_keys::Keyring;
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::internal::is_held;
 use peat_gateway_state::query;
+use peat_gateway_state::record::KeyRewrap;
 use prometheus::Registry;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -69,7 +70,7 @@ const HELD: &str = "this cluster was restored, and may be a rehearsal, so it sav
                     use `snapshot save` for a copy of its state";
 /// Delay before a failed snapshot is retried, unless the interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
-/// Polling interval while waiting for the node to become ready.
+/// Polling interval while waiting for the node to become ready, or for a snapshot to become due early.
 const READY_DELAY: Duration = Duration::from_secs(1);
 /// Timeout for an in-progress snapshot to stop at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -142,6 +143,15 @@ struct Schedule {
     control: Arc<BackupControl>,
 }
 
+/// The last snapshot that this process saved.
+struct LastSaved {
+    at: Instant,
+    /// The wall clock also counts time that the monotonic one misses: a suspension, or a shutdown that a later step reveals.
+    wall: SystemTime,
+    /// The last key rotation that it includes.
+    rewrap: Option<KeyRewrap>,
+}
+
 impl Schedule {
     async fn run(self) {
         self.note_startup().await;
@@ -162,17 +172,19 @@ impl Schedule {
             // Read before the view is taken, so that the snapshot contains every entry applied
             // before the request.
             let requests = self.control.requests();
+            let rewrap = self.finished_rewrap();
             let job = self.job(cluster_id);
-            let age = self.age_of_newest(&job, last_saved);
+            let age = self.age_of_newest(&job, last_saved.as_ref(), rewrap.as_ref());
             let left = age.and_then(|age| self.interval.checked_sub(age));
             if let Some(pause) = left.filter(|left| !left.is_zero() && !self.control.is_requested())
             {
                 // Holding the job's view would pin old rows on disk while waiting.
                 drop(job);
-                if self.shutdown.run_until_cancelled(self.control.wait(pause)).await.is_none() {
-                    return;
+                tokio::select! {
+                    () = self.shutdown.cancelled() => return,
+                    () = self.control.wait(pause) => continue,
+                    () = self.wait_due(pause, rewrap.as_ref()) => continue,
                 }
-                continue;
             }
             self.control.began();
             let began = Instant::now();
@@ -193,7 +205,8 @@ impl Schedule {
             self.control.finished(requests, failure.or(unpruned));
             let pause = match saved {
                 Ok(saved) => {
-                    last_saved = Some(Instant::now());
+                    last_saved =
+                        Some(LastSaved { at: Instant::now(), wall: SystemTime::now(), rewrap });
                     self.record_success(&saved, began.elapsed());
                     continue;
                 }
@@ -305,12 +318,40 @@ impl Schedule {
         }
     }
 
+    /// Returns the last key rotation, unless it is still running.
+    fn finished_rewrap(&self) -> Option<KeyRewrap> {
+        let rewrap = query::key_rewrap(&self.handle.local_view()).ok().flatten();
+        rewrap.filter(|rewrap| rewrap.finished_at.is_some())
+    }
+
+    /// Resolves once the wall clock has advanced by `pause`, or a key rotation other than `known` has finished.
+    async fn wait_due(&self, pause: Duration, known: Option<&KeyRewrap>) {
+        let started = SystemTime::now();
+        while started.elapsed().unwrap_or_default() < pause
+            && self.finished_rewrap().is_none_or(|rewrap| Some(&rewrap) == known)
+        {
+            tokio::time::sleep(READY_DELAY).await;
+        }
+    }
+
     /// Returns the age of the newest snapshot, including snapshots from earlier runs. Returns `None` if there is
-    /// none, or if an incorrect clock dated it in the future.
-    fn age_of_newest(&self, job: &Job, last_saved: Option<Instant>) -> Option<Duration> {
+    /// none, if an incorrect clock dated it in the future, or if it predates `rewrap`: it then needs a key that the operator
+    /// is about to retire.
+    fn age_of_newest(
+        &self,
+        job: &Job,
+        last_saved: Option<&LastSaved>,
+        rewrap: Option<&KeyRewrap>,
+    ) -> Option<Duration> {
         let newest = if self.bucket.is_some() { self.control.last_upload() } else { newest(job) }?;
         if let Some(last_saved) = last_saved {
-            return Some(last_saved.elapsed());
+            let is_current = rewrap.is_none() || last_saved.rewrap.as_ref() == rewrap;
+            let by_wall_clock = last_saved.wall.elapsed().unwrap_or_default();
+            return is_current.then(|| last_saved.at.elapsed().max(by_wall_clock));
+        }
+        let finished_at = rewrap.and_then(|rewrap| rewrap.finished_at).unwrap_or_default();
+        if newest < SystemTime::UNIX_EPOCH + Duration::from_millis(finished_at) {
+            return None;
         }
         let age = SystemTime::now().duration_since(newest).ok()?;
         self.metrics.last_success.set(unix_seconds(newest));
