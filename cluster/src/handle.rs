@@ -332,6 +332,16 @@ impl Handle {
         self.parts.core.membership().nodes().map(|(_, member)| member.name.clone()).collect()
     }
 
+    /// Returns the voters' names from local state, without calling another node.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn voter_names(&self) -> Vec<String> {
+        let membership = self.parts.core.membership();
+        let voters = membership.membership().voter_ids();
+        voters.filter_map(|id| Some(membership.membership().get_node(&id)?.name.clone())).collect()
+    }
+
     /// Returns the actor that the audit log records for requests that this node initiates itself.
     pub fn own_actor(&self) -> Actor {
         self.parts.core.own_actor()

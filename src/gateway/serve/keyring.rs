@@ -1,6 +1,6 @@
 //! Builds a node's keyring from all keys in its configuration.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use peat_gateway_config::Config;
 use peat_gateway_keys::{Kek, KeySource, Keyring};
@@ -65,6 +65,12 @@ pub(crate) fn configured(config: &Config) -> Result<Option<Keyring>, ServeError>
     Ok((!sources.is_empty()).then(|| Keyring::new(sources)))
 }
 
+/// Returns the file of the key that this node generated, if it is there and in use.
+pub(super) fn generated(config: &Config) -> Option<PathBuf> {
+    let file = config.gateway.data_dir.join(KEK_FILE);
+    (config.keys.provider() != "plaintext" && file.exists()).then_some(file)
+}
+
 /// Reads the files that remote key providers need, without contacting the providers.
 ///
 /// # Errors
@@ -121,7 +127,7 @@ fn vault_settings(config: &Config, address: &str) -> peat_gateway_keys::VaultSet
     use peat_gateway_config::Secret;
     use peat_gateway_keys::{GivenSecret, Login, VaultSettings};
     let keys = &config.keys;
-    let secret = |secret: Option<&Secret>, file: &Option<std::path::PathBuf>| GivenSecret {
+    let secret = |secret: Option<&Secret>, file: &Option<PathBuf>| GivenSecret {
         text: zeroize::Zeroizing::new(secret.map(Secret::expose).unwrap_or_default().to_owned()),
         file: file.clone(),
     };

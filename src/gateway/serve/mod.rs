@@ -180,8 +180,8 @@ where
     if let Some(set) = stateful_set.clone() {
         background.spawn(set.follow(handle.clone(), problems.clone(), registry.clone()));
     }
-    let backups =
-        backup::start_with_keys(&config, &handle, &registry, keyring::configured(&config)?);
+    let configured_keys = keyring::configured(&config)?;
+    let backups = backup::start_with_keys(&config, &handle, &registry, configured_keys.clone());
     let observer = observer(&config, &registry, &service, problems.clone())?;
     let tiles = (config.gateway.ui_tile_url.as_deref(), config.gateway.ui_tile_credit.as_deref());
     let server = api::Server::new(service.clone(), api_settings.clone(), http_shutdown.clone())
@@ -217,6 +217,8 @@ where
         devices: service.devices.clone(),
         documents: service.documents.clone(),
         backups: backups.control.clone(),
+        configured_keys,
+        generated_key: keyring::generated(&config),
         api_certificate: api_settings.certificate.clone(),
         peer_ca: config.cluster.peer_ca.clone(),
         registry: registry.clone(),

@@ -1,5 +1,6 @@
 //! The periodic tasks that publish the state in every node's metrics and problems.
 
+mod backup_key;
 mod certificates;
 mod completeness;
 mod crls;
@@ -19,6 +20,7 @@ mod rotations;
 mod sinks;
 mod tokens;
 mod upgrade;
+mod voters;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,6 +34,7 @@ use peat_gateway_control::devices::Devices;
 use peat_gateway_control::documents::Documents;
 use peat_gateway_control::providers::Providers;
 use peat_gateway_host::problems::ProblemRegistry;
+use peat_gateway_keys::Keyring;
 use prometheus::Registry;
 use tokio::task::JoinSet;
 
@@ -47,6 +50,10 @@ pub(super) struct Context {
     pub devices: Devices,
     pub documents: Documents,
     pub backups: Option<Arc<BackupControl>>,
+    /// The keys that the configuration names.
+    pub configured_keys: Option<Keyring>,
+    /// The file of the key that this node generated, if it has one.
+    pub generated_key: Option<PathBuf>,
     pub api_certificate: Option<ServerCertificate>,
     pub peer_ca: Option<PathBuf>,
     pub registry: Registry,
@@ -54,6 +61,7 @@ pub(super) struct Context {
 }
 
 pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
+    tasks.spawn(backup_key::watch(context.clone()));
     tasks.spawn(completeness::watch(context.clone()));
     tasks.spawn(certificates::watch(context.clone()));
     tasks.spawn(enrollments::watch(context.clone()));
@@ -73,6 +81,7 @@ pub(super) fn spawn(tasks: &mut JoinSet<()>, context: &Context) {
     tasks.spawn(sinks::watch(context.clone()));
     tasks.spawn(tokens::watch(context.clone()));
     tasks.spawn(upgrade::watch(context.clone()));
+    tasks.spawn(voters::watch(context.clone()));
 }
 
 /// Formats a time for a problem's message.

@@ -76,6 +76,12 @@ pub mod kinds {
         /// A node's disk was rolled back, and some of its backups are from the history that was lost.
         BACKUPS_AHEAD = "backups_ahead", Node, "cluster:read", "/cluster/backups", [],
             "Backups are ahead of the cluster's state", "restore the newest of them, or move or delete them";
+        /// The cluster's secrets are encrypted with a key that only a node's data directory has.
+        BACKUP_KEY = "backup_key", Node, "cluster:read", "/cluster/backups", [],
+            "Backups need a key that isn't configured", "see `peat-gateway keys status`";
+        /// The cluster has exactly two voters.
+        TWO_VOTERS = "two_voters", Cluster, "cluster:read", "/cluster", [],
+            "The cluster has only two voters", "add a third voter, or remove one with `peat-gateway cluster remove`";
         /// An API token or a SCIM token expires soon.
         TOKEN_EXPIRY = "token_expiry", Cluster, "access:read", "/access", ["TokenExpiring"],
             "A token expires soon", "rotate it, or delete it if it is no longer needed";
