@@ -76,12 +76,16 @@ impl Applier {
             position.applied = Some(id);
         }
         let released_bytes = overlay.released_bytes();
+        let reverted = overlay.take_reverted();
         let rows = overlay.finish(&mut position.hash);
         let rows_changed = !rows.is_empty();
         // Hold the lock until the batch is published, so that a tap's change records always match its view.
         let mut tap = self.tap.lock().unwrap_or_else(PoisonError::into_inner);
         let reached = position.applied.map_or(0, |id| id.index);
-        *tap = tap.take().and_then(|changes| changes.with(&rows, view.applied_index(), reached));
+        // A watcher may have seen the intermediate state of a reverted row on another node.
+        let changed = rows.iter().map(|(space, key, _)| (*space, key.as_slice()));
+        let touched = changed.chain(reverted.iter().map(|(space, key)| (*space, key.as_slice())));
+        *tap = tap.take().and_then(|changes| changes.with(touched, view.applied_index(), reached));
 
         let database = &core.database;
         let meta = database.column(META)?;

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
 
-use peat_gateway_state::apply::RowChange;
 use peat_gateway_state::{Space, codec};
 
 /// Maximum number of key prefixes recorded per space between polls. Beyond it, the tap reports an overflow.
@@ -26,12 +25,17 @@ pub(super) struct TapChanges {
 impl TapChanges {
     /// Adds the batch that advances the state from index `from` to `to`. Returns `None` if the record is no
     /// longer usable.
-    pub(super) fn with(mut self, rows: &[RowChange], from: u64, to: u64) -> Option<Self> {
+    pub(super) fn with<'k>(
+        mut self,
+        keys: impl Iterator<Item = (Space, &'k [u8])>,
+        from: u64,
+        to: u64,
+    ) -> Option<Self> {
         let depth = self.depth.upgrade().filter(|_| self.through == from)?;
-        for (space, key, _) in rows {
-            let Some(texts) = depth(*space) else { continue };
+        for (space, key) in keys {
+            let Some(texts) = depth(space) else { continue };
             let prefix = codec::leading_texts(key, texts);
-            let prefixes = self.touched.entry(*space).or_default();
+            let prefixes = self.touched.entry(space).or_default();
             if !prefixes.contains(prefix) {
                 prefixes.insert(prefix.to_vec());
             }

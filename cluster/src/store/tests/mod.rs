@@ -16,6 +16,7 @@ mod snapshot;
 mod stagger;
 mod steps;
 mod suite;
+mod tap;
 mod traced;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -30,6 +30,8 @@ pub struct Overlay<'v> {
     bytes: usize,
     /// Size of the rows that were deleted with their organization or formation.
     pub(super) released_bytes: u64,
+    /// The rows that a command has put back as they are in the view, after an earlier one changed them.
+    reverted: Vec<(Space, Vec<u8>)>,
 }
 
 /// Changed rows by space and key.
@@ -89,7 +91,7 @@ pub(super) struct Deleted {
 impl<'v> Overlay<'v> {
     /// Creates an empty overlay on top of a view.
     pub fn new(base: &'v dyn Reader) -> Self {
-        Self { base, rows: BTreeMap::new(), bytes: 0, released_bytes: 0 }
+        Self { base, rows: BTreeMap::new(), bytes: 0, released_bytes: 0, reverted: Vec::new() }
     }
 
     /// Returns the size of the rows that were deleted together with their organization or formation.
@@ -98,6 +100,15 @@ impl<'v> Overlay<'v> {
     #[doc(hidden)]
     pub fn released_bytes(&self) -> u64 {
         self.released_bytes
+    }
+
+    /// Returns the rows that one command changed and a later one changed back, such as a row that was created and
+    /// deleted. [`Self::finish`] omits them, although a node that applies the commands separately shows both states.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn take_reverted(&mut self) -> Vec<(Space, Vec<u8>)> {
+        std::mem::take(&mut self.reverted)
     }
 
     /// Writes a row.
@@ -249,7 +260,13 @@ impl<'v> Overlay<'v> {
             }
             for (key, slot) in rows {
                 match slots.entry(key) {
-                    Entry::Occupied(ours) => ours.into_mut().now = slot.now,
+                    Entry::Occupied(mut ours) => {
+                        let Slot { before, now } = ours.get();
+                        if *now != slot.now && before.is(space, ours.key(), slot.now.as_deref()) {
+                            self.reverted.push((space, ours.key().clone()));
+                        }
+                        ours.get_mut().now = slot.now;
+                    }
                     Entry::Vacant(vacant) => {
                         vacant.insert(slot);
                     }
