@@ -75,6 +75,17 @@ pub(super) async fn a_stream_resumes_and_closes_when_its_token_is_revoked(fixtur
     viewer.wait_closed().await;
 }
 
+/// The client comes from a node that is further ahead, or from the cluster that this one was restored from.
+pub(super) async fn a_stream_is_reset_if_the_node_has_not_reached_its_last_id(fixture: &Fixture) {
+    let ahead = "999999999";
+    let mut stream = Stream::open(&fixture.cluster.nodes[0], &fixture.tenant, Some(ahead)).await;
+    // A client that loses the connection now must get the reset from the next one.
+    assert_eq!(stream.last_id, ahead);
+    stream.until("reset", Value::is_object).await;
+    fixture.any.patch("/orgs/acme", &json!({ "display_name": "Acme Limited" })).await;
+    stream.change_of("/orgs/acme").await;
+}
+
 pub(super) async fn the_flow_has_a_history(fixture: &Fixture) {
     let heads = |flow: &Value| column(&flow[0]["points"], "/head");
     fixture.until("/flow", |flow| heads(flow).ends_with(&[json!(1), json!(1)])).await;

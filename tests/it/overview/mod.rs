@@ -38,6 +38,7 @@ fn tenants_watch_list_and_search_only_their_own_data_on_any_node_even_without_a_
     support::runtime().block_on(Box::pin(async {
         let mut fixture = Fixture::start().await;
         live::changes_reach_those_who_may_read_them(&fixture).await;
+        live::a_stream_is_reset_if_the_node_has_not_reached_its_last_id(&fixture).await;
         live::a_stream_resumes_and_closes_when_its_token_is_revoked(&fixture).await;
         live::the_flow_has_a_history(&fixture).await;
         devices::the_inbox_spans_formations(&fixture).await;

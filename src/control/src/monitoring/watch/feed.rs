@@ -42,17 +42,20 @@ impl Feed {
         }
     }
 
-    /// Returns the current index and the rounds after `after`, or `None` if some are missing. Blocking.
+    /// Returns the current index and the rounds after `after`, or `None` if the feed doesn't cover that index.
+    /// Blocking.
+    ///
+    /// An index that this node hasn't reached isn't covered either. The node may be lagging, but the index may also
+    /// come from the cluster that this one was restored from, and then anything can differ.
     pub(super) fn since(&mut self, after: u64) -> Result<(u64, Option<Vec<Round>>), Error> {
         if self.polled_at.elapsed() >= CHANGES_INTERVAL / 2 {
             self.poll()?;
         }
         let first = self.rounds.partition_point(|(index, _)| *index <= after);
         let rounds = self.rounds.range(first..).map(|(_, round)| round.clone());
-        Ok((
-            self.view.applied_index().max(after),
-            (after >= self.complete_after).then(|| rounds.collect()),
-        ))
+        let index = self.view.applied_index();
+        let is_covered = (self.complete_after..=index).contains(&after);
+        Ok((index, is_covered.then(|| rounds.collect())))
     }
 
     /// Collects the changes since the last call, and returns the current index. Blocking.

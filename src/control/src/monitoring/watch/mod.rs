@@ -136,7 +136,7 @@ impl Watches {
         let (feed, index) = tokio::task::spawn_blocking(move || watches.join_feed())
             .await
             .map_err(Error::internal)??;
-        let position = after.map_or(index, |after| after.min(index));
+        let position = after.unwrap_or(index);
         let value = Watcher {
             watches: self.clone(),
             call: Mutex::new(call),

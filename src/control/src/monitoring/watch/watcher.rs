@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::NodeStatus;
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::feed::{Feed, Round};
 use super::{CHANGES_INTERVAL, ChangedPath, Topic, WatchEvent, Watches};
@@ -80,8 +80,8 @@ impl Watcher {
             let differs = now.grants().ne(before.grants());
             self.call.lock().unwrap_or_else(PoisonError::into_inner).caller = now;
             if differs {
-                send(sender, self.position(), WatchEvent::Reset("your permissions changed"))
-                    .await?;
+                let reset = WatchEvent::Reset("your permissions changed");
+                send(sender, &self.position, None, reset).await?;
             }
         }
     }
@@ -92,7 +92,7 @@ impl Watcher {
         loop {
             let feed = self.feed.clone();
             let after = self.position();
-            if self.watches.store.applied_index() > after {
+            if self.watches.store.applied_index() != after {
                 let read = move || feed.lock().unwrap_or_else(PoisonError::into_inner).since(after);
                 let (index, rounds) =
                     tokio::task::spawn_blocking(read).await.map_err(Error::internal)??;
@@ -101,12 +101,15 @@ impl Watcher {
                     Some(rounds) => Some(self.visible(&rounds))
                         .filter(|paths| !paths.is_empty())
                         .map(WatchEvent::Changed),
+                    None if after > index => {
+                        Some(WatchEvent::Reset("this node has not reached that index"))
+                    }
                     None => Some(WatchEvent::Reset("this node no longer has those changes")),
                 };
-                if let Some(news) = news {
-                    send(sender, index, news).await?;
+                match news {
+                    Some(news) => send(sender, &self.position, Some(index), news).await?,
+                    None => self.position.store(index, Ordering::Relaxed),
                 }
-                self.position.store(index, Ordering::Relaxed);
             }
             sleep(CHANGES_INTERVAL).await;
         }
@@ -142,7 +145,7 @@ impl Watcher {
                 })
                 .map(|(org, reading)| (format!("/orgs/{org}"), Flow::clone(&reading.flow)))
                 .collect();
-            send(sender, self.position(), WatchEvent::Flow(visible)).await?;
+            send(sender, &self.position, None, WatchEvent::Flow(visible)).await?;
             sleep(FLOW_INTERVAL).await;
         }
     }
@@ -163,7 +166,7 @@ impl Watcher {
                 if outline != sent || due <= Instant::now() {
                     sent = outline;
                     due = Instant::now() + QUIET_CLUSTER_INTERVAL;
-                    send(sender, self.position(), WatchEvent::Cluster(cluster)).await?;
+                    send(sender, &self.position, None, WatchEvent::Cluster(cluster)).await?;
                 }
             }
             sleep(CLUSTER_INTERVAL).await;
@@ -177,7 +180,49 @@ fn outline(node: &NodeStatus) -> impl PartialEq + use<> {
     (node.node_id, node.role, node.voter, alarms)
 }
 
-async fn send(sender: &UpdateSender, index: u64, news: WatchEvent) -> Result<(), Error> {
-    let sent = sender.send_timeout((index, news), SEND_TIMEOUT).await;
-    sent.map_err(|_| Error::new(Kind::Unavailable, "timeout", "the client stopped reading"))
+/// Queues a message with the watcher's position as its ID, after moving the position to `move_to`.
+///
+/// The position is read only once the queue has room. Otherwise, a message that waits behind `changed` would follow it
+/// with an older ID.
+async fn send(
+    sender: &UpdateSender,
+    position: &AtomicU64,
+    move_to: Option<u64>,
+    news: WatchEvent,
+) -> Result<(), Error> {
+    let Ok(Ok(permit)) = timeout(SEND_TIMEOUT, sender.reserve()).await else {
+        return Err(Error::new(Kind::Unavailable, "timeout", "the client stopped reading"));
+    };
+    if let Some(index) = move_to {
+        position.store(index, Ordering::Relaxed);
+    }
+    permit.send((position.load(Ordering::Relaxed), news));
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn message_that_waits_behind_changes_for_a_slow_client_does_not_have_an_older_id() {
+        let (sender, mut receiver) = mpsc::channel(1);
+        let position = AtomicU64::new(5);
+        let flow = || WatchEvent::Flow(BTreeMap::new());
+        send(&sender, &position, None, flow()).await.unwrap();
+        let mut ids = Vec::new();
+        let (changed, flowed, ()) = tokio::join!(
+            send(&sender, &position, Some(9), WatchEvent::Changed(Vec::new())),
+            send(&sender, &position, None, flow()),
+            async {
+                while ids.len() < 3 {
+                    ids.push(receiver.recv().await.unwrap().0);
+                }
+            }
+        );
+        changed.and(flowed).unwrap();
+        assert_eq!(ids, [5, 9, 9]);
+    }
 }
