@@ -23,6 +23,7 @@ pub mod load;
 pub mod modes;
 pub mod mutants;
 pub mod nemesis;
+mod porcupine;
 pub mod random;
 pub mod report;
 pub mod run;
@@ -32,4 +33,6 @@ pub mod terminal;
 /// Not part of the API: anything here can change in any release.
 pub mod internal {
     pub use crate::history::lifecycle::{OperationDone, SubjectSeen};
+    pub use crate::history::streams::{JournalMessage, PathSeen, WatchMessage};
+    pub use crate::porcupine::{Porcupine, PorcupineBuild};
 }

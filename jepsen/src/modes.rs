@@ -11,6 +11,7 @@ use crate::harness::destinations::Product;
 use crate::harness::isolation;
 use crate::history;
 use crate::nemesis::{Class, PlannedFault, Schedule, schedule};
+use crate::porcupine::{Porcupine, PorcupineBuild};
 use crate::random::Random;
 use crate::report::Results;
 use crate::report::{overview, word};
@@ -72,12 +73,22 @@ pub fn attempt(settings: &Settings, directory: &Path) -> Result<Results> {
     // An earlier run's results must not be mistaken for this run's.
     std::fs::remove_file(directory.join("results.json")).ok();
     let path = directory.to_str().context("the directory path is not valid UTF-8")?;
+    // Inside its namespaces, the run can't download anything.
+    build_porcupine()?;
     let code = isolation::run_inside(&["inside", path])?;
     if code == isolation::INTERRUPTED {
         bail!("interrupted; the partial history is in {}", directory.display());
     }
     read_results(&directory)
         .with_context(|| format!("the run exited with status {code}; see {}", directory.display()))
+}
+
+/// Builds Porcupine for [`run::judge`], or reports why this machine can't.
+fn build_porcupine() -> Result<()> {
+    if let PorcupineBuild::NotRun(line) = Porcupine::build()? {
+        eprintln!("{line}");
+    }
+    Ok(())
 }
 
 fn read_results(directory: &Path) -> Result<Results> {
@@ -298,6 +309,7 @@ pub fn again(stored: &Path, options: &Options) -> Result<Verdict> {
 pub fn replay(stored: &Path) -> Result<Verdict> {
     let settings = stored_settings(stored, &Options::default())?;
     let events = history::read(&stored.join("history.jsonl"))?;
+    build_porcupine()?;
     let results = run::judge(&events, &settings)?;
     run::store(&events, &results, stored)?;
     report(&results, stored)?;

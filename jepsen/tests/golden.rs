@@ -57,6 +57,22 @@ fn every_checker_returns_the_expected_verdict_for_its_stored_histories() {
 }
 
 #[test]
+fn every_property_of_the_streams_has_good_and_bad_histories() {
+    let stored = stored();
+    let shared = ["ordered", "unique", "reliable", "resumable", "bookmarkable", "authentic"];
+    // A message of the journal stream has only one event, so there is nothing that it could split.
+    let properties =
+        shared.iter().flat_map(|property| [("watch", *property), ("journal", *property)]);
+    for (checker, property) in properties.chain([("watch", "atomic")]) {
+        for verdict in ["good", "bad"] {
+            let prefix = format!("histories/{checker}/{verdict}-{property}");
+            let exists = stored.iter().any(|(_, path)| path.to_string_lossy().contains(&prefix));
+            assert!(exists, "{prefix}*.jsonl is missing");
+        }
+    }
+}
+
+#[test]
 fn empty_history_has_an_unknown_verdict() {
     let findings = check::all(&[], &Requirements::default());
     assert_eq!(check::verdict(&findings), Verdict::Unknown);

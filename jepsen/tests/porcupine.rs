@@ -3,14 +3,12 @@
 #![expect(clippy::print_stdout, reason = "tests print their results, or why they were skipped")]
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::Path;
 
-use peat_gateway_jepsen::check::{Action, Decision, Step, search};
-use peat_gateway_jepsen::history::Outcome;
+use peat_gateway_jepsen::check::{Action, Decision, Step, Verdict, search};
+use peat_gateway_jepsen::history::{self, Outcome};
+use peat_gateway_jepsen::internal::{Porcupine, PorcupineBuild};
 use peat_gateway_jepsen::random::Random;
-use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 /// The number of histories given to both checkers.
 const HISTORIES: usize = 400;
@@ -23,34 +21,61 @@ fn the_search_and_porcupine_agree_on_generated_histories() {
     let seed = std::env::var("PEAT_TEST_SEED").ok().and_then(|text| text.parse().ok());
     let seed = seed.unwrap_or_else(|| Random::fresh_seed().expect("random bytes"));
     println!("PEAT_TEST_SEED={seed}");
-    let program = match porcupine() {
-        Ok(program) => program,
-        Err(reason) => {
-            writeln!(
-                std::io::stderr(),
-                "NOT RUN on this machine: the comparison with Porcupine ({reason})"
-            )
-            .ok();
-            return;
-        }
-    };
+    let Some(porcupine) = porcupine() else { return };
     let mut random = Random::seeded(seed);
     let histories: Vec<_> = (0..HISTORIES).map(|_| generate(&mut random)).collect();
-    let theirs = run_porcupine(&program, &histories);
+    let slices: Vec<_> = histories.iter().map(Vec::as_slice).collect();
+    let theirs = porcupine.verdicts(&slices).expect("verdicts");
     let mut good = 0;
     let mut bad = 0;
     for (history, theirs) in histories.iter().zip(theirs) {
         let ours = search(history).decision;
         let same = match &ours {
-            Decision::Linearizable => theirs == "true",
-            Decision::Not { .. } => theirs == "false",
+            Decision::Linearizable => theirs == Verdict::True,
+            Decision::Not { .. } => theirs == Verdict::False,
             Decision::GaveUp => false,
         };
-        assert!(same, "our verdict is {ours:?}, Porcupine's is {theirs}: {history:#?}");
-        if theirs == "true" { good += 1 } else { bad += 1 }
+        assert!(same, "our verdict is {ours:?}, Porcupine's is {theirs:?}: {history:#?}");
+        if theirs == Verdict::True { good += 1 } else { bad += 1 }
     }
     println!("both checkers agree on {good} linearizable and {bad} non-linearizable histories");
     assert!(good >= EACH_MIN && bad >= EACH_MIN, "{good} good and {bad} bad are too few");
+}
+
+/// These take the same path as a run's history, with its rejected writes and stale reads.
+#[test]
+fn porcupine_returns_the_expected_verdict_for_stored_histories() {
+    let Some(porcupine) = porcupine() else { return };
+    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it when running tests");
+    let finding = |name: &str| {
+        let path = Path::new(&own).join(format!("histories/{name}.jsonl"));
+        porcupine.check(&history::read(&path).expect("a history")).expect("a finding")
+    };
+    for name in ["linear/good-overlapping", "versions/good-stale-read"] {
+        assert_eq!(finding(name).verdict, Verdict::True, "{name}");
+    }
+    for name in [
+        "lost-update",
+        "lost-write",
+        "refused-write-appears",
+        "stale-read",
+        "written-after-deletion",
+    ] {
+        let finding = finding(&format!("linear/bad-{name}"));
+        assert_eq!(finding.verdict, Verdict::False, "{name}");
+        assert!(finding.problems[0].says.contains("finds no linearization"), "{finding:#?}");
+    }
+}
+
+/// Builds the program, or reports why this machine can't.
+fn porcupine() -> Option<Porcupine> {
+    match Porcupine::build().expect("the program compiles") {
+        PorcupineBuild::Built(porcupine) => Some(porcupine),
+        PorcupineBuild::NotRun(line) => {
+            writeln!(std::io::stderr(), "{line}").ok();
+            None
+        }
+    }
 }
 
 /// Generates overlapping operations on a correct register, and sometimes falsifies a result.
@@ -111,73 +136,4 @@ fn falsify(steps: &mut Vec<Step>, random: &mut Random) {
     } else {
         steps.remove(at);
     }
-}
-
-/// Returns Porcupine's verdict for each history.
-fn run_porcupine(program: &Path, histories: &[Vec<Step>]) -> Vec<String> {
-    let mut child = Command::new(program)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the program that was just built starts");
-    let mut stdin = child.stdin.take().expect("a pipe");
-    let lines: String = histories.iter().map(|steps| format!("{}\n", form(steps))).collect();
-    let writer = std::thread::spawn(move || stdin.write_all(lines.as_bytes()));
-    let output = child.wait_with_output().expect("Porcupine exits");
-    writer.join().expect("no panic").expect("Porcupine reads all input");
-    assert!(output.status.success(), "{}", output.status);
-    let verdicts: Vec<_> =
-        String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect();
-    assert_eq!(verdicts.len(), histories.len());
-    verdicts
-}
-
-fn form(steps: &[Step]) -> Value {
-    let form = |step: &Step| {
-        let (action, from, to) = match &step.action {
-            Action::Create(value) => ("create", "", value.as_str()),
-            Action::Write(value) => ("write", "", value.as_str()),
-            Action::Cas(from, to) => ("cas", from.as_str(), to.as_str()),
-            Action::Delete => ("delete", "", ""),
-            Action::Read(value) => ("read", value.as_deref().unwrap_or_default(), ""),
-        };
-        let ended = (step.outcome == Outcome::Done).then_some(step.ended);
-        json!({ "began": step.began, "ended": ended, "action": action, "from": from, "to": to })
-    };
-    steps.iter().map(form).collect()
-}
-
-/// Builds the program once per version of its source. Returns the reason if it can't be built.
-fn porcupine() -> Result<PathBuf, String> {
-    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it when running tests");
-    let source = Path::new(&own).join("porcupine");
-    let mut hasher = Sha256::new();
-    for file in ["go.mod", "go.sum", "main.go"] {
-        hasher.update(std::fs::read(source.join(file)).expect("the program's source"));
-    }
-    let version = hex::encode(&hasher.finalize()[..6]);
-    let home = std::env::var("HOME").unwrap_or_else(|_| "/tmp".to_owned());
-    let cache = std::env::var("XDG_CACHE_HOME").unwrap_or_else(|_| format!("{home}/.cache"));
-    let program = Path::new(&cache).join(format!("peat-gateway/tools/bin/porcupine-{version}"));
-    if program.exists() {
-        return Ok(program);
-    }
-    // Another test run may build the program at the same time; the last rename wins, with the same
-    // bytes.
-    let unfinished = program.with_extension(std::process::id().to_string());
-    let output = Command::new("go")
-        .args(["build", "-o"])
-        .arg(&unfinished)
-        .arg(".")
-        .current_dir(source)
-        .output()
-        .map_err(|error| format!("Go can't be run: {error}"))?;
-    if !output.status.success() {
-        let output_text = String::from_utf8_lossy(&output.stderr).into_owned();
-        // The module can't be downloaded without a network, but a compile error is a test failure.
-        assert!(!output_text.contains("main.go:"), "{output_text}");
-        return Err(format!("the build failed: {}", output_text.trim()));
-    }
-    std::fs::rename(&unfinished, &program).expect("the finished program");
-    Ok(program)
 }

@@ -37,6 +37,14 @@ fn smoke_run_installs_every_fault_and_finds_no_violation() {
     let results: Results =
         serde_json::from_slice(&std::fs::read(results).expect("results")).expect("JSON");
     assert_eq!(results.verdict, Verdict::True);
+    let has_run = |checker: &str| results.findings.iter().any(|found| found.checker == checker);
+    assert!(has_run("watch") && has_run("journal"), "{output_text}");
+    if !has_run("porcupine") {
+        let errors = String::from_utf8_lossy(&output.stderr);
+        let reason = errors.lines().find(|line| line.contains("the comparison with Porcupine"));
+        writeln!(std::io::stderr(), "{}", reason.expect("the run reports why it omits Porcupine"))
+            .ok();
+    }
     assert!(results.figures.faults.iter().all(|fault| fault.outcome == "installed"));
     if cfg!(feature = "full") {
         let faults = results.figures.faults.iter();

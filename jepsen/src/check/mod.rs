@@ -4,6 +4,9 @@
 //! |---|---|
 //! | `versions` | the log indexes in responses are consistent with every register's history |
 //! | `linear` | a search finds a linearization of every register's history, without using indexes |
+//! | `porcupine` | Porcupine finds one too; not in [`all`], because it is a separate program |
+//! | `watch` | `/watch` reports every change or a reset: ordered, unique, reliable, resumable, atomic and bookmarkable |
+//! | `journal` | the journal stream has every event that isn't trimmed, once and in order, across reconnections |
 //! | `atomic` | a tenant and its records are deleted atomically |
 //! | `tokens` | a token admits as many devices as it allows, and no use is lost |
 //! | `delivery` | every mesh node change reaches every sink, in order per document, and no other does; duplicates are byte-identical |
@@ -32,16 +35,19 @@ mod coverage;
 mod cursors;
 mod delivery;
 pub(crate) mod destinations;
+mod journal;
 mod leaders;
 mod lifecycle;
 mod linear;
 mod liveness;
 mod observed;
+pub(crate) mod porcupine;
 mod registers;
 mod relays;
 mod repairs;
 mod tokens;
 mod versions;
+mod watch;
 
 use serde::{Deserialize, Serialize};
 
@@ -163,6 +169,8 @@ pub fn all(events: &[Event], demands: &Requirements) -> Vec<Finding> {
         liveness::check(events),
         coverage::check(events, &operations, demands),
     ];
+    findings.extend(watch::check(events, &operations, &registers));
+    findings.extend(journal::check(events));
     findings.extend(completeness::check(events));
     findings.extend(relays::check(events));
     findings.extend(lifecycle::check(events));

@@ -17,6 +17,7 @@ pub mod cluster;
 pub mod command;
 pub mod destinations;
 pub mod disk;
+pub(crate) mod event_stream;
 pub mod files;
 pub mod isolation;
 pub mod mesh;

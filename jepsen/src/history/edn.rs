@@ -1,4 +1,5 @@
-//! Jepsen's native history format, so that its tools can check a history independently.
+//! Writes a history as EDN, with the keys of Jepsen's operations. The functions and values are this suite's own, so the
+//! models that come with Knossos and Elle can't check it.
 //!
 //! ```clojure
 //! {:index 12, :time 481220417, :type :invoke, :process 3, :f :write, :value {:key "r-1", …}}

@@ -7,13 +7,14 @@
 //!
 //! As in Jepsen, an operation is an `invoke` followed by one of three completions from the same process:
 //! `ok` (it took effect), `fail` (it didn't) or `info` (unknown; it may still take effect). The history holds
-//! everything that the checkers need, so another build or a third-party tool can recheck a stored history.
+//! everything that the checkers need, so another build can recheck a stored history.
 
 mod destinations;
 mod edn;
 pub(crate) mod lifecycle;
 mod observed;
 mod pairs;
+pub(crate) mod streams;
 mod versions;
 
 use std::io::{BufRead, Write};
@@ -30,6 +31,7 @@ pub use observed::{
     Enrollment, EntitySeen, FaultSeen, MemberSeen, ProcessSeen, Written,
 };
 pub use pairs::{Operation, Outcome, operations};
+pub(crate) use streams::{JournalMessage, PathSeen, WatchMessage};
 pub use versions::{RelayedSeen, VersionShown, VersionsWritten};
 
 #[doc(hidden)]
@@ -150,6 +152,10 @@ pub enum Extension {
         /// Whether the leader kept its quorum, and lost only the devices or the sinks.
         needs_transfer: bool,
     },
+    /// A client received a message of `/watch`.
+    Watch(WatchMessage),
+    /// A client received a message of the journal stream.
+    Journal(JournalMessage),
 }
 
 /// A change to a register.
@@ -240,7 +246,7 @@ pub fn read(path: &Path) -> Result<Vec<Event>> {
     Ok(events)
 }
 
-/// Writes a history in the format of Jepsen's tools: one map per line.
+/// Writes a history as EDN: one map per line.
 ///
 /// # Errors
 /// The file can't be written.

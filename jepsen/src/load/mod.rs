@@ -7,6 +7,7 @@ pub(crate) mod lifecycle;
 pub mod registers;
 pub(crate) mod relays;
 mod repairs;
+pub(crate) mod streams;
 pub mod tenants;
 pub mod watch;
 

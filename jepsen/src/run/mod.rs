@@ -27,8 +27,10 @@ use crate::history::{self, Event, Payload, phase};
 use crate::load::bursts::Bursts;
 use crate::load::lifecycle::Lifecycle;
 use crate::load::relays::Relays;
+use crate::load::streams::Streams;
 use crate::load::{WorkerGroup, devices, registers, tenants, watch};
 use crate::nemesis::{self, World};
+use crate::porcupine::Porcupine;
 use crate::random::Random;
 use crate::report::{self, Results};
 use crate::settings::Settings;
@@ -78,6 +80,8 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     devices::add(&mut clients, settings.nodes, recorder, &mut random)?;
     let mut watchers = WorkerGroup::new();
     watch::add(&mut watchers, &parts.cluster, setup::ORG, &parts.sinks, recorder)?;
+    let streams =
+        Streams::start(&clients, &mut watchers, &parts.cluster, setup::ORG, settings, recorder)?;
     let binary = settings.gateway.as_path();
     let bursts =
         Bursts::start(&clients, &mut watchers, &parts.cluster, binary, directory, recorder)?;
@@ -106,6 +110,10 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     world.heal();
     enter(phase::HEALED);
     let well = recovery::wait(&parts, clients, &world, settings).and_then(|()| bursts.finish());
+    let well = well.and_then(|()| {
+        let (_, sink) = parts.sinks.first().context("there are no sinks")?;
+        streams.finish(&parts.cluster, &format!("/orgs/{}/sinks/{sink}/cursor", setup::ORG))
+    });
     let well = well.and_then(|()| relays.map_or(Ok(()), |relays| relays.finish(recorder)));
     let well = well.and_then(|()| {
         lifecycle.map_or(Ok(()), |lifecycle| lifecycle.finish(&parts.backups, binary, directory))
@@ -129,13 +137,18 @@ fn chaos(world: &World, settings: &Settings) {
     std::thread::sleep(length.saturating_sub(began.elapsed()));
 }
 
-/// Runs all checkers on a history.
+/// Runs all checkers on a history, and Porcupine if it has been built.
 ///
 /// # Errors
-/// The kernel version or the date can't be determined.
+/// Porcupine fails, or the kernel version or the date can't be determined.
 pub fn judge(events: &[Event], settings: &Settings) -> Result<Results> {
     let faults = settings.required.iter().map(|class| class.name()).collect();
-    let findings = check::all(events, &Requirements { faults });
+    let mut findings = check::all(events, &Requirements { faults });
+    if let Some(porcupine) = Porcupine::cached() {
+        findings.push(porcupine.check(events).context("check the registers with Porcupine")?);
+    } else if let Some(linear) = findings.iter_mut().find(|finding| finding.checker == "linear") {
+        linear.notes.push("NOT RUN: the comparison with Porcupine, which needs Go".to_owned());
+    }
     let kernel = command::run("uname", &["-sr"])?.trim().to_owned();
     let date = command::run("date", &["-u", "+%Y-%m-%dT%H:%M:%SZ"])?.trim().to_owned();
     Ok(Results {
@@ -147,7 +160,7 @@ pub fn judge(events: &[Event], settings: &Settings) -> Result<Results> {
     })
 }
 
-/// Writes the results, the history in Jepsen's format, and the HTML report.
+/// Writes the results, the history as EDN, and the HTML report.
 ///
 /// # Errors
 /// A file can't be written.
