@@ -11,10 +11,11 @@ pub use crate::description::{
 pub use crate::keys::kinds::{Bound, Owner, Removal, RowKind};
 pub use crate::memory_rows::MemoryRows;
 pub use crate::query::device_keys::{all_former_keys, current_key, device_keys, former_keys};
+pub use crate::query::expiry::next_expiry;
 pub use crate::query::formation_settings::formation_settings;
 pub use crate::query::maintenance::{
-    DELETION_IN_PROGRESS, clock_jump, deleting_organizations, is_being_deleted, limits_versions,
-    proxied_sinks_from, uptime,
+    DELETION_IN_PROGRESS, clock_gaps, clock_jump, deleting_organizations, is_being_deleted,
+    limits_versions, proxied_sinks_from, uptime,
 };
 pub use crate::query::presence::presence_after_removal;
 pub use crate::query::recovery::{

@@ -98,3 +98,7 @@ pub const RETENTION_FROM: u16 = 10;
 pub const SINK_ROUTES_FROM: u16 = 10;
 /// The cluster version since which a collection policy can name the fields of a position.
 pub const POSITION_FIELDS_FROM: u16 = 10;
+
+/// The cluster version since which the gaps of the cluster's clock are recorded, and a reset revives only what a forward
+/// jump has expired.
+pub(crate) const CLOCK_GAPS_FROM: u16 = 11;

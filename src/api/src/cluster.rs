@@ -1,7 +1,7 @@
 //! Routes for cluster status and settings.
 
 use axum::extract::State;
-use peat_gateway_api_types::query::ReleaseQuery;
+use peat_gateway_api_types::query::{ClockResetQuery, ReleaseQuery};
 use peat_gateway_api_types::{ClusterView, ReleaseEffect, SettingsPatch, SettingsView};
 use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::internal::ChangeClock;
@@ -43,12 +43,15 @@ async fn confirm_clock(State(api): State<Api>, request: WriteRequest<Empty>) -> 
 }
 
 /// Sets the cluster's clock back to the leader's after the alarm `clock_ahead`. No credential that was revoked, used up or
-/// expired before the jump becomes valid again.
-#[utoipa::path(post, path = "/cluster/clock/reset", tag = "cluster", responses((status = 204)))]
-async fn reset_clock(State(api): State<Api>, request: WriteRequest<Empty>) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(
-        api.service.settings.change_clock(&request.call, ChangeClock::Reset).await?,
-    ))
+/// expired before the jump becomes valid again. Fails with `clock_conflict` unless a forward jump explains the difference.
+#[utoipa::path(post, path = "/cluster/clock/reset", tag = "cluster", params(ClockResetQuery), responses((status = 204)))]
+async fn reset_clock(
+    State(api): State<Api>,
+    WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, ClockResetQuery>,
+) -> HandlerResult<()> {
+    let change =
+        if query.force == Some(true) { ChangeClock::ForceReset } else { ChangeClock::Reset };
+    Ok(ApiResponse::no_content(api.service.settings.change_clock(&request.call, change).await?))
 }
 
 /// Lists what releasing a restored cluster does to each sink's destination. Empty unless the cluster is held.

@@ -13,9 +13,10 @@ use super::{
     TrustChange,
 };
 use crate::version_gates::{
-    CLOCK_JUMPS_FROM, COVERAGE_FROM, DELETION_STEPS_FROM, DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM,
-    FORMATION_SETTINGS_FROM, LINKS_FROM, POLICIES_FROM, POSITION_FIELDS_FROM, PRESENCE_FROM,
-    PROBLEM_ENDINGS_FROM, RECOVERY_FROM, RECOVERY_LOG_FROM, RETENTION_FROM, UPTIME_FROM,
+    CLOCK_GAPS_FROM, CLOCK_JUMPS_FROM, COVERAGE_FROM, DELETION_STEPS_FROM, DEVICE_KEYS_FROM,
+    ERASURE_RECORDS_FROM, FORMATION_SETTINGS_FROM, LINKS_FROM, POLICIES_FROM, POSITION_FIELDS_FROM,
+    PRESENCE_FROM, PROBLEM_ENDINGS_FROM, RECOVERY_FROM, RECOVERY_LOG_FROM, RETENTION_FROM,
+    UPTIME_FROM,
 };
 
 /// The content of [`Command::Extension`].
@@ -84,6 +85,7 @@ pub enum Extension {
 impl Extension {
     pub(super) fn minimum_version(&self) -> u16 {
         match self {
+            Self::ChangeClock(ChangeClock::ForceReset) => CLOCK_GAPS_FROM,
             Self::ChangeClock(_) => CLOCK_JUMPS_FROM,
             Self::ChangeRecovery(_)
             | Self::ChangeTrust(ChangeTrust { change: TrustChange::Confirm(_), .. }) => {

@@ -28,6 +28,9 @@ pub enum ChangeClock {
     /// The new time was wrong: sets the clock back to the leader's, and ends the hold.
     #[n(2)]
     Reset,
+    /// Sets the clock back even if no jump explains why it is ahead, and revives no credential. Since cluster version 11.
+    #[n(3)]
+    ForceReset,
 }
 
 /// An advance of the clock that no elapsed time explains.

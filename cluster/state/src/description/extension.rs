@@ -177,7 +177,7 @@ pub(crate) fn describe_extension(command: &Extension) -> Description<'_> {
                     Role(Operation::UpdateSettings),
                     Never,
                 ),
-                Clock::Reset => client(
+                Clock::Reset | Clock::ForceReset => client(
                     Coordinates,
                     audit(Name::ResetClock),
                     Role(Operation::UpdateSettings),

@@ -74,6 +74,8 @@ pub enum OwnedRow {
     RestoreState,
     /// The directories and buckets in which the cluster's nodes keep the recovery log.
     RecoveryDestinations,
+    /// The periods that the cluster's clock has skipped.
+    ClockGaps,
 }
 
 impl OwnedRow {
@@ -103,6 +105,7 @@ impl OwnedRow {
             Self::Successors => &kinds::SUCCESSORS,
             Self::Deletions => &kinds::PENDING_DELETIONS,
             Self::ClockJump => &kinds::CLOCK_JUMP,
+            Self::ClockGaps => &kinds::CLOCK_GAPS,
             Self::PurgedCredentials => &kinds::PURGED_CREDENTIALS,
             Self::ErasedDocuments => &kinds::ERASED_DOCUMENT,
             Self::VersionLimit => &kinds::VERSION_LIMIT,

@@ -57,6 +57,12 @@ pub fn clock_jump(reader: &dyn Reader) -> Result<Option<ClockJump>, ReadError> {
     record(reader, Space::Cluster, &OwnedRow::ClockJump.key(None))
 }
 
+/// Returns the periods of more than [`ClockJump::TOLERANCE_MS`] that the cluster's clock has skipped, as outages. A leader
+/// writes more often than that, so the cluster wasn't running, or its clock jumped. Empty before cluster version 11.
+pub fn clock_gaps(reader: &dyn Reader) -> Result<Uptime, ReadError> {
+    Ok(record(reader, Space::Cluster, &OwnedRow::ClockGaps.key(None))?.unwrap_or_default())
+}
+
 /// Returns the time by which old rows are removed when the clock shows `now`.
 pub(crate) fn retention_time(reader: &dyn Reader, now: u64) -> Result<u64, ReadError> {
     Ok(clock_jump(reader)?.map_or(now, |jump| jump.from.min(now)))

@@ -16,6 +16,7 @@ mod directory;
 mod document;
 mod enrollment;
 mod evidence;
+pub(crate) mod expiry;
 mod formation;
 pub(crate) mod formation_settings;
 mod history;

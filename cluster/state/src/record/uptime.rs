@@ -1,4 +1,6 @@
 //! When a formation was observed, by which its documents age (ADR 0062). Since cluster version 10.
+//!
+//! Since version 11, the same record holds the gaps of the cluster's clock (ADR 0015).
 
 use minicbor::{Decode, Encode};
 
@@ -20,10 +22,7 @@ impl Uptime {
     /// Records that the formation wasn't observed from `from` to `to`, and is now.
     pub fn record_outage(&mut self, from: u64, to: u64) {
         let from = from.min(to);
-        self.outages.retain(|(start, _)| *start < from);
-        if let Some((_, end)) = self.outages.last_mut() {
-            *end = from.min(*end);
-        }
+        self.truncate(from);
         self.outages.push((from, to));
         if self.outages.len() > OUTAGES_MAX {
             let (start, end) = self.outages.remove(0);
@@ -32,6 +31,25 @@ impl Uptime {
             }
         }
         self.until = to;
+    }
+
+    /// Returns the start of the outage that may have been a jump of the clock, if the clock shows `shown` and the right time
+    /// is `right`. That time must be within the outage, and leave room for the uptime since, less `tolerance`.
+    pub(crate) fn start_of_jump(&self, shown: u64, right: u64, tolerance: u64) -> Option<u64> {
+        // The oldest outage of a full list may be several merged ones.
+        let mut exact = self.outages.iter().skip(usize::from(self.outages.len() == OUTAGES_MAX));
+        let &(start, _) = exact.find(|(_, end)| right < *end)?;
+        let elapsed = right.saturating_add(tolerance).checked_sub(start)?;
+        (self.after(start, elapsed) >= shown).then_some(start)
+    }
+
+    /// Forgets everything after `time`.
+    pub(crate) fn truncate(&mut self, time: u64) {
+        self.outages.retain(|(start, _)| *start < time);
+        if let Some((_, end)) = self.outages.last_mut() {
+            *end = time.min(*end);
+        }
+        self.until = time.min(self.until);
     }
 
     /// Returns the time at which the formation has been observed for `duration` since `start`.

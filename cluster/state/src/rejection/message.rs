@@ -264,6 +264,7 @@ messages! {
     274 DeletionInProgress { 0 name: String } => Unavailable, DELETION_IN_PROGRESS;
     275 ClockNotAhead => Conflict, CLOCK_CONFLICT;
     276 ClockWasCorrected => Conflict, CLOCK_CONFLICT;
+    281 NoJumpToUndo => Conflict, CLOCK_CONFLICT;
 
     // The keys of a device.
     277 DeviceReplacesItself => Invalid, INVALID_SETTINGS;

@@ -367,6 +367,8 @@ pub(super) fn render(message: &Message) -> String {
              again; finish it with `formation rotate --finish`, or release with --force if it was never finished";
         DeletionInProgress { name } => "the previous '{name}' is still being deleted; try again in a moment";
         ClockNotAhead => "the cluster's clock isn't ahead of the leader's; correct the time on the nodes first";
+        NoJumpToUndo => "the cluster's clock wasn't reset, because no forward jump explains why it is ahead; the nodes' \
+             clocks are probably behind, so correct them, or use --force if they are right";
         ClockWasCorrected =>
             "the cluster's clock is ahead of the leader's, so one of them is wrong; if the leader's is right, run \
              `peat-gateway cluster clock reset`";

@@ -4,6 +4,7 @@ mod access;
 mod audit_retention;
 mod callers;
 mod chains;
+mod clock_histories;
 mod clock_jumps;
 mod content;
 mod cursors;

@@ -96,6 +96,16 @@ pub struct DryRunQuery {
     pub dry_run: Option<bool>,
 }
 
+/// Options of a reset of the cluster's clock.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct ClockResetQuery {
+    /// Sets the clock back even if no forward jump explains why it is ahead. Every expired credential stays expired.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub force: Option<bool>,
+}
+
 /// Options of a restored cluster's release.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]

@@ -230,6 +230,9 @@ fn of_extension(extension: &Extension) -> Vec<AuditDetail> {
         Extension::ChangeClock(ChangeClock::RecordJump(jump)) => {
             vec![AuditDetail::new("from", jump.from), AuditDetail::new("to", jump.to)]
         }
+        Extension::ChangeClock(ChangeClock::ForceReset) => {
+            vec![detail("reset", "forced".to_owned())]
+        }
         Extension::SendDeletions(_) => vec![detail("deletions", "sent".to_owned())],
         Extension::ChangeDirectory(c) => recovery::of_directory(&c.change),
         Extension::ChangeTrust(c) => recovery::of_trust(&c.change),

@@ -64,6 +64,36 @@ pub(super) fn settle(
     Ok(counters)
 }
 
+/// Moves the expiry of a certificate that isn't revoked to an earlier time. Its signed form keeps the original one.
+pub(in crate::apply) fn expire_at(
+    work: &mut ApplyContext<'_>,
+    mut certificate: Certificate,
+    time: u64,
+) -> Result<(), ReadError> {
+    let org = certificate.org_id.clone();
+    let app = certificate.app_id.clone();
+    let mut counters = query::enrollment_counters(&work.rows, &org, &app)?;
+    let deadline_key = |certificate: &Certificate| {
+        let (time, due) = next(certificate, counters.expired_until)?;
+        Some(keys::enrollment_due(&org, &app, due, time, certificate.node_id.as_str()))
+    };
+    if let Some(key) = deadline_key(&certificate) {
+        work.rows.delete(Space::EnrollmentDue, key)?;
+    }
+    let was_counted = !certificate.is_expired_at(counters.expired_until);
+    // 0 would mean that it never expires.
+    certificate.expires_at = time.max(1);
+    if let Some(key) = deadline_key(&certificate) {
+        work.rows.put(Space::EnrollmentDue, key, Vec::new())?;
+    }
+    if was_counted && certificate.is_expired_at(counters.expired_until) {
+        counters.certificates = counters.certificates.saturating_sub(1);
+        FormationScope { org: &org, app: &app }.write_counters(work, &counters)?;
+    }
+    let key = keys::certificate(&org, &app, &certificate.node_id);
+    work.rows.put_record(Space::Certificate, key, &certificate)
+}
+
 /// Schedules certificates again that were settled at a later time than the entry's, after the clock was set back.
 pub(in crate::apply) fn rewind_deadlines(work: &mut ApplyContext<'_>) -> Result<(), ReadError> {
     let now = work.entry.now;

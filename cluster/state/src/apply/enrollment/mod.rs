@@ -20,7 +20,7 @@ mod revoke;
 mod rotation;
 mod tokens;
 
-pub(super) use deadlines::rewind_deadlines;
+pub(super) use deadlines::{expire_at, rewind_deadlines};
 pub(super) use issue::issue;
 pub(super) use relearn::relearn;
 pub(super) use renew::renew;

@@ -46,6 +46,8 @@ kinds! {
         Cluster, Never, PerCluster, All;
     CLOCK_JUMP as "clock_jump" in Cluster [Is("clock_jump"), Scope]:
         Cluster, Never, PerCluster, All;
+    CLOCK_GAPS as "clock_gaps" in Cluster [Is("clock_gaps"), Scope]:
+        Cluster, Never, PerCluster, Nothing;
     PURGED_CREDENTIALS as "purged_credentials" in Cluster [Is("purged_credentials"), Scope]:
         Cluster, Never, PerCluster, All;
     RESTORE_STATE as "restore_state" in Cluster [Is("restore_state"), Scope]:

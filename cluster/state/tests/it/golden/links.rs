@@ -55,6 +55,7 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
         ChangeClock::RecordJump(jump),
         ChangeClock::Confirm,
         ChangeClock::Reset,
+        ChangeClock::ForceReset,
     ]);
     samples.add_variants(&[
         Extension::ChangeClock(ChangeClock::Reset),

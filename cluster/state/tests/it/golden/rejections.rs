@@ -259,6 +259,7 @@ fn messages() -> Vec<Message> {
         DeletionInProgress { name: "acme".into() },
         ClockNotAhead,
         ClockWasCorrected,
+        NoJumpToUndo,
         DeviceReplacesItself,
         KeyNotLinkedByOperator { key: PublicKey([1; 32]) },
         RecoveryLogMissing,

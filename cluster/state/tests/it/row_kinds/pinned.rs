@@ -7,7 +7,7 @@ use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::space::SEALED;
 use peat_gateway_state::{Command, ReadError, codec};
 
-use super::samples::{Sample, samples};
+use super::samples::{self, Sample};
 use crate::deletion_steps::{is_deleting, populated, step};
 use crate::relocation::stop;
 use crate::support::Cluster;
@@ -18,6 +18,15 @@ const DECODED: &str = "cluster organization organization_counters organization_n
     mesh_id mesh_slot sink sink_coverage sink_decoding provider role_binding grantee_role api_token session approval \
     admission_rule document audit audit_head idempotency idempotency_expiry move pending_deletions clock_jump \
     restore_state two_person_rule";
+
+/// The kinds that the earlier build didn't have.
+const ADDED_SINCE: &[&str] = &["clock_gaps"];
+
+fn samples(org_id: &str, name: &str) -> Vec<Sample> {
+    let mut all = samples::samples(org_id, name);
+    all.retain(|sample| !ADDED_SINCE.contains(&sample.name));
+    all
+}
 
 fn provider() -> ScopedId {
     ScopedId { org: Some(org("acme")), id: "alpha".to_owned() }
