@@ -94,6 +94,7 @@ impl LeaderTasks {
         };
         tokio::join!(
             Box::pin(audit),
+            Box::pin(peat_gateway_control::internal::keep_time(work.clone())),
             Box::pin(peat_gateway_control::internal::finish_deletions(work.clone())),
             Box::pin(work.shutdown.run_until_cancelled(service.jobs.run(&work)))
         );

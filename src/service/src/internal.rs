@@ -8,6 +8,7 @@ pub use crate::caller::{
 pub use crate::cluster::{PROPOSAL_TIMEOUT, READ_TIMEOUT};
 pub use crate::denial::{Denial, printable};
 pub use crate::error::{Error, Kind};
+pub use crate::expiry_time::expiry_time;
 pub use crate::provider::{Definition, Protocol};
 pub use crate::review::sinks::{Added, REDIRECTS_PLAINTEXT, added, earlier_deletion, exposures};
 pub use crate::review::{NeededApproval, operation_of};

@@ -12,6 +12,7 @@ mod cluster;
 mod cpu_pool;
 mod denial;
 mod error;
+mod expiry_time;
 mod formation_ref;
 pub mod internal;
 #[cfg(any(test, feature = "test-support"))]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use peat_gateway_config::Network;
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::{ChangeAccess, CreateApiToken, RotateApiToken};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{ApiToken, Grant};
@@ -112,7 +112,7 @@ impl ApiTokens {
         let standing = self.authenticator.revalidation.token_standing(
             snapshot.reader(),
             &present,
-            unix_ms(),
+            expiry_time(snapshot.reader())?,
         )?;
         drop(snapshot);
         // The token gets a new creator, which must not revive the secret that the former one knows.
@@ -150,7 +150,7 @@ impl ApiTokens {
         call: &Call,
         listing: &Listing,
     ) -> Result<Reply<Page<ApiToken>>, Error> {
-        listing.page(&self.store, call, |_| true).await
+        listing.page(&self.store, call, |_, _| true).await
     }
 
     /// Returns whether the creators of these tokens still have access, in a state that includes `min_index`.
@@ -165,7 +165,8 @@ impl ApiTokens {
         let policy = self.authenticator.revalidation;
         let tokens = tokens.to_vec();
         let read = self.store.read_since(min_index).await?.read_long(move |state| {
-            let of = |token| policy.token_standing(state, token, unix_ms());
+            let now = expiry_time(state)?;
+            let of = |token| policy.token_standing(state, token, now);
             tokens.iter().map(|token| Ok((token.id.clone(), of(token)?))).collect()
         });
         Ok(read.await?.value)

@@ -1,7 +1,7 @@
 //! The two-person rule: requesting and granting approvals. `apply` enforces the rule on the actions
 //! themselves.
 
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_service::internal::{Definition, Protocol, operation_of};
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::ScopedId;
@@ -64,8 +64,9 @@ impl Approvals {
         let snapshot = self.read_as_member(call, org).await?;
         let sees_all = call.caller.may(Operation::ReadAccess, Resource::Organization(org));
         let mut value = query::owned_by::<Approval>(snapshot.reader(), Some(&org_id(org)?))?;
+        let now = expiry_time(snapshot.reader())?;
         value.retain(|open| {
-            unix_ms() < open.expires_at()
+            now < open.expires_at()
                 && (sees_all || authorize_action(&call.caller, org, &open.act).is_ok())
         });
         Ok(Reply { value, index: snapshot.index() })

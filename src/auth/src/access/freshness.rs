@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::{ChangeLifecycle, LIFECYCLE_FROM};
 use peat_gateway_state::query;
 
@@ -50,13 +50,10 @@ impl Authenticator {
             (None, Credential::AccessToken { issued_at, .. }) => issued_at.unwrap_or(0),
             (None, _) => 0,
         };
-        let account = query::account(
-            self.store.read(call).await?.reader(),
-            &person.provider,
-            &person.subject,
-        )?;
+        let snapshot = self.store.read(call).await?;
+        let account = query::account(snapshot.reader(), &person.provider, &person.subject)?;
         let fresh_ms = self.revalidation.interval_ms.max(FRESH_MS_MIN);
-        if at.saturating_add(fresh_ms) <= unix_ms()
+        if at.saturating_add(fresh_ms) <= expiry_time(snapshot.reader())?
             || account.is_some_and(|account| at <= account.suspended_at)
         {
             let detail = format!(

@@ -4,11 +4,12 @@ use std::net::IpAddr;
 
 use peat_gateway_cluster::Consistency;
 use peat_gateway_config::Network;
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::ids::{Hash32, ScopedId};
+use peat_gateway_state::internal::ClockJump;
 use peat_gateway_state::record::{
-    ApiToken, GROUPS_MAX, Grant, Holder, PERSON_NAME_BYTES_MAX, Person, Provider, Role, Session,
-    is_plain_name,
+    ApiToken, GROUPS_MAX, Grant, Holder, PERSON_NAME_BYTES_MAX, Person, Provider, Role,
+    SESSION_IDLE_MS, Session, is_plain_name,
 };
 use peat_gateway_state::{Reader, query};
 
@@ -63,7 +64,7 @@ impl Authenticator {
         state: &dyn Reader,
         credential: &Credential,
     ) -> Result<Caller, Error> {
-        resolve(state, credential, &self.revalidation, unix_ms())
+        resolve(state, credential, &self.revalidation, expiry_time(state)?)
             .map_err(|error| name_holder(error, state, credential))
     }
 
@@ -204,6 +205,10 @@ fn check(state: &dyn Reader, credential: &Credential, now: u64) -> Result<Valida
         Purpose::Interim => {
             let admin = admin(admin_tokens, &secret.id.to_string(), secret.bits.as_slice())?;
             let until = secret.id.id.parse().map_err(|_| expired_or_revoked())?;
+            // It isn't stored, so a reset of the clock can't end it like the other sessions.
+            if until > now + SESSION_IDLE_MS + ClockJump::TOLERANCE_MS {
+                return Err(expired_or_revoked());
+            }
             Ok(Validated { signed_in: admin, until, session: None })
         }
         Purpose::Session => {

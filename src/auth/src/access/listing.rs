@@ -1,5 +1,6 @@
 //! Paginates role bindings, API tokens and sessions across all owners whose records the caller may read.
 
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::keys::{self, KeyRange};
 use peat_gateway_state::query::{self, Scoped};
@@ -25,7 +26,7 @@ impl Listing {
         &self,
         store: &Store,
         call: &Call,
-        keep: fn(&T) -> bool,
+        keep: fn(&T, u64) -> bool,
     ) -> Result<Reply<Page<T>>, Error> {
         let ranges = readable_ranges(call, self)?;
         let after = self.after.as_deref().map(ScopedId::parse).transpose().map_err(|_| {
@@ -40,6 +41,7 @@ impl Listing {
         if let Some(org) = &self.org_id {
             existing_organization(&snapshot, &org_id(org)?)?;
         }
+        let now = expiry_time(snapshot.reader())?;
         let mut found = Vec::new();
         for range in ranges.into_iter().map(|range| keys::after(range, &after)) {
             if range.0 < range.1 && found.len() <= self.limit {
@@ -49,7 +51,7 @@ impl Listing {
                     &range,
                     false,
                     &mut |_, record| {
-                        found.extend(Some(record).filter(keep));
+                        found.extend(Some(record).filter(|record| keep(record, now)));
                         found.len() <= self.limit
                     },
                 )?;

@@ -1,6 +1,7 @@
 //! Grants roles to people and groups, and checks a person's access.
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
 use peat_gateway_state::outcome::code;
@@ -120,7 +121,7 @@ impl Roles {
         call: &Call,
         listing: &Listing,
     ) -> Result<Reply<Page<RoleBinding>>, Error> {
-        listing.page(&self.store, call, |_| true).await
+        listing.page(&self.store, call, |_, _| true).await
     }
 
     /// Returns whether a person may perform an operation, and why, using the same logic as real requests. For a
@@ -169,7 +170,7 @@ impl Roles {
         person.groups = groups.unwrap_or(person.groups);
         let resource = Resource::of(org_id.as_ref(), app_id.as_ref());
         let membership = if sees_sessions {
-            Membership::of(state, &person, unix_ms())?
+            Membership::of(state, &person, expiry_time(state)?)?
         } else {
             Membership::Claimed
         };

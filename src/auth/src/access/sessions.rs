@@ -2,7 +2,7 @@
 //! is still valid.
 
 use peat_gateway_cluster::Consistency;
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::{
     ChangeAccess, ChangeLifecycle, EndProviderSessions, LIFECYCLE_FROM, OpenSession,
 };
@@ -107,7 +107,8 @@ impl Sessions {
                 ) || error.code == code::VERSION_NOT_ENABLED =>
             {
                 tracing::warn!(%error, source = call.source, "failed to store the admin session; issued a temporary signed session");
-                let id = ScopedId { org: None, id: (unix_ms() + SESSION_IDLE_MS).to_string() };
+                let now = expiry_time(self.store.read_local().await?.reader())?;
+                let id = ScopedId { org: None, id: (now + SESSION_IDLE_MS).to_string() };
                 let bits = Zeroizing::new(Tokens::sign(token, &id.to_string()).0);
                 Ok(Reply {
                     value: Secret { purpose: Purpose::Interim, id, bits },
@@ -241,7 +242,8 @@ impl Sessions {
     pub async fn list_own(&self, call: &Call) -> Result<Reply<Page<Session>>, Error> {
         let snapshot = self.store.read(call).await?;
         let mut items = own_sessions(snapshot.reader(), &call.caller)?;
-        items.retain(is_live);
+        let now = expiry_time(snapshot.reader())?;
+        items.retain(|session| is_live(session, now));
         Ok(Reply { value: Page { items, more: false }, index: snapshot.index() })
     }
 }
@@ -278,7 +280,7 @@ fn created_tokens(
     let range = provider.org.as_ref().map_or_else(keys::full_range, keys::organization_range);
     let mut usable = Vec::new();
     let mut found = Vec::new();
-    let now = unix_ms();
+    let now = expiry_time(state)?;
     query::scan_records(
         state,
         Space::EnrollmentToken,
@@ -320,8 +322,8 @@ fn own_sessions(state: &dyn Reader, caller: &Caller) -> Result<Vec<Session>, Err
     })
 }
 
-fn is_live(session: &Session) -> bool {
-    unix_ms() < session.idle_until()
+fn is_live(session: &Session, now: u64) -> bool {
+    now < session.idle_until()
 }
 
 /// Returns the organization that owns a caller's sessions. `None` means the platform.

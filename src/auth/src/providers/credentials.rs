@@ -7,6 +7,7 @@ use peat_gateway_identity::certificate::claimed_subject;
 use peat_gateway_identity::oidc::Token;
 use peat_gateway_identity::{DeviceCode, Identity, PollResult, withheld};
 use peat_gateway_state::ids::{OrgId, ScopedId};
+use peat_gateway_state::query;
 
 use super::cache::CachedProvider;
 use super::definition::groups_claim;
@@ -99,7 +100,8 @@ impl Providers {
             )
         })?;
         let verifier = self.verifier(&provider).await?;
-        Ok(VerifiedIdentity::by(&provider, Box::pin(verifier.verify_signed(token)).await?))
+        let identity = Box::pin(verifier.verify_signed(token)).await?;
+        self.unexpired(VerifiedIdentity::by(&provider, identity)).await
     }
 
     /// Requests a device code from an organization's OpenID provider, which a person uses to approve a device.
@@ -186,7 +188,18 @@ impl Providers {
             }
             _ => error,
         });
-        Ok(VerifiedIdentity::by(provider, verified?))
+        self.unexpired(VerifiedIdentity::by(provider, verified?)).await
+    }
+
+    /// Rejects a credential that has expired by the cluster's clock. A verifier knows only this node's.
+    async fn unexpired(&self, verified: VerifiedIdentity) -> Result<VerifiedIdentity, Error> {
+        let now = query::clock(self.store.read_local().await?.reader())?.now;
+        if verified.identity.valid_until_ms < now {
+            return Err(Error::credential_rejected(
+                "the credential has expired by the cluster's clock; get a new one, or see `peat-gateway problems`",
+            ));
+        }
+        Ok(verified)
     }
 
     /// Returns the providers that may authenticate a device. The list is never empty.

@@ -1,6 +1,6 @@
 //! Opens the session of a verified sign-in, with what its revalidation needs.
 
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::Envelope;
 use peat_gateway_state::command::{ChangeLifecycle, LIFECYCLE_FROM};
 use peat_gateway_state::outcome::code;
@@ -27,11 +27,11 @@ impl SignIn {
         proof: Option<TimedHash>,
         secret: SessionSecret,
     ) -> Result<Reply<NewSession>, Error> {
-        let now = unix_ms();
         let claims = &verified.identity.claims;
         let provider_session = claims.get("sid").and_then(|id| id.as_str()).map(str::to_owned);
         let provider_end = claims.get(SAML_SESSION_END).and_then(serde_json::Value::as_u64);
         let snapshot = self.store.read_local().await?;
+        let now = expiry_time(snapshot.reader())?;
         let person = verified.into_person(snapshot.reader())?;
         let membership = Membership::of(snapshot.reader(), &person, now)?;
         drop(snapshot);

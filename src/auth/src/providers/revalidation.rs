@@ -10,6 +10,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway_cluster::Handle;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::{ChangeAccess, ChangeLifecycle};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Holder, Person, Provider, SealedSecret, Session, SessionBasis};
@@ -113,7 +114,8 @@ impl Providers {
         };
         let provider = self.cache.for_people(&snapshot, &person.provider.to_string())?;
         let stored = query::session_secret(state, &id)?.filter(|_| basis.can_revalidate);
-        let is_provisioned = Membership::of(state, &person, unix_ms())?.is_current();
+        let now = expiry_time(state)?;
+        let is_provisioned = Membership::of(state, &person, now)?.is_current();
         // A provider that has no ID for a sign-in may keep only one refresh token per user, as Dex does.
         let successor = match provider_session {
             None => newest_session(state, &person, created_at)?,
@@ -129,7 +131,7 @@ impl Providers {
         let policy = self.settings.revalidation;
         let mut new = SessionBasis {
             // The node that opened the session may have a faster clock, and an older result is ignored.
-            validated_at: unix_ms().max(basis.validated_at),
+            validated_at: now.max(basis.validated_at),
             provider_revision: record.stamp.revision,
             trust: trust_hash(record)?,
             is_requested: false,
@@ -272,7 +274,7 @@ impl Providers {
 
 /// Returns the live sessions that need a revalidation, the most urgent first.
 fn schedule(state: &dyn Reader, policy: Revalidation) -> Result<Vec<Scheduled>, Error> {
-    let now = unix_ms();
+    let now = expiry_time(state)?;
     let mut sessions = Vec::new();
     let mut keep = |_: &[u8], session: Session| {
         if now < session.idle_until()

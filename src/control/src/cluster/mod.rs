@@ -5,6 +5,7 @@ pub(crate) mod members;
 pub(crate) mod settings;
 pub(crate) mod status;
 pub(crate) mod stopping;
+pub(crate) mod timekeeper;
 pub(crate) mod upgrade;
 pub(crate) mod vitals;
 

@@ -2,6 +2,7 @@
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_identity::PollResult;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::{Entitlement, IssueCertificate, RequestEnrollment};
 use peat_gateway_state::ids::{MeshNodeId, PublicKey, ScopedId};
@@ -372,8 +373,7 @@ fn plan(
     let FormationRef { org, app, .. } = scope;
     let reader = snapshot.reader();
     let key = &applicant.key;
-    // The cluster clock doesn't advance while there are no writes.
-    let now = query::clock(reader)?.now.max(unix_ms());
+    let now = expiry_time(reader)?;
     let own = query::certificate(reader, org, app, node)?.filter(|own| own.subject == *key);
     if let Some(own) = own.filter(|_| possession == Possession::Proven)
         && query::is_renewable(reader, &own, now)?

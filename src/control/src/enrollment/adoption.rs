@@ -9,9 +9,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::announcement::CERTIFICATES;
 use peat_gateway_mesh::certificate::MeshCertificate;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::{Entitlement, Extension, Relearn, Relearned, RevokeCertificate};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;
@@ -108,7 +108,8 @@ impl Enrollment {
         let (sealed, is_relearned) = {
             let snapshot = self.store.read_linearizable(0).await?;
             let formation = scope.formation(&snapshot)?;
-            let since = query::relearning_since(snapshot.reader(), unix_ms())?;
+            let since =
+                query::relearning_since(snapshot.reader(), expiry_time(snapshot.reader())?)?;
             let is_relearned = since
                 .is_some_and(|since| signed.issued_at.saturating_add(SIGNING_SLACK_MS) >= since);
             let own = query::certificate(snapshot.reader(), org, app, &node_id)?;
@@ -157,7 +158,7 @@ impl Enrollment {
         } else if is_relearned {
             let relearn = Relearn::new((scope.org, scope.app), Relearned::Certificate(signed));
             (Extension::Relearn(relearn).into(), None)
-        } else if signed.expires_at != 0 && signed.expires_at <= unix_ms() {
+        } else if signed.expires_at != 0 && signed.expires_at <= expiry_time(reader)? {
             let detail = format!("the certificate for '{node_id}' has expired; enroll again");
             return Err(Error::new(Kind::Conflict, code::CERTIFICATE_EXPIRED, detail));
         } else {

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::query;
 use peat_gateway_state::record::source_network;
@@ -157,7 +157,7 @@ impl Enrollment {
         }
         let Ok(scope) = FormationRef::parse(request.org, request.app) else { return false };
         let Ok(snapshot) = self.store.read_local().await else { return false };
-        let now = unix_ms();
+        let Ok(now) = expiry_time(snapshot.reader()) else { return false };
         let token = request.applicant.and_then(|applicant| applicant.token.as_deref());
         if token.is_some_and(|presented| usable_token(&snapshot, &scope, presented, now).is_ok()) {
             return true;

@@ -2,6 +2,7 @@
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::certificate::MeshCertificate;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::{
     Entitlement, IssueCertificate, RenewCertificate, RevokeCertificate, SignedCertificate,
 };
@@ -163,7 +164,7 @@ impl Certificates {
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
         scope.formation(&snapshot)?;
-        let now = unix_ms();
+        let now = expiry_time(snapshot.reader())?;
         let until = now.saturating_add(within_ms);
         let FormationRef { org, app, .. } = &scope;
         let value = query::certificates_expiring(snapshot.reader(), org, app, now, until, limit)?;
@@ -348,7 +349,7 @@ impl Enrollment {
         let snapshot = self.store.read_linearizable(0).await?;
         let formation = scope.formation(&snapshot)?;
         let index = snapshot.index();
-        let now = unix_ms();
+        let now = expiry_time(snapshot.reader())?;
         let ids = (&scope.org, &scope.app);
         let current = query::certificate(snapshot.reader(), &scope.org, &scope.app, &node)?
             .filter(|own| own.subject == key);

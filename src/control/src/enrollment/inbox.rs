@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::FormationInbox;
 pub use peat_gateway_api_types::{InboxCounts, RequestState};
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentRequest, Formation};
 use peat_gateway_state::{Reader, query};
@@ -114,7 +114,7 @@ fn requests(
         after.as_ref(),
         usize::MAX,
     )?;
-    let now = unix_ms();
+    let now = expiry_time(reader)?;
     all.retain(|request| request.forgotten_at > now);
     Ok(all)
 }

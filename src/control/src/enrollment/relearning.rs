@@ -5,9 +5,9 @@
 
 use std::collections::HashMap;
 
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::announcement::{CERTIFICATES, REVOCATIONS, SignedRevocation};
 use peat_gateway_mesh::frame::Frame;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::{Extension, Relearn, Relearned};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use peat_gateway_state::record::Revocation;
@@ -27,7 +27,8 @@ impl Enrollment {
     /// Returns whether the cluster relearns from its meshes, according to this node's state.
     pub async fn relearns(&self) -> bool {
         let Ok(snapshot) = self.store.read_local().await else { return false };
-        matches!(query::relearning_since(snapshot.reader(), unix_ms()), Ok(Some(_)))
+        let Ok(now) = expiry_time(snapshot.reader()) else { return false };
+        matches!(query::relearning_since(snapshot.reader(), now), Ok(Some(_)))
     }
 
     /// Returns the frames that announce revocations with the authority's signature.

@@ -2,6 +2,7 @@
 //! becomes a pending enrollment, whatever the formation's policy.
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::{RECOVERY_FROM, RequestEnrollment};
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;
@@ -28,8 +29,8 @@ impl Enrollment {
         }
         let FormationRef { org, app, .. } = FormationRef::parse(&applicant.org, &applicant.app)?;
         let snapshot = self.store.read_local().await?;
-        let former =
-            query::returning_node(snapshot.reader(), (&org, &app), &applicant.key, unix_ms())?;
+        let now = expiry_time(snapshot.reader())?;
+        let former = query::returning_node(snapshot.reader(), (&org, &app), &applicant.key, now)?;
         drop(snapshot);
         if former.is_none_or(|former| former.as_str() != applicant.node_id) {
             return Err(rejection);
@@ -58,7 +59,7 @@ impl Enrollment {
         let (source, request_id) = origin;
         let snapshot = self.store.read_local().await?;
         let reader = snapshot.reader();
-        let former = query::returning_node(reader, (org, app), &key, unix_ms())?;
+        let former = query::returning_node(reader, (org, app), &key, expiry_time(reader)?)?;
         let Some(node_id) = former.filter(|_| self.store.cluster_version() >= RECOVERY_FROM) else {
             return Ok(None);
         };

@@ -4,6 +4,7 @@
 //! key that has a certificate, and the response never has the formation secret.
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::EnrollmentPolicy;
@@ -44,7 +45,7 @@ impl Enrollment {
         let scope = FormationRef::parse(org, app)?;
         let ignores_token = {
             let snapshot = self.store.read_linearizable(0).await?;
-            let now = unix_ms();
+            let now = expiry_time(snapshot.reader())?;
             let found = query::formation(snapshot.reader(), &scope.org, &scope.app)?;
             let Some(formation) =
                 found.filter(|found| found.enrollment_settings().allows_unsigned_at(now))

@@ -4,9 +4,9 @@
 use std::cmp::Reverse;
 
 use peat_gateway_api_types::{Access, FormationSpec};
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_mesh::identity::SecretKey;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{Formation, MeshAccess, SealedSecret};
 use peat_gateway_state::{Reader, keys, query};
@@ -84,7 +84,10 @@ impl Formations {
     /// The state can't be read.
     pub async fn shared_meshes_of(&self, key: PublicKey) -> Result<Vec<String>, Error> {
         let snapshot = self.store.read_local().await?;
-        Ok(snapshot.read_long(move |reader| meshes_of(reader, &key, unix_ms())).await?.value)
+        Ok(snapshot
+            .read_long(move |reader| meshes_of(reader, &key, expiry_time(reader)?))
+            .await?
+            .value)
     }
 
     /// Returns whether a mesh belongs to a formation on the shared port.

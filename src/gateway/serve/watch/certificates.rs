@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use peat_gateway_api_types::FormationSettings;
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_control::internal::expiry_time;
 use peat_gateway_host::internal::kinds;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, TenantProblem};
@@ -27,7 +27,7 @@ const CERTIFICATES_MAX: usize = 1000;
 pub(super) async fn watch(Context { problems, handle, .. }: Context) {
     let refresh = async move || {
         let before = problems.of_tenants(|one| one.problem.kind == kinds::CERTIFICATE_EXPIRY);
-        let found = handle.query_local(move |view| read(view, &before, unix_ms())).await?;
+        let found = handle.query_local(move |view| read(view, &before, expiry_time(view)?)).await?;
         problems.report_of_tenants(kinds::CERTIFICATE_EXPIRY, found);
         Ok(())
     };

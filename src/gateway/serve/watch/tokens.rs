@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_control::internal::expiry_time;
 use peat_gateway_host::internal::kinds;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{Problem, TenantProblem};
@@ -29,7 +29,7 @@ pub(super) async fn watch(Context { registry, handle, problems, .. }: Context) {
     let mut expiries = Series::register(&registry, &catalog::TOKEN_EXPIRY);
     let expiring = register(&registry, catalog::TOKENS_EXPIRING.int_gauge());
     let refresh = async move || {
-        let now = unix_ms();
+        let now = handle.query_local(expiry_time).await?;
         let all = handle.query_local(read).await?;
         problems.report_of_tenants(
             kinds::TOKEN_EXPIRY,

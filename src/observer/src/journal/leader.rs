@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::SinkOptions;
 use peat_gateway_cluster::{Changes, ProposeError};
-use peat_gateway_host::clock::unix_ms;
+use peat_gateway_control::internal::expiry_time;
 use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_mesh::genesis::Genesis;
@@ -77,14 +77,15 @@ impl Journal for LeaderJournal {
         key: &PublicKey,
         is_connected: bool,
     ) -> Result<AdmissionStatus, ReadError> {
+        let view = self.work.handle.local_view();
         admission_status::check(
-            &self.work.handle.local_view(),
+            &view,
             org,
             app,
             own,
             admission_status::Candidate { key, is_connected },
             self.version(),
-            unix_ms(),
+            expiry_time(&view)?,
         )
     }
 

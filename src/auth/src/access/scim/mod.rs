@@ -4,8 +4,8 @@ mod reading;
 mod trust;
 mod writing;
 
-use peat_gateway_host::clock::unix_ms;
 use peat_gateway_scim::{Attributes, Query, ResourceType};
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_service::internal::{has_moved, organization_moved};
 use peat_gateway_state::command::ChangeLifecycle;
 use peat_gateway_state::ids::ScopedId;
@@ -125,7 +125,7 @@ impl Scim {
             .filter(|stored| stored.secret.hash == secret.hash())
             .ok_or_else(rejected)?;
         let principal = format!("idp/{provider}");
-        if stored.secret.until <= unix_ms() {
+        if stored.secret.until <= expiry_time(snapshot.reader())? {
             return Err(rejected().presented_by(&principal, secret.id.org.as_ref()));
         }
         if let Some(org) = &secret.id.org

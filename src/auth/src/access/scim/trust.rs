@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use peat_gateway_api_types::{ScimTrust, ScimTrustPatch, UnmatchedPerson};
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_service::internal::expiry_time;
 use peat_gateway_state::command::{ChangeDirectory, DirectoryChange, Extension};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{
@@ -100,7 +101,7 @@ fn view(state: &dyn Reader, provider: &ScopedId) -> Result<ScimTrust, Error> {
     view.contacted_at = stored.as_ref().map(|trust| trust.contacted_at);
     view.trusted_until =
         stored.as_ref().map_or(directory.secret.until, |trust| trust.end(&directory));
-    view.trusted = unix_ms() < view.trusted_until;
+    view.trusted = expiry_time(state)? < view.trusted_until;
     let denies = stored.is_some() && directory.users + directory.deleted_users > 0;
     let trust = stored.unwrap_or_default();
     for account in query::accounts(state, provider)? {
