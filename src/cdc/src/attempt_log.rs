@@ -8,7 +8,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::ReadError;
 use peat_gateway_state::command::SinkUpdate;
+use peat_gateway_state::internal::ClockJump;
 use peat_gateway_state::record::{
     ATTEMPTS_KEPT, Attempt, DeliveryFailure, HaltCause, RESPONSE_BYTES_MAX, Sink,
 };
@@ -18,7 +20,7 @@ use super::journal::{Journal, WorkError};
 use super::milliseconds;
 use super::sinks::{Delivery, Failure, Kind, Receipt, Settings};
 
-/// A sink is disabled after its destination has been failing for this long (five days).
+/// A sink is disabled after its destination has been failing for this long (five days) while the cluster was running.
 pub const FAILING_MS_MAX: u64 = 5 * 86_400_000;
 /// Minimum interval between reports for one sink.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -34,6 +36,8 @@ pub(crate) struct AttemptLog {
 struct PendingReport {
     attempts: VecDeque<Attempt>,
     failure: Option<DeliveryFailure>,
+    /// Whether an event has failed since the last report.
+    has_failed_event: bool,
     halt: Option<HaltCause>,
     /// The result of the latest check, once there has been one.
     warnings: Option<Vec<String>>,
@@ -65,13 +69,7 @@ impl AttemptLog {
     /// Records that the destination is failing, and the delay until the next attempt.
     pub(crate) fn record_failure(&self, failure: &Failure, delay: Duration) {
         self.record_unavailable(failure, delay);
-        let PendingReport { failure, halt, .. } = &mut *self.pending();
-        if failure
-            .as_ref()
-            .is_some_and(|failure| unix_ms().saturating_sub(failure.since) >= FAILING_MS_MAX)
-        {
-            halt.get_or_insert(HaltCause::Failing);
-        }
+        self.update_pending(|pending| pending.has_failed_event = true);
     }
 
     /// Like [`AttemptLog::record_failure`], but never disables the sink, because no event has failed.
@@ -134,8 +132,12 @@ impl AttemptLog {
 
     async fn report_once<J: Journal>(&self, journal: &J, request: &str) -> Result<(), WorkError> {
         let stores_events = journal.supports_repairs();
-        let (update, halt) = {
+        self.date_new_failure(journal)?;
+        let (update, halt, failing_since) = {
             let mut pending = self.pending();
+            let has_failed_event = std::mem::take(&mut pending.has_failed_event);
+            let failure = pending.failure.clone();
+            let failing_since = failure.as_ref().filter(|_| has_failed_event).map(|one| one.since);
             let attempts = pending
                 .attempts
                 .drain(..)
@@ -146,18 +148,34 @@ impl AttemptLog {
                     ..attempt
                 })
                 .collect();
-            (SinkUpdate::Tried { attempts, trouble: pending.failure.clone() }, pending.halt.take())
+            (SinkUpdate::Tried { attempts, trouble: failure }, pending.halt.take(), failing_since)
         };
         if !is_empty(&update) || self.has_stored_failure(journal) {
             journal.report(&self.sink, update).await?;
         }
         self.report_warnings(journal).await?;
         // If the halt fails to commit, it is requested again for as long as its cause persists.
-        match halt {
-            Some(HaltCause::Failing) if journal.has_clock_jumped() => Ok(()),
-            Some(cause) => halt_sink(journal, &self.sink, cause).await,
-            None => Ok(()),
+        match (halt, failing_since) {
+            (Some(cause), _) => halt_sink(journal, &self.sink, cause).await,
+            (None, Some(since)) if has_failed_too_long(journal, since)? => {
+                halt_sink(journal, &self.sink, HaltCause::Failing).await
+            }
+            (None, _) => Ok(()),
         }
+    }
+
+    /// Moves the start of an unreported failure to the cluster's time, if this node's clock was behind that. Otherwise
+    /// the correction of the clock would count toward the five days.
+    fn date_new_failure<J: Journal>(&self, journal: &J) -> Result<(), WorkError> {
+        let stored = journal.cursor(&self.sink.org_id, &self.sink.sink_id).map_err(unreadable)?;
+        let now = journal.clock().map_err(unreadable)?;
+        if let Some(failure) = &mut self.pending().failure
+            && stored.trouble.is_none_or(|stored| stored.since != failure.since)
+            && failure.since + ClockJump::TOLERANCE_MS < now
+        {
+            failure.since = now;
+        }
+        Ok(())
     }
 
     fn has_stored_failure<J: Journal>(&self, journal: &J) -> bool {
@@ -171,8 +189,7 @@ impl AttemptLog {
         warnings.splice(..0, self.pending().own_warnings.clone());
         let org = &self.sink.org_id;
         let sink = &self.sink.sink_id;
-        let history =
-            journal.history(org, sink).map_err(|error| WorkError::Retryable(error.to_string()))?;
+        let history = journal.history(org, sink).map_err(unreadable)?;
         if !journal.supports_repairs() || history.warnings.unwrap_or_default() == warnings {
             return Ok(());
         }
@@ -190,6 +207,19 @@ impl AttemptLog {
     fn pending(&self) -> MutexGuard<'_, PendingReport> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Whether the cluster has been running for five days since a failure began. Call it after a report, which makes the
+/// cluster record any gap of its clock.
+fn has_failed_too_long<J: Journal>(journal: &J, since: u64) -> Result<bool, WorkError> {
+    // A gap is recorded together with its end, so the gaps are read second.
+    let now = journal.clock().map_err(unreadable)?;
+    let off_at = journal.clock_gaps().map_err(unreadable)?.after(since, FAILING_MS_MAX);
+    Ok(off_at <= now && !journal.has_clock_jumped())
+}
+
+fn unreadable(error: ReadError) -> WorkError {
+    WorkError::Retryable(error.to_string())
 }
 
 /// Whether an update has neither attempts nor a failure.

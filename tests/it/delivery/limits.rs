@@ -15,21 +15,33 @@ use crate::support::cluster::Cluster;
 use crate::support::deliveries::{check_sink, text};
 use crate::support::device_fleet::{DeviceFleet, FORMATION};
 use crate::support::webhook::Receiver;
-use crate::support::{self, now_ms};
+use crate::support::{self, now_ms, wall_clock};
 
-const HOUR_MS: u64 = 3_600_000;
-const FIVE_DAYS_HOURS: u64 = 120;
+const MINUTE_MS: u64 = 60_000;
+const DAY_MINUTES: u64 = 24 * 60;
+/// The time for which the node runs before the last hour of a sink's five days, and after that.
+const FIRST_RUN_MINUTES: u64 = 5 * DAY_MINUTES - 60;
+const LAST_RUN_MINUTES: u64 = 90;
+const OFF_MINUTES: u64 = 7 * DAY_MINUTES;
+/// A larger step of the clock would count as a jump, or as a shutdown.
+const STEP_MINUTES: u64 = 9;
 
-/// Starts or restarts the only node with a clock that is behind by this many hours. The scenario runs from the past to
+/// Starts or restarts the only node with a clock that is behind by this many minutes. The scenario runs from the past to
 /// the present, because a receiver accepts only signatures with a current timestamp.
-async fn start_hours_ago(cluster: &mut Cluster, hours: u64) {
+async fn start_minutes_ago(cluster: &mut Cluster, minutes: u64) {
     cluster.nodes[0].stop();
-    cluster.set("LD_PRELOAD", "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1");
-    cluster.set("FAKETIME", &format!("-{hours}h"));
-    // Timeouts use the monotonic clock, which must not jump.
-    cluster.set("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+    wall_clock::install(cluster, &format!("-{minutes}m"));
+    cluster.set("FAKETIME_NO_CACHE", "1");
     cluster.start_all();
     cluster.wait_ready().await;
+}
+
+/// Lets the node run from one number of minutes ago to a lower one, in steps that each have a write.
+async fn run_between(fixture: &Fixture, from: u64, to: u64) {
+    for minutes in (to..from).rev().filter(|minutes| minutes % STEP_MINUTES == to % STEP_MINUTES) {
+        wall_clock::set(&fixture.cluster, &format!("-{minutes}m"));
+        fixture.any.patch("/orgs/acme", &json!({ "display_name": minutes.to_string() })).await;
+    }
 }
 
 #[test]
@@ -37,7 +49,8 @@ fn a_sink_is_switched_off_after_five_days_and_loses_no_document() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
-        start_hours_ago(&mut cluster, FIVE_DAYS_HOURS + 1).await;
+        let stopped = OFF_MINUTES + LAST_RUN_MINUTES;
+        start_minutes_ago(&mut cluster, FIRST_RUN_MINUTES + stopped).await;
         let any = cluster.any();
         let field = DeviceFleet::start_paced(&any, Pacing::Unlimited).await;
         let mut fixture = Fixture { cluster, any, field };
@@ -52,18 +65,24 @@ fn a_sink_is_switched_off_after_five_days_and_loses_no_document() {
             off_at.push(fixture.wait_state(sink, "waiting").await["off_at"].take());
         }
 
-        start_hours_ago(&mut fixture.cluster, 2).await;
+        run_between(&fixture, FIRST_RUN_MINUTES + stopped, stopped).await;
+        start_minutes_ago(&mut fixture.cluster, LAST_RUN_MINUTES).await;
         for (sink, off_at) in sinks.iter().zip(&off_at) {
             let was_retried = |status: &Value| {
                 status["state"] != "waiting"
-                    || status["next_try_at"].as_u64() > Some(now_ms() - 3 * HOUR_MS)
+                    || status["next_try_at"].as_u64() > Some(now_ms() - DAY_MINUTES * MINUTE_MS)
             };
             let status = fixture.until(sink, "status", was_retried).await;
             assert_eq!(status["state"], "waiting", "one hour is left: {status}");
-            assert_eq!(status["off_at"], *off_at, "a restart doesn't extend the five days");
+            let extension_ms = status["off_at"].as_u64().unwrap() - off_at.as_u64().unwrap();
+            assert_eq!(
+                extension_ms / MINUTE_MS,
+                OFF_MINUTES,
+                "only the shutdown extends the five days"
+            );
         }
 
-        start_hours_ago(&mut fixture.cluster, 0).await;
+        run_between(&fixture, LAST_RUN_MINUTES, 0).await;
         for (sink, http_status) in sinks.iter().zip([503, 404]) {
             let status = fixture.wait_state(sink, "off").await;
             assert!(text(&status, "advice").contains("five days"), "{status}");

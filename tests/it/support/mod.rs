@@ -29,6 +29,7 @@ pub mod sink_servers;
 pub mod site;
 pub mod steady;
 pub mod trace;
+pub mod wall_clock;
 pub mod webhook;
 
 use std::fmt::Debug;

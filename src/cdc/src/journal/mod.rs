@@ -17,7 +17,7 @@ use peat_gateway_state::command::{
     CoverageUpdate, CursorAdvance, DeadLetterReport, ENVELOPE_BYTES_MAX, REPAIR_FROM, SinkUpdate,
 };
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
-use peat_gateway_state::internal::cursor_lag;
+use peat_gateway_state::internal::{Uptime, clock_gaps, cursor_lag};
 use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{
     Coverage, Cursor, DeadLetter, Decoding, JournalEvent, Relocation, Sink, SinkHistory,
@@ -162,6 +162,16 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// Returns the mean size of the journal's events, for the memory budget; `None` if none follows sequence `after`.
     fn mean_event_bytes(&self, _org: &OrgId, _after: u64) -> Result<Option<u64>, ReadError> {
         Ok(None)
+    }
+
+    /// Returns the cluster's time in Unix ms.
+    fn clock(&self) -> Result<u64, ReadError> {
+        Ok(query::clock(&*self.view())?.now)
+    }
+
+    /// Returns the periods in which the cluster wasn't running.
+    fn clock_gaps(&self) -> Result<Uptime, ReadError> {
+        clock_gaps(&*self.view())
     }
 
     /// Whether the clock has jumped, so that the age of a failure can't be trusted.

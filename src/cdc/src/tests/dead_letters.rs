@@ -210,3 +210,42 @@ async fn five_days_of_failures_across_leaders_disable_a_sink() {
     wait_for_halt(&journal, HaltCause::Failing).await;
     run.stop().await;
 }
+
+/// Waits until two reports have carried a failure, so that the first one's decision is made. Returns its start.
+async fn wait_for_failure_without_halt(journal: &MemoryJournal) -> u64 {
+    let is_failure = |one: &&SinkUpdate| matches!(one, SinkUpdate::Tried { trouble: Some(_), .. });
+    eventually("a failure is reported twice", async || {
+        let count = journal.state.lock().unwrap().reports.iter().filter(is_failure).count();
+        if count >= 2 { Ok(()) } else { Err(format!("{count} reports")) }
+    })
+    .await;
+    let halted = SinkUpdate::Halted(HaltCause::Failing);
+    assert!(!journal.state.lock().unwrap().reports.contains(&halted));
+    journal.committed().trouble.unwrap().since
+}
+
+#[tokio::test]
+async fn time_spent_switched_off_does_not_count_toward_the_five_days() {
+    let (journal, sink) = journal();
+    journal.append(&documents(&["bad"]));
+    let since = unix_ms() - 2 * FAILING_MS_MAX;
+    let failure = DeliveryFailure { since, status: None, reason: "no".into(), next_try_at: 0 };
+    journal.state.lock().unwrap().cursors.get_mut(&sink.sink_id).unwrap().trouble = Some(failure);
+    journal.state.lock().unwrap().clock_gaps.record_outage(since + FAILING_MS_MAX / 2, unix_ms());
+    let run = Run::start(&journal, &sink, failing_while_set(FailureClass::Down).0);
+    assert_eq!(wait_for_failure_without_halt(&journal).await, since);
+    journal.state.lock().unwrap().clock_lead_ms = FAILING_MS_MAX / 2;
+    wait_for_halt(&journal, HaltCause::Failing).await;
+    run.stop().await;
+}
+
+#[tokio::test]
+async fn a_failure_that_begins_while_the_clock_is_behind_gets_its_five_days() {
+    let (journal, sink) = journal();
+    journal.append(&documents(&["bad"]));
+    journal.state.lock().unwrap().clock_lead_ms = 2 * FAILING_MS_MAX;
+    let cluster_ms = unix_ms() + 2 * FAILING_MS_MAX;
+    let run = Run::start(&journal, &sink, failing_while_set(FailureClass::Down).0);
+    assert!(wait_for_failure_without_halt(&journal).await >= cluster_ms);
+    run.stop().await;
+}

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use peat_gateway_api_types::{self as api_types, RepairView, SinkState};
 use peat_gateway_cdc::attempt_log::FAILING_MS_MAX;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::internal::clock_gaps;
 use peat_gateway_state::record::{Attempt, Cursor, DeadLetterState, HaltCause, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 use serde::Serialize;
@@ -184,6 +185,7 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
         }
     };
     let oldest = query::observed_after(reader, org_id, cursor.acknowledged)?;
+    let gaps = clock_gaps(reader)?;
     let redrive_advice = last_rejection.map(|_| DEAD_LETTER_ADVICE);
     Ok(SinkStatus {
         sink_id: sink_id.to_string(),
@@ -193,7 +195,7 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
         status: failure.and_then(|failure| failure.status),
         advice: sink.halt.map(|halt| advice(halt.cause)).or(redrive_advice),
         next_try_at: waiting.map(|failure| failure.next_try_at),
-        off_at: waiting.map(|failure| failure.since + FAILING_MS_MAX),
+        off_at: waiting.map(|failure| gaps.after(failure.since, FAILING_MS_MAX)),
         catching_up: cursor.is_catching_up(),
         behind_events: lag,
         behind_seconds: oldest

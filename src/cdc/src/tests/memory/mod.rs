@@ -6,10 +6,12 @@ mod state;
 use std::sync::Mutex;
 
 use peat_gateway_cluster::Changes;
+use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{
     COVERAGE_FROM, CoverageUpdate, CursorAdvance, DeadLetterReport, SinkUpdate,
 };
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
+use peat_gateway_state::internal::Uptime;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
     Coverage, Cursor, DeadLetter, DeadLetterState, Decoding, EventKind, JournalEvent, Relocation,
@@ -228,6 +230,14 @@ impl Journal for MemoryJournal {
 
     fn retention_ms(&self) -> Result<u64, ReadError> {
         Ok(self.state.lock().unwrap().retention_ms)
+    }
+
+    fn clock(&self) -> Result<u64, ReadError> {
+        Ok(unix_ms() + self.state.lock().unwrap().clock_lead_ms)
+    }
+
+    fn clock_gaps(&self) -> Result<Uptime, ReadError> {
+        Ok(self.state.lock().unwrap().clock_gaps.clone())
     }
 
     fn has_clock_jumped(&self) -> bool {
