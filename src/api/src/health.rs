@@ -64,7 +64,7 @@ impl Api {
     pub(super) fn health(&self) -> HealthView {
         let mut health = health_view(self.ready(), self.problems.current(|_| true));
         health.completeness = self.service.completeness.worst_status();
-        if !health.problems.is_empty() {
+        if !health.problems.is_empty() || !health.alarms.is_empty() {
             health.status = HealthStatus::Degraded;
         }
         health
