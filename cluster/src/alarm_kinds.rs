@@ -46,7 +46,7 @@ alarm_kinds! {
     SnapshotNoSpace = "snapshot_no_space",
     /// The cluster's clock has jumped ahead, and deletions by age are on hold.
     ClockJumped = "clock_jumped",
-    /// The cluster's clock is ahead of the nodes' clocks.
+    /// The cluster's clock is ahead of the nodes' clocks, which are behind or were corrected after a jump.
     ClockAhead = "clock_ahead",
 }
 

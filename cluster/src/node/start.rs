@@ -172,7 +172,7 @@ impl Node {
             timing: config.timing.clone(),
             leadership,
             health: Arc::new(Health::new()),
-            jumps: Arc::new(JumpDetector::new(clocks.clone())),
+            jumps: Arc::new(JumpDetector::new(clocks.clone(), index_at_startup > 0)),
             clocks,
             started: std::time::Instant::now(),
             boot_id: getrandom::u64().map_err(|error| StartError::Consensus(error.to_string()))?,

@@ -9,23 +9,29 @@
 //!
 //! Timestamps never decrease, so a single wrong clock would otherwise expire everything immediately, and then
 //! nothing for a long time. See ADR 0015.
+//!
+//! The same requests reveal whether a member kept running while this node was down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use peat_gateway_host::internal::Diagnosis;
+use peat_gateway_proto::cluster as proto;
 use peat_gateway_state::internal::{ClockJump, clock_jump};
 use peat_gateway_state::{ReadError, query};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::{Response, Status};
 
 use crate::alarm_kinds::AlarmKind;
 use crate::blocking::blocking;
 use crate::node::core::clocks::{OFFSET_MS_MAX, Reading, describe};
 use crate::node::core::{Core, SharedCore};
-use crate::node::status;
 use crate::node::transfer::stop_leading;
+use crate::transport::admission;
+use crate::transport::peers::Peer;
 
 /// The offset at which the alarm clears. The gap to the limit keeps the alarm from flapping.
 const OFFSET_MS_CLEAR: u64 = 4_000;
@@ -33,8 +39,14 @@ const OFFSET_MS_CLEAR: u64 = 4_000;
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before retrying if no quorum responded, or if the clock was stepped during a round.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Timeout for a voter's response. A reading is off by at most half this time.
+/// Timeout for a member's response, besides the round trips of a handshake.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
+/// The limit including those. A reading is off by at most half this time, so two right clocks never seem too far apart.
+const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_millis(OFFSET_MS_CLEAR);
+/// The request's header with the caller's boot ID. The released messages can't gain fields.
+const BOOT_ID: &str = "peat-boot-id";
+/// The response's header that specifies whether the responding process has seen an earlier one of the caller's node: `true` or `false`.
+const KEPT_RUNNING: &str = "peat-kept-running";
 /// The wall clock counts as stepped if its progress differs this much from the monotonic clock's.
 const STEP_MS: u64 = 1_000;
 /// The election timeouts without a leader after which a node campaigns although its clock is wrong.
@@ -48,11 +60,12 @@ pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
             if core.health.has(AlarmKind::ClockWrong) {
                 pass_leadership_on(core).await;
             }
-            update_jump_alarms(core).await;
             INTERVAL
         } else {
             RETRY_DELAY
         };
+        // Also without a quorum, because it matters how soon after the start a step happens.
+        update_jump_alarms(core).await;
         tokio::select! {
             () = shutdown.cancelled() => return,
             () = core.clocks.needed.notified() => {}
@@ -61,25 +74,22 @@ pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
     }
 }
 
-/// Queries all voters for their time. Returns whether a quorum responded.
+/// Queries all members for their time. Returns whether a quorum of voters responded.
 async fn compare_clocks(core: &Core) -> bool {
     let membership = core.membership();
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     let own = core.node_id().0;
     let begin = Reading { wall_ms: core.clocks.now_ms(), at: Instant::now() };
-    let others = membership.nodes().filter(|(node, _)| **node != own && voters.contains(node));
+    let limit = RESPONSE_TIMEOUT_MAX.min(RESPONSE_TIMEOUT + 4 * core.peers.round_trip());
+    let others = membership.nodes().filter(|(node, _)| **node != own);
     let queries = others.map(|(node, member)| async move {
         let peer = core.peers.peer(*node, &member.peer_address);
-        let sent = Instant::now();
-        let response =
-            tokio::time::timeout(RESPONSE_TIMEOUT, status::query(&peer)).await.ok()?.ok()?;
-        // The voter read its clock during the call, so the call's midpoint is off by half a round
-        // trip at most.
-        let at = sent + sent.elapsed() / 2;
-        Some((*node, Reading { wall_ms: response.clock_ms, at }))
+        let reading = tokio::time::timeout(limit, read_clock(core, &peer)).await.ok()?.ok()?;
+        Some((*node, reading))
     });
     let mut readings: BTreeMap<u64, Reading> =
         join_all(queries).await.into_iter().flatten().collect();
+    readings.retain(|node, _| voters.contains(node));
     let now = Reading { wall_ms: core.clocks.now_ms(), at: Instant::now() };
     if now.wall_ms.abs_diff(begin.now_ms()) > STEP_MS {
         // Other nodes' clocks may have been stepped at the same moment, for example by a shared host.
@@ -90,6 +100,38 @@ async fn compare_clocks(core: &Core) -> bool {
         readings.insert(own, now);
     }
     core.clocks.update(voters.len(), &readings)
+}
+
+/// Reads a member's clock, and learns whether it kept running.
+async fn read_clock(core: &Core, peer: &Peer) -> Result<Reading, Status> {
+    let mut request = peer.request(proto::StatusRequest {})?;
+    request.metadata_mut().insert(BOOT_ID, core.boot_id.into());
+    let sent = Instant::now();
+    let response = peer.cluster()?.status(request).await?;
+    // An earlier release doesn't report this, and so may have kept running.
+    if response.metadata().get(KEPT_RUNNING).is_none_or(|value| value != "false") {
+        core.jumps.record_survivor();
+    }
+    // The member read its clock during the call, so the call's midpoint is off by half a round trip at most.
+    Ok(Reading { wall_ms: response.get_ref().clock_ms, at: sent + sent.elapsed() / 2 })
+}
+
+/// Adds this node's time to its status, and whether it kept running while the caller was down.
+pub(crate) fn respond(
+    core: &Core,
+    request: &MetadataMap,
+    mut status: proto::StatusResponse,
+) -> Response<proto::StatusResponse> {
+    status.clock_ms = core.clocks.now_ms();
+    let mut response = Response::new(status);
+    let boot_id = request.get(BOOT_ID).and_then(|value| value.to_str().ok()?.parse().ok());
+    if let Some(node) = admission::caller(request)
+        && let Some(boot_id) = boot_id
+    {
+        let value = if core.jumps.has_outlived(node, boot_id) { "true" } else { "false" };
+        response.metadata_mut().insert(KEPT_RUNNING, MetadataValue::from_static(value));
+    }
+    response
 }
 
 /// Raises or clears the alarm.
@@ -143,11 +185,12 @@ async fn update_jump_alarms(core: &SharedCore) {
         cluster_ms > wall_ms + ClockJump::TOLERANCE_MS && !core.health.has(AlarmKind::ClockWrong);
     let ahead = is_ahead.then(|| {
         let cause = format!(
-            "the cluster's clock is {} ahead of the nodes' clocks, so devices can't enroll and new \
-             records have wrong times",
+            "the cluster's clock is {} ahead of the nodes' clocks, so devices can't enroll, nothing \
+             more expires, and new records have wrong times",
             duration(cluster_ms - wall_ms)
         );
-        let remedy = "if the nodes' clocks are right, run `peat-gateway cluster clock reset`";
+        let remedy = "correct the nodes' clocks if they are behind; if they are right, run \
+                      `peat-gateway cluster clock reset`";
         Diagnosis::new(cause, remedy)
     });
     let jumped = jump.filter(|_| !is_ahead).map(|jump| {

@@ -11,7 +11,7 @@ use super::read_index::{self, ResponseStream};
 use crate::blocking::blocking;
 use crate::causes::chain;
 use crate::node::membership::message;
-use crate::node::monitor::consistency;
+use crate::node::monitor::{clock, consistency};
 use crate::node::parts::Parts;
 use crate::node::write::streams::ProposalStreams;
 use crate::node::{raise, status};
@@ -123,8 +123,7 @@ impl Cluster for ClusterService {
         let mut status =
             status::to_wire(status::local_status(&self.parts.core), self.parts.core.leader());
         status::add_membership(&self.parts.core, &mut status);
-        status.clock_ms = self.parts.core.clocks.now_ms();
-        Ok(Response::new(status))
+        Ok(clock::respond(&self.parts.core, request.metadata(), status))
     }
 
     async fn raise_version(

@@ -1,12 +1,17 @@
 use std::time::Duration;
 
+use peat_gateway_state::internal::clock_jump;
 use peat_gateway_state::query;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
 
 use super::{WAIT_TIMEOUT, alarms_are, alarms_seen, leads, other_leads};
 use crate::error::ProposeError;
 use crate::handle::Handle;
 use crate::membership::MembershipCommand;
-use crate::support::{Cluster, wait, write};
+use crate::support::{Cluster, free_addresses, wait, write};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -91,4 +96,99 @@ async fn follower_with_a_wrong_clock_and_the_longest_log_passes_leadership_on() 
     write_with_retries(&handle, "after").await;
     let right = cluster.handle(right);
     assert!(newest_stamp(&right) < right.parts.core.clocks.now_ms() + 1_800_000);
+}
+
+/// Waits until every node has compared its clock with the others', steps all clocks by an hour, and returns whether the
+/// cluster records that as a jump.
+async fn is_step_a_jump(cluster: &Cluster) -> bool {
+    cluster.wait_ready().await;
+    wait_for_readings(cluster).await;
+    cluster.running().iter().for_each(|handle| inject(handle, HOUR));
+    let handle = cluster.handle(cluster.leader().await);
+    write_with_retries(&handle, "after-the-step").await;
+    cluster.wait_agreement().await;
+    clock_jump(&handle.local_view()).unwrap().is_some()
+}
+
+async fn wait_for_readings(cluster: &Cluster) {
+    for handle in cluster.running() {
+        wait("a quorum's clocks are read", || handle.health().clock_offset_ms.ok_or("no round"))
+            .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn step_after_a_shutdown_of_all_members_is_not_a_jump() {
+    let mut cluster = Cluster::of_three().await;
+    (0..3).for_each(|node| cluster.kill(node));
+    for config in &cluster.configs {
+        crate::support::closed(&config.data_dir).await;
+    }
+    for node in 0..3 {
+        cluster.start(node).await;
+    }
+    assert!(!is_step_a_jump(&cluster).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn step_after_a_rolling_restart_is_a_jump() {
+    let mut cluster = Cluster::of_three().await;
+    for node in 0..3 {
+        wait_for_readings(&cluster).await;
+        cluster.stop(node).await;
+        cluster.start(node).await;
+        cluster.wait_ready().await;
+    }
+    assert!(is_step_a_jump(&cluster).await);
+}
+
+/// Forwards the connections to `address`, and delays the bytes in each direction.
+async fn forward_slowly(address: String, target: String, delay: Duration) {
+    let listener = TcpListener::bind(address).await.unwrap();
+    while let Ok((client, _)) = listener.accept().await {
+        let Ok(server) = TcpStream::connect(&target).await else { continue };
+        let (from_client, to_client) = client.into_split();
+        let (from_server, to_server) = server.into_split();
+        tokio::spawn(copy_slowly(from_client, to_server, delay));
+        tokio::spawn(copy_slowly(from_server, to_client, delay));
+    }
+}
+
+async fn copy_slowly(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: Duration) {
+    let (sender, mut in_flight) = tokio::sync::mpsc::channel::<(Instant, Vec<u8>)>(1_024);
+    tokio::spawn(async move {
+        while let Some((due, bytes)) = in_flight.recv().await {
+            tokio::time::sleep_until(due).await;
+            if to.write_all(&bytes).await.is_err() {
+                return;
+            }
+        }
+    });
+    let mut buffer = vec![0; 16_384];
+    while let Ok(count @ 1..) = from.read(&mut buffer).await {
+        if sender.send((Instant::now() + delay, buffer[..count].to_vec())).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// The readings used to time out at 500 ms, so each write waited 1.5 s for a round that never completed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn clocks_are_compared_across_a_round_trip_of_600_ms() {
+    let mut cluster = Cluster::configured(3, |config| {
+        let bind = free_addresses(1).remove(0);
+        let delay = Duration::from_millis(300);
+        tokio::spawn(forward_slowly(config.peer_address.clone(), bind.clone(), delay));
+        config.peer_bind = Some(bind);
+        config.timing.election_timeout_min = Duration::from_millis(1_200);
+        config.timing.election_timeout_max = Duration::from_millis(2_400);
+    });
+    for node in 0..3 {
+        cluster.start(node).await;
+    }
+    wait_for_readings(&cluster).await;
+    for handle in cluster.running() {
+        let offset_ms = handle.health().clock_offset_ms.unwrap();
+        assert!(offset_ms.unsigned_abs() < 2_000, "{offset_ms}");
+    }
 }
