@@ -22,19 +22,22 @@ pub use crate::query::recovery::{
     erased_after, erased_document, lacks_record, recovery_destinations, recovery_records,
 };
 pub use crate::query::restore::{
-    all_formations, awaits_confirmation, cursor_lag, is_held, reopened_rotations, restore_state,
-    unconfirmed_certificates,
+    all_formations, awaits_confirmation, cursor_lag, expected_log, is_held, predecessors,
+    reopened_rotations, restore_state, unconfirmed_certificates,
 };
 pub use crate::record::device_keys::{FORMER_KEYS_MAX, FormerKey, FormerKeys, KeyChange};
 pub use crate::record::erased::{ErasedDocument, ErasureTerms};
 pub use crate::record::pending_deletion::PendingDeletion;
 pub use crate::record::presence::PRESENCE_ACTOR;
 pub use crate::record::raise::raised_at_least;
-pub use crate::record::recovery::{RecoveryFact, RecoveryLog, RecoveryRecord, RestoreState};
+pub use crate::record::recovery::{
+    ExpectedLog, RecoveryFact, RecoveryLog, RecoveryRecord, RestoreState, Sighting,
+};
 pub use crate::record::response::{with_response, without_response};
 pub use crate::record::uptime::Uptime;
 pub use crate::version_gates::{
     CLOCK_JUMPS_FROM, DELETION_REASONS_FROM, DELETION_STEPS_FROM, DESCRIPTIONS_FROM,
-    DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, FORMATION_SETTINGS_FROM, POSITION_FIELDS_FROM,
-    PROBLEM_ENDINGS_FROM, RECOVERY_LOG_FROM, RETENTION_FROM, SINK_ROUTES_FROM, UPTIME_FROM,
+    DEVICE_KEYS_FROM, ERASURE_RECORDS_FROM, FORMATION_SETTINGS_FROM, LINEAGE_FROM,
+    POSITION_FIELDS_FROM, PROBLEM_ENDINGS_FROM, RECOVERY_LOG_FROM, RETENTION_FROM,
+    SINK_ROUTES_FROM, UPTIME_FROM,
 };

@@ -102,3 +102,6 @@ pub const POSITION_FIELDS_FROM: u16 = 10;
 /// The cluster version since which the gaps of the cluster's clock are recorded, and a reset revives only what a forward
 /// jump has expired.
 pub(crate) const CLOCK_GAPS_FROM: u16 = 11;
+/// The cluster version since which a cluster records its predecessors and its release, any cluster can finish a replay, a
+/// rotation has an order, and a forced release is audited in each organization.
+pub const LINEAGE_FROM: u16 = 11;

@@ -2,7 +2,9 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::query::{ClockResetQuery, ReleaseQuery};
-use peat_gateway_api_types::{ClusterView, ReleaseEffect, SettingsPatch, SettingsView};
+use peat_gateway_api_types::{
+    ClusterView, RecoveryLogView, ReleaseEffect, SettingsPatch, SettingsView,
+};
 use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::internal::ChangeClock;
 use utoipa_axum::router::OpenApiRouter;
@@ -17,6 +19,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(get_cluster))
         .routes(routes!(preview_release, release_cluster))
+        .routes(routes!(check_release))
+        .routes(routes!(get_recovery_log))
         .routes(routes!(confirm_clock))
         .routes(routes!(reset_clock))
         .routes(routes!(get_settings, update_settings))
@@ -75,10 +79,26 @@ async fn release_cluster(
     State(api): State<Api>,
     WriteRequestWithQuery(request, query): WriteRequestWithQuery<Empty, ReleaseQuery>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(match query.force {
-        Some(true) => api.service.restore.force_release(&request.call).await?,
-        _ => api.service.restore.release(&request.call).await?,
-    }))
+    Ok(ApiResponse::no_content(api.service.restore.release_with(&request.call, query).await?))
+}
+
+/// Fails as a release with the same parameters would, but changes nothing.
+#[utoipa::path(get, path = "/cluster/release/check", tag = "cluster", params(ReleaseQuery), responses((status = 204)))]
+async fn check_release(
+    State(api): State<Api>,
+    request: ReadRequest<ReleaseQuery>,
+) -> HandlerResult<()> {
+    let checked = api.service.restore.check_release(&request.call, request.parameters).await?;
+    Ok(ApiResponse::no_content(checked))
+}
+
+/// Returns how far the responding node has read the recovery log.
+#[utoipa::path(get, path = "/cluster/recovery-log", tag = "cluster", responses((status = 200, body = RecoveryLogView)))]
+async fn get_recovery_log(
+    State(api): State<Api>,
+    request: ReadRequest<()>,
+) -> HandlerResult<RecoveryLogView> {
+    Ok(ApiResponse::of(api.service.restore.recovery_log(&request.call).await?, |view| view))
 }
 
 /// Returns the cluster-wide settings.

@@ -23,6 +23,7 @@ mod metrics;
 mod names;
 mod retention;
 mod save;
+mod side_file;
 mod side_files;
 mod status;
 #[cfg(test)]
@@ -62,6 +63,7 @@ pub use status::BackupControl;
 /// Shared with the gateway's other crates. Not part of the API: anything here can change in any release.
 pub mod internal {
     pub use super::choice::newest_in;
+    pub use super::side_file::SideFile;
     pub use super::side_files::SideFiles;
 }
 

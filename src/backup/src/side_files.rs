@@ -9,6 +9,7 @@ use peat_gateway_config::BucketUrl;
 
 use super::bucket::files as bucket_files;
 use super::file_time::unix_seconds;
+use super::side_file::SideFile;
 use super::{create, publish};
 
 /// A folder at the destination of backups. Every method blocks, and must be called within a Tokio runtime.
@@ -34,11 +35,11 @@ impl SideFiles {
         Self::Bucket(url)
     }
 
-    /// Lists each file's name, and the Unix time in ms of its last write. A folder that doesn't exist has none.
+    /// Lists the files. A folder that doesn't exist has none.
     ///
     /// # Errors
     /// The destination can't be read.
-    pub fn list(&self) -> io::Result<Vec<(String, u64)>> {
+    pub fn list(&self) -> io::Result<Vec<SideFile>> {
         let entries = match self {
             Self::Bucket(url) => return bucket_files::list(url),
             Self::Directory(folder) => match fs::read_dir(folder) {
@@ -49,10 +50,21 @@ impl SideFiles {
         let mut files = Vec::new();
         for entry in entries {
             let entry = entry?;
-            // Another node may just have renamed its unfinished file.
-            if let Ok(modified) = entry.metadata().and_then(|metadata| metadata.modified()) {
-                let name = entry.file_name().to_string_lossy().into_owned();
-                files.push((name, unix_seconds(modified).unsigned_abs() * 1000));
+            let metadata = match fs::metadata(entry.path()) {
+                Ok(metadata) => metadata,
+                // Another node may just have renamed its unfinished file.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                // A foreign link can lead anywhere.
+                Err(_) if entry.file_type()?.is_symlink() => continue,
+                Err(error) => return Err(error),
+            };
+            if metadata.is_file() {
+                let modified = metadata.modified()?;
+                files.push(SideFile {
+                    name: entry.file_name().to_string_lossy().into_owned(),
+                    modified_at: unix_seconds(modified).unsigned_abs() * 1000,
+                    version: format!("{modified:?} {}", metadata.len()),
+                });
             }
         }
         Ok(files)

@@ -59,6 +59,16 @@ impl BackupControl {
         self.progress.send_modify(|progress| progress.requests += 1);
     }
 
+    /// Returns a future that resolves at the first request for a snapshot after this call.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn next_request(&self) -> impl Future<Output = ()> + Send + use<> {
+        let requests = self.requests();
+        let mut progress = self.progress.subscribe();
+        async move { drop(progress.wait_for(|now| now.requests > requests).await) }
+    }
+
     /// Returns the schedule's state and this node's files of the current history. Blocks while reading the directory.
     pub fn status(&self, cluster_id: [u8; 16], node_id: NodeId) -> BackupStatus {
         let progress = self.progress.borrow().clone();

@@ -255,7 +255,7 @@ async fn status(context: &Context) -> Result<(), Failure> {
         add_health_problems(context, &mut cluster).await;
     }
     output::write(&match context.format {
-        Format::Table => render_status(&cluster),
+        Format::Table => render_status(&cluster) + &release::describe_recovery_log(context).await,
         Format::Json => output::json(&cluster),
     })?;
     match field!(ClusterView: leader).decode(&cluster).flatten() {

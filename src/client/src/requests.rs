@@ -137,6 +137,8 @@ operations! {
     remove_member(node_id): DELETE "/cluster/members/{node_id}" body Removal => MembershipChangedView;
     promote_member(node_id): POST "/cluster/members/{node_id}/promote" body Promotion => MembershipChangedView;
     preview_release(): GET "/cluster/release" => Vec<ReleaseEffect>;
+    check_release(): GET "/cluster/release/check" => ();
+    get_recovery_log(): GET "/cluster/recovery-log" => RecoveryLogView;
     release_cluster(): POST "/cluster/release" => ();
     confirm_clock(): POST "/cluster/clock/confirm" => ();
     reset_clock(): POST "/cluster/clock/reset" => ();

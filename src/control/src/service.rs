@@ -242,7 +242,8 @@ impl Resources {
         let nodes = Nodes::new(store.clone(), cluster.clone(), rejections.clone());
         let port_range = PortRange::new(store.clone(), mesh_addresses.clone());
         let upgrades = Upgrades::new(cluster.clone());
-        let restore = Restore::new(store.clone(), upgrades.clone());
+        let checkpoints = Checkpoints::new(store.clone(), keyring.clone());
+        let restore = Restore::new(checkpoints.clone(), upgrades.clone());
         let formations = Formations::new(
             store.clone(),
             keyring.clone(),
@@ -315,7 +316,7 @@ impl Resources {
                 mesh_node_name,
             ),
             audit: Audit::new(store.clone(), authenticator.clone(), access_log.clone()),
-            checkpoints: Checkpoints::new(store.clone(), keyring.clone()),
+            checkpoints,
             audit_forwarding: AuditForwarding::new(store.clone(), keyring.clone(), sink_settings),
             members: Members::new(store.clone(), cluster.clone()),
             settings: ReplicatedSettings::new(store.clone()),

@@ -39,7 +39,6 @@ use peat_gateway_cluster::{
 };
 use peat_gateway_config::{self as config, Config, Secret};
 use peat_gateway_control::Service;
-use peat_gateway_control::internal::RecoveryLog;
 use peat_gateway_host::causes::chain;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{self as keys, KekFileError, KeyError, Keyring};
@@ -198,13 +197,15 @@ where
     let flow_history = AbortOnDropHandle::new(tokio::spawn(flow_history));
     let reload = Reload::new(&config, &handle, &api_settings);
     background.spawn(reload.run(Duration::from_millis(config.gateway.reload_check_ms)));
-    let recovery_log = RecoveryLog::new(&service, config.backup.dir.clone());
+    let mut recovery_log = service.restore.open_recovery_log(config.backup.dir.clone());
     let recovery_problems = problems.clone();
+    let backup_control = backups.control.clone();
     let stopping = http_shutdown.clone();
     let mut http = tokio::spawn(async move {
         // A restored cluster must not serve what was revoked or erased after its backup.
-        stopping.run_until_cancelled(Box::pin(recovery_log.catch_up(&recovery_problems))).await;
-        let _writing = AbortOnDropHandle::new(tokio::spawn(recovery_log.run(recovery_problems)));
+        stopping.run_until_cancelled(Box::pin(recovery_log.catch_up())).await;
+        let following = recovery_log.run(recovery_problems, backup_control);
+        let _following = AbortOnDropHandle::new(tokio::spawn(following));
         server.serve(listener).await;
     });
     http::announce_ui(&config);

@@ -4,6 +4,7 @@
 mod bucket;
 mod corrupt_node;
 mod device_keys;
+mod log;
 mod lost_device;
 #[cfg(all(feature = "postgres", feature = "s3"))]
 mod lost_site;

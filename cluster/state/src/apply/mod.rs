@@ -416,7 +416,7 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
             Extension::ContinueDeletion(command) => {
                 deletion_steps::continue_deletion(work, &command.org_id)
             }
-            Extension::ChangeRecovery(command) => recovery::change(work, command),
+            Extension::ChangeRecovery(command) => recovery::change(work, actor, command),
             Extension::RecordUptime(command) => content::record_uptime(work, &command),
             Extension::ConfirmStop(command) => relocation::confirm_stop(work, &command),
             Extension::TrimAudit(command) => audit_retention::trim(work, actor, &command),

@@ -1,23 +1,30 @@
-//! Replays the recovery log in a restored cluster, and decides whether that may be released (ADR 0007).
+//! Replays the recovery log, and decides whether a restored cluster may be released (ADR 0007).
 
+use super::audit::{self, DONE, NewEntry};
 use super::work::{ApplyContext, Decided, reject};
 use super::{content, enrollment};
+use crate::command::Actor;
 use crate::command::recovery::ChangeRecovery;
+use crate::description::{AuditName, OPERATION_DETAIL};
 use crate::keys::{self, OwnedRow};
 use crate::outcome::Outcome;
 use crate::query;
 use crate::query::recovery::{lacks_record, recovery_destinations};
-use crate::query::restore::{is_held, reopened_rotations, restore_state};
+use crate::query::restore::{is_held, predecessors, reopened_rotations, restore_state};
 use crate::record::recovery::{RecoveryFact, RecoveryRecord, RestoreState};
-use crate::record::{ClusterKey, ClusterOrigin};
+use crate::record::{AuditAction, AuditDetail, ClusterKey, ClusterOrigin};
 use crate::rejection::Message;
 use crate::space::Space;
-use crate::version_gates::RECOVERY_LOG_FROM;
+use crate::version_gates::{LINEAGE_FROM, RECOVERY_LOG_FROM};
 
 /// Maximum number of destinations that are remembered. A new one evicts the oldest.
 const DESTINATIONS_MAX: usize = 16;
 
-pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangeRecovery) -> Decided {
+pub(super) fn change(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    command: ChangeRecovery,
+) -> Decided {
     match command {
         ChangeRecovery::AddDestination(destination) => {
             let mut all = recovery_destinations(&work.rows)?;
@@ -33,7 +40,17 @@ pub(super) fn change(work: &mut ApplyContext<'_>, command: ChangeRecovery) -> De
                 release(work)?;
             }
         }
-        ChangeRecovery::Override => drop(unblock(work, None)?),
+        ChangeRecovery::Override => {
+            unblock(work, None)?;
+            if work.has_version(LINEAGE_FROM)? {
+                audit_in_organizations(work, actor)?;
+            }
+        }
+        ChangeRecovery::AddPredecessor(cluster_id) => {
+            let mut state = restore_state(&work.rows)?;
+            state.add_predecessor(predecessors(&work.rows)?, cluster_id);
+            write(work, &state)?;
+        }
     }
     Ok(Outcome::Done)
 }
@@ -61,16 +78,33 @@ fn replay(work: &mut ApplyContext<'_>, record: RecoveryRecord) -> Decided<()> {
     }
 }
 
-/// Ends what blocks the release of a held cluster.
+/// Records a forced release in every organization's chain. What the log has is unknown, so any of them may be affected.
+fn audit_in_organizations(work: &mut ApplyContext<'_>, actor: &Actor) -> Decided<()> {
+    for organization in query::organizations(&work.rows, None, usize::MAX)? {
+        let action = AuditAction::UpdateSettings;
+        let new = NewEntry { actor, action, target: "recovery_log", result: DONE, count: 1 };
+        let details = vec![AuditDetail::new(OPERATION_DETAIL, AuditName::ForceRelease.word())];
+        let chain = Some(&organization.org_id);
+        audit::append_detailed(&mut work.rows, &work.entry, chain, new, details)?;
+    }
+    Ok(())
+}
+
+fn write(work: &mut ApplyContext<'_>, state: &RestoreState) -> Decided<()> {
+    work.rows.put_record(Space::Cluster, OwnedRow::RestoreState.key(None), state)?;
+    work.effects.configuration = true;
+    work.effects.settings = true;
+    Ok(())
+}
+
+/// Ends the wait for the log, and whatever else blocks the release of a held cluster.
 fn unblock(work: &mut ApplyContext<'_>, replayed_to: Option<u64>) -> Decided<RestoreState> {
     let mut state = restore_state(&work.rows)?;
-    if is_held(&work.rows)? {
+    if is_held(&work.rows)? || work.has_version(LINEAGE_FROM)? {
         state.awaits_log = false;
         state.checks_rotations = false;
         state.replayed_to = state.replayed_to.max(replayed_to);
-        work.rows.put_record(Space::Cluster, OwnedRow::RestoreState.key(None), &state)?;
-        work.effects.configuration = true;
-        work.effects.settings = true;
+        write(work, &state)?;
     }
     Ok(state)
 }
@@ -87,6 +121,9 @@ pub(super) fn release(work: &mut ApplyContext<'_>) -> Decided<()> {
             && let Some((org, app)) = reopened_rotations(&work.rows, &state)?.into_iter().next()
         {
             return reject(Message::RotationReopened { org, app });
+        }
+        if work.has_version(LINEAGE_FROM)? {
+            write(work, &RestoreState { released_at: Some(work.entry.now), ..state })?;
         }
     }
     let released = ClusterOrigin { is_held: Some(false), ..origin };

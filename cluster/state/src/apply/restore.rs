@@ -25,15 +25,17 @@ use crate::ids::{Hash32, OrgId};
 use crate::keys;
 use crate::query;
 use crate::query::recovery::recovery_destinations;
-use crate::query::restore::{is_held, reopened_rotations, restore_state};
+use crate::query::restore::{
+    expected_log, is_held, predecessors, reopened_rotations, restore_state,
+};
 use crate::record::raise::raised_at_least;
-use crate::record::recovery::RestoreState;
+use crate::record::recovery::{ExpectedLog, RestoreState};
 use crate::record::{
     ApiToken, AuditAction, Certificate, ClusterKey, ClusterOrigin, Cursor, Directory, Document,
     EnrollmentToken, OrganizationCounters,
 };
 use crate::space::{ReadError, Reader, Space};
-use crate::version_gates::RECOVERY_LOG_FROM;
+use crate::version_gates::{LINEAGE_FROM, RECOVERY_LOG_FROM};
 
 pub use crate::record::raise::RAISE;
 
@@ -277,8 +279,20 @@ impl Restoration {
     /// Records what the new cluster has to catch up on, and returns whether it is held.
     fn record_state(&self, overlay: &mut Overlay<'_>, lost: (u64, u64)) -> Result<bool, ReadError> {
         let mut state = restore_state(overlay)?;
-        // A surviving disk loses nothing, and changes nothing about an earlier restore.
+        // A surviving disk changes nothing about the hold of an earlier restore.
         let mut is_held = is_held(overlay)?;
+        if super::version::current(overlay)? >= LINEAGE_FROM {
+            let (as_of, _) = lost;
+            let cluster_id = self.facts.from_cluster;
+            state.add_predecessor(predecessors(overlay)?, cluster_id);
+            if is_held || state.awaits_log {
+                state.expected_log = expected_log(overlay)?;
+            } else {
+                state.expected_log = Some(ExpectedLog { cluster_id, as_of });
+                // A surviving disk may have been cut off while the others accepted writes.
+                state.awaits_log = !recovery_destinations(overlay)?.is_empty();
+            }
+        }
         if let Some(backup) = self.facts.backup {
             let is_guarded = self.is_guarded(overlay)?;
             state.lost.push(lost);

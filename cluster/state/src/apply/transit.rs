@@ -13,12 +13,13 @@ use crate::ids::OrgId;
 use crate::keys::kinds::RowKind;
 use crate::keys::{self, OwnedRow};
 use crate::query;
-use crate::query::restore::restore_state;
+use crate::query::restore::{predecessors, restore_state};
 use crate::record::recovery::RestoreState;
 use crate::record::{
     AuditAction, ClusterKey, MeshIdOwner, Relocation, RelocationPhase, RoleBinding, Successor,
 };
 use crate::space::{Family, ReadError, Reader, Space};
+use crate::version_gates::LINEAGE_FROM;
 
 /// Visits the rows that carry an organization, in the order that a store expects.
 ///
@@ -123,7 +124,10 @@ pub fn arrive(
         now: query::clock(overlay)?.now.max(facts.time_ms),
         stamp: facts.time_ms,
     };
-    let state = RestoreState { arrived_at: entry.now, ..restore_state(overlay)? };
+    let mut state = RestoreState { arrived_at: entry.now, ..restore_state(overlay)? };
+    if super::version::current(overlay)? >= LINEAGE_FROM {
+        state.add_predecessor(predecessors(overlay)?, facts.from_cluster);
+    }
     overlay.put_record(Space::Cluster, OwnedRow::RestoreState.key(None), &state)?;
     let target = &format!("organization/{org} of {}", facts.describe());
     let new = NewEntry {

@@ -87,8 +87,8 @@ impl Extension {
         match self {
             Self::ChangeClock(ChangeClock::ForceReset) => CLOCK_GAPS_FROM,
             Self::ChangeClock(_) => CLOCK_JUMPS_FROM,
-            Self::ChangeRecovery(_)
-            | Self::ChangeTrust(ChangeTrust { change: TrustChange::Confirm(_), .. }) => {
+            Self::ChangeRecovery(change) => change.minimum_version(),
+            Self::ChangeTrust(ChangeTrust { change: TrustChange::Confirm(_), .. }) => {
                 RECOVERY_LOG_FROM
             }
             Self::ChangeDocument(ChangeDocument { terms: Some(_), .. }) => ERASURE_RECORDS_FROM,

@@ -4,8 +4,9 @@ use minicbor::{Decode, Encode};
 
 use super::Fence;
 use crate::ids::{AppId, OrgId};
-use crate::record::recovery::RecoveryRecord;
+use crate::record::recovery::{RecoveryFact, RecoveryRecord};
 use crate::record::uptime::Uptime;
+use crate::version_gates::{LINEAGE_FROM, RECOVERY_LOG_FROM};
 
 /// A step of keeping or replaying the recovery log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -22,6 +23,22 @@ pub enum ChangeRecovery {
     /// An operator allows the release although the log is missing, or a rotation is open.
     #[n(3)]
     Override,
+    /// The cluster continues the one with this ID too, and so replays its log. Since cluster version 11.
+    #[n(4)]
+    AddPredecessor(#[cbor(n(0), with = "minicbor::bytes")] [u8; 16]),
+}
+
+impl ChangeRecovery {
+    pub(super) fn minimum_version(&self) -> u16 {
+        match self {
+            Self::AddPredecessor(_) => LINEAGE_FROM,
+            Self::Replay(record) => match &record.fact {
+                RecoveryFact::Rotation(rotation, ..) if rotation.order.is_some() => LINEAGE_FROM,
+                _ => RECOVERY_LOG_FROM,
+            },
+            Self::AddDestination(_) | Self::FinishReplay(_) | Self::Override => RECOVERY_LOG_FROM,
+        }
+    }
 }
 
 /// Stores when a formation was observed.

@@ -26,6 +26,8 @@
 //!               formation settings, links and endings of notified problems, deletions in steps, jumps of the clock,
 //!               permanent records of erasures, the recovery log, the uptime of formations, a limit on kept versions,
 //!               position fields in collection policies
+//!   version 11  the predecessors of a cluster, the order of rotations, forced releases in each organization's audit log,
+//!               gaps of the clock, forced resets of the clock
 //! ```
 //!
 //! # Adding a command or a new form of one

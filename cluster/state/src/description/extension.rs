@@ -228,6 +228,9 @@ fn change_recovery(command: &Recovery) -> Description<'_> {
         Recovery::FinishReplay(_) => {
             client(Coordinates, audit(Name::FinishReplay), Credential, Never)
         }
+        Recovery::AddPredecessor(_) => {
+            client(Coordinates, audit(Name::AdoptLog), Credential, Never)
+        }
         Recovery::Override => {
             client(Coordinates, audit(Name::ForceRelease), Role(Operation::ReleaseCluster), Never)
         }

@@ -34,6 +34,7 @@ names! {
     ResetClock = "reset_clock",
     ReplayRecord = "replay_recovery_record",
     FinishReplay = "finish_replay",
+    AdoptLog = "adopt_recovery_log",
     ForceRelease = "force_release",
     SetNotifier = "set_notifier",
     DeleteNotifier = "delete_notifier",

@@ -56,6 +56,7 @@ pub fn recovery_records(reader: &dyn Reader) -> Result<Vec<RecoveryRecord>, Read
             app_id: formation.app_id.clone(),
             mesh_id: formation.mesh_id.clone(),
             fact,
+            formation_created_at: Some(formation.created_at),
         }));
     }
     let range = OwnedRow::ErasedDocuments.range();
@@ -64,7 +65,13 @@ pub fn recovery_records(reader: &dyn Reader) -> Result<Vec<RecoveryRecord>, Read
             // An operator's choice of a withheld version doesn't carry over, because the backup may have another.
             let fact =
                 RecoveryFact::Erasure(document, ErasedDocument { is_accepted: false, ..erased });
-            records.push(RecoveryRecord { org_id, app_id, mesh_id: String::new(), fact });
+            records.push(RecoveryRecord {
+                org_id,
+                app_id,
+                mesh_id: String::new(),
+                fact,
+                formation_created_at: None,
+            });
         }
         true
     })?;
@@ -114,18 +121,17 @@ fn facts_of(reader: &dyn Reader, formation: &Formation) -> Result<Vec<RecoveryFa
 
 /// Whether replaying a record would change the state. One about a formation that the state doesn't have wouldn't.
 pub fn lacks_record(reader: &dyn Reader, record: &RecoveryRecord) -> Result<bool, ReadError> {
-    let RecoveryRecord { org_id: org, app_id: app, mesh_id, fact } = record;
+    let RecoveryRecord { org_id: org, app_id: app, mesh_id, fact, .. } = record;
     let has_formation =
         query::formation(reader, org, app)?.is_some_and(|one| one.mesh_id == *mesh_id);
     Ok(match fact {
         RecoveryFact::Erasure(document, erased) => erased_document(reader, org, app, document)?
             .is_none_or(|own| own.erased_at < erased.erased_at),
         _ if !has_formation => false,
-        // A restore keeps log indexes increasing, so they also order the rotations of different clusters.
         RecoveryFact::Rotation(rotation, ..) => {
             let own = query::rotation(reader, org, app)?;
-            (own.index, own.finished_at.is_some())
-                < (rotation.index, rotation.finished_at.is_some())
+            (own.order(), own.finished_at.is_some())
+                < (rotation.order(), rotation.finished_at.is_some())
         }
         RecoveryFact::Reissue(new) => {
             let own = query::certificate(reader, org, app, &new.node_id)?;

@@ -4,13 +4,31 @@ use super::{certificate, node_of_key, record, rotation, scan_records};
 use crate::ids::{AppId, OrgId, PublicKey};
 use crate::keys::{self, OwnedRow};
 use crate::record::raise::RAISE;
-use crate::record::recovery::RestoreState;
+use crate::record::recovery::{ExpectedLog, RestoreState};
 use crate::record::{Certificate, Cursor, Formation};
 use crate::space::{ReadError, Reader, Space};
 
 /// Returns the consequences of the latest restore.
 pub fn restore_state(reader: &dyn Reader) -> Result<RestoreState, ReadError> {
     Ok(record(reader, Space::Cluster, &OwnedRow::RestoreState.key(None))?.unwrap_or_default())
+}
+
+/// Returns the IDs of the clusters that this one continues, oldest first. One that was made before cluster version 11
+/// knows only the latest.
+pub fn predecessors(reader: &dyn Reader) -> Result<Vec<[u8; 16]>, ReadError> {
+    match restore_state(reader)?.predecessors {
+        Some(all) => Ok(all),
+        None => Ok(Vec::from_iter(super::origin(reader)?.map(|origin| origin.cluster_id))),
+    }
+}
+
+/// Returns the log that has what a restored or recovered state lacks; `None` for any other state.
+pub fn expected_log(reader: &dyn Reader) -> Result<Option<ExpectedLog>, ReadError> {
+    let of_origin = super::origin(reader)?.map(|origin| ExpectedLog {
+        cluster_id: origin.cluster_id,
+        as_of: origin.as_of.unwrap_or(0),
+    });
+    Ok(restore_state(reader)?.expected_log.or(of_origin))
 }
 
 /// Returns how many events a cursor hasn't acknowledged, without the sequences that the latest restore has skipped.

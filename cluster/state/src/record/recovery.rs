@@ -5,6 +5,10 @@ use minicbor::{Decode, Encode};
 use super::erased::ErasedDocument;
 use super::{Certificate, Revocation, Rotation, SealedSecret};
 use crate::ids::{AppId, DocumentKey, MeshNodeId, OrgId};
+use crate::version_gates::LINEAGE_FROM;
+
+/// Maximum number of predecessors that are remembered. A new one evicts the oldest.
+const PREDECESSORS_MAX: usize = 256;
 
 /// The consequences of the latest restore. The default is a cluster that was never restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -33,12 +37,40 @@ pub struct RestoreState {
     /// Unix time in ms at which the state was last moved to a new cluster; 0 if it never was.
     #[n(7)]
     pub arrived_at: u64,
+    /// The clusters that this one continues, oldest first; `None` if it was made before cluster version 11.
+    #[n(8)]
+    pub predecessors: Option<Vec<[u8; 16]>>,
+    /// Unix time in ms of the latest release. Since cluster version 11.
+    #[n(9)]
+    pub released_at: Option<u64>,
+    /// The log that has what the state lacks. Since cluster version 11.
+    #[n(10)]
+    pub expected_log: Option<ExpectedLog>,
+}
+
+/// The cluster whose log a state must replay. It precedes the state's origin if that was held, or had yet to replay it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ExpectedLog {
+    /// That cluster's ID.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub cluster_id: [u8; 16],
+    /// Unix time in ms up to which the state includes that cluster's.
+    #[n(1)]
+    pub as_of: u64,
 }
 
 impl RestoreState {
     /// Whether a rotation may have been finished after the backup, so that its old credentials work again.
     pub fn reopens(&self, rotation: &Rotation) -> bool {
         rotation.is_in_progress() && rotation.index < self.index && self.replayed_to.is_none()
+    }
+
+    /// Sets the predecessors to those that are `known`, and one more.
+    pub(crate) fn add_predecessor(&mut self, mut known: Vec<[u8; 16]>, cluster_id: [u8; 16]) {
+        known.retain(|one| *one != cluster_id);
+        known.push(cluster_id);
+        known.drain(..known.len().saturating_sub(PREDECESSORS_MAX));
+        self.predecessors = Some(known);
     }
 }
 
@@ -57,6 +89,24 @@ pub struct RecoveryRecord {
     /// What has happened.
     #[n(3)]
     pub fact: RecoveryFact,
+    /// Unix time in ms at which the formation was created, because an imported one can have the mesh ID of a deleted one.
+    /// Only files have it, and `apply` ignores it.
+    #[n(4)]
+    pub formation_created_at: Option<u64>,
+}
+
+impl RecoveryRecord {
+    /// Returns the form of the record that a cluster of this version can apply.
+    #[must_use]
+    pub fn for_version(&self, version: u16) -> Self {
+        let mut record = Self { formation_created_at: None, ..self.clone() };
+        if let RecoveryFact::Rotation(rotation, ..) = &mut record.fact
+            && version < LINEAGE_FROM
+        {
+            rotation.order = None;
+        }
+        record
+    }
 }
 
 /// The content of a [`RecoveryRecord`]. A formation's records are replayed in the order of these variants.
@@ -104,7 +154,27 @@ pub struct RecoveryLog {
     /// The ID of the node's cluster.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub cluster_id: [u8; 16],
-    /// Unix time in ms at which that cluster was made from another; 0 if it wasn't.
+    /// Unix time in ms at which that cluster went into service in place of another; 0 if it didn't.
     #[n(3)]
-    pub restored_at: u64,
+    pub began_at: u64,
+    /// The destinations that the cluster had used by then; `None` if an earlier release wrote the file.
+    #[n(4)]
+    pub destinations: Option<Vec<String>>,
+    /// The other clusters whose logs the cluster has found at its destination.
+    #[n(5)]
+    pub sightings: Option<Vec<Sighting>>,
+}
+
+/// Another cluster's log, as a running cluster has found it. This shows without any clock that both were in service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Sighting {
+    /// The other cluster's ID.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub cluster_id: [u8; 16],
+    /// The latest [`RecoveryLog::written_at`] that was found.
+    #[n(1)]
+    pub written_at: u64,
+    /// Whether the log appeared between two consecutive reads of the destination.
+    #[n(2)]
+    pub saw_start: bool,
 }

@@ -37,9 +37,18 @@ pub struct Rotation {
     /// The log index at which this rotation started.
     #[n(8)]
     pub index: u64,
+    /// Orders this rotation among those of other clusters and of lost histories, which reuse log indexes. It is the time in
+    /// microseconds, like the indexes after a restore, unless the previous rotation's is higher. Since cluster version 11.
+    #[n(9)]
+    pub(crate) order: Option<u64>,
 }
 
 impl Rotation {
+    /// Returns a number that is higher for a later rotation.
+    pub(crate) fn order(&self) -> u64 {
+        self.order.unwrap_or(self.index)
+    }
+
     /// Whether the previous credentials work beside the new ones.
     pub fn is_in_progress(&self) -> bool {
         self.generation > 0 && self.finished_at.is_none()

@@ -8,7 +8,10 @@ use peat_gateway_state::command::{
 };
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::internal::{ChangeRecovery, cursor_lag, is_held};
+use peat_gateway_state::internal::{
+    ChangeRecovery, RecoveryFact, RecoveryRecord, cursor_lag, expected_log, is_held, lacks_record,
+    predecessors, recovery_records, restore_state,
+};
 use peat_gateway_state::query::{self, AuditVerdict};
 use peat_gateway_state::record::*;
 use peat_gateway_state::space::{ReadError, Space};
@@ -366,4 +369,66 @@ fn release_waits_for_the_recovery_log_and_for_open_rotations_except_in_backups_o
         new.done(release());
         assert!(!is_held(&new.rows).unwrap());
     }
+}
+
+#[test]
+fn recovery_awaits_the_log_and_records_its_predecessors_only_since_version_11() {
+    for version in [10, 11] {
+        let mut old = Cluster::with_acme_at(version);
+        old.done(Extension::ChangeRecovery(ChangeRecovery::AddDestination("/b".into())).into());
+        let first = restore(&old.rows, Facts { backup: None, ..facts(12) });
+        assert!(!is_held(&first.rows).unwrap());
+        assert_eq!(restore_state(&first.rows).unwrap().awaits_log, version == 11);
+        let again = Facts { cluster_id: [8; 16], from_cluster: NEW_CLUSTER, ..facts(first.index) };
+        let second = restore(&first.rows, again).rows;
+        let expected = expected_log(&second).unwrap().unwrap().cluster_id;
+        if version == 11 {
+            assert_eq!(predecessors(&second).unwrap(), [[1; 16], NEW_CLUSTER]);
+            assert_eq!(expected, [1; 16], "the first recovery never read that log");
+        } else {
+            assert_eq!(predecessors(&second).unwrap(), [NEW_CLUSTER]);
+            assert_eq!(restore_state(&second).unwrap().predecessors, None);
+        }
+    }
+}
+
+#[test]
+fn forced_release_is_audited_in_each_organization_since_version_11() {
+    for (version, entries) in [(10, 0), (11, 1)] {
+        let mut new = restore(&Cluster::with_acme_at(version).rows, facts(12));
+        let length =
+            |new: &Restored| query::audit_head(&new.rows, Some(&org("acme"))).unwrap().number;
+        let before = length(&new);
+        new.done(Extension::ChangeRecovery(ChangeRecovery::Override).into());
+        assert_eq!(length(&new) - before, entries);
+    }
+}
+
+/// A rolled-back cluster reuses the log indexes of the history that it has lost.
+#[test]
+fn rotation_of_a_lost_history_neither_outdates_later_certificates_nor_undoes_a_later_rotation() {
+    let rotate = |generation| {
+        let mut start = RotationStart::new(make::sealed(generation));
+        start.previous_authority = Some(enroll::key(9));
+        start.is_emergency = true;
+        let change = TrustChange::StartRotation(start.into());
+        Command::from(Extension::ChangeTrust(ChangeTrust::new((org("acme"), app("alpha")), change)))
+    };
+    let mut lost = Cluster::with_acme();
+    for number in 0..4 {
+        lost.done(make::create_sink("acme", &format!("L{number}")));
+    }
+    lost.done(rotate(2));
+    let record: RecoveryRecord = recovery_records(&lost.rows).unwrap().remove(0);
+    assert!(matches!(record.fact, RecoveryFact::Rotation(..)));
+
+    let mut image = Cluster::with_acme();
+    let replay = ChangeRecovery::Replay(Box::new(record.for_version(11)));
+    image.done(Extension::ChangeRecovery(replay).into());
+    let applied = query::formation(&image.rows, &org("acme"), &app("alpha")).unwrap().unwrap();
+    let replayed = query::rotation(&image.rows, &org("acme"), &app("alpha")).unwrap();
+    assert_eq!([replayed.index, replayed.trusted_from], [applied.revision; 2]);
+    assert!(!lacks_record(&image.rows, &record).unwrap());
+    image.done(rotate(3));
+    assert!(!lacks_record(&image.rows, &record).unwrap());
 }

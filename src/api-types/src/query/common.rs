@@ -112,7 +112,10 @@ pub struct ClockResetQuery {
 #[non_exhaustive]
 pub struct ReleaseQuery {
     /// Releases the cluster although its recovery log hasn't been replayed, or its backup has a rotation in progress. This
-    /// is audited as `force_release`.
+    /// is audited as `force_release`. A recovered cluster, which isn't held, stops waiting for its log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub force: Option<bool>,
+    /// Also replays the recovery logs of clusters that may have been either a rehearsal or a replacement.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replay_ambiguous_logs: Option<bool>,
 }

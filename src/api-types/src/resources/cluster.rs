@@ -205,3 +205,11 @@ pub struct ReleaseEffect {
     /// What happens to the destination, in one or two sentences.
     pub effect: String,
 }
+
+/// How far a node has read the recovery log.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RecoveryLogView {
+    /// Unix time in ms at which the newest log that was read had been written; null if none was read.
+    pub read_to: Option<u64>,
+}

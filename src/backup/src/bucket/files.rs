@@ -7,11 +7,14 @@ use peat_gateway_config::BucketUrl;
 use tokio_util::sync::CancellationToken;
 
 use super::client::Client;
+use crate::side_file::SideFile;
 
-pub(crate) fn list(url: &BucketUrl) -> io::Result<Vec<(String, u64)>> {
+pub(crate) fn list(url: &BucketUrl) -> io::Result<Vec<SideFile>> {
     let describe = |object: ObjectMeta| {
         let name = object.location.filename()?.to_owned();
-        Some((name, object.last_modified.timestamp_millis().unsigned_abs()))
+        let modified_at = object.last_modified.timestamp_millis().unsigned_abs();
+        let version = format!("{modified_at} {} {:?}", object.size, object.e_tag);
+        Some(SideFile { name, modified_at, version })
     };
     Ok(Client::new(url, CancellationToken::new())?
         .list()?

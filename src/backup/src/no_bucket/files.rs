@@ -5,8 +5,9 @@ use std::io;
 use peat_gateway_config::BucketUrl;
 
 use super::unsupported;
+use crate::side_file::SideFile;
 
-pub(crate) fn list(_: &BucketUrl) -> io::Result<Vec<(String, u64)>> {
+pub(crate) fn list(_: &BucketUrl) -> io::Result<Vec<SideFile>> {
     Err(unsupported())
 }
 

@@ -11,6 +11,8 @@ use crate::{Call, Cluster, Error, Kind, Reply};
 
 /// Timeout for raising the version, which includes querying the members and proposing a command.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for querying the members.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Raises the cluster version.
 #[derive(Clone)]
@@ -21,6 +23,19 @@ pub struct Upgrades {
 impl Upgrades {
     pub(crate) fn new(cluster: Arc<dyn Cluster>) -> Self {
         Self { cluster }
+    }
+
+    /// Fails if [`Upgrades::finish`] would be denied or held back.
+    pub(crate) async fn check(&self, call: &Call) -> Result<(), Error> {
+        authorize(&call.caller, Operation::FinishUpgrade, Resource::Platform)?;
+        let members = self.cluster.members(MEMBERS_TIMEOUT).await;
+        let reasons =
+            self.cluster.upgrade(&members).map(|one| one.held_back_by).unwrap_or_default();
+        if reasons.is_empty() {
+            return Ok(());
+        }
+        let message = format!("the upgrade is held back: {}", reasons.join("; "));
+        Err(Error::new(Kind::Conflict, "upgrade_held_back", message))
     }
 
     /// Raises the cluster's version to the newest that every member supports. Members in `without`

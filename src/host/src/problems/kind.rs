@@ -97,9 +97,9 @@ pub mod kinds {
         /// Devices hold conflicting versions of documents. The subject is the formation's ID.
         DIVERGED_DOCUMENTS = "diverged_documents", Cluster, "formation:read", "/documents?diverged=true", [],
             "Documents are diverged", "choose a version with `peat-gateway document resolve`";
-        /// A node can't write the recovery log, or a restored cluster can't read it.
+        /// A node can't write or replay the recovery log, or finds another cluster's at its destination.
         RECOVERY_LOG = "recovery_log", Node, "cluster:read", "/cluster/backups", [],
-            "The recovery log is unavailable", "check PEAT_BACKUP_DIR";
+            "The recovery log needs attention", "check PEAT_BACKUP_DIR";
         /// A restore has left a formation's rotation open, or its devices unconfirmed. The subject is the formation's ID and the cause.
         RESTORED_ROTATION = "restored_rotation", Cluster, "certificate:read", "/rotation", [],
             "A rotation needs an operator after a restore", "see `peat-gateway formation rotation`";

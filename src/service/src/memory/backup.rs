@@ -32,6 +32,27 @@ impl Memory {
     /// Starts the cluster `cluster_id` from this one's state. With `moved`, it gets only that organization.
     #[must_use]
     pub fn restore(&self, cluster_id: [u8; 16], backup: Backup, moved: Option<&OrgId>) -> Self {
+        self.continue_as(cluster_id, Some(backup), moved)
+    }
+
+    /// Starts the cluster `cluster_id` from this one's state, as `cluster recover` does from a surviving disk.
+    #[must_use]
+    pub fn recover(&self, cluster_id: [u8; 16]) -> Self {
+        self.continue_as(cluster_id, None, None)
+    }
+
+    /// Starts this cluster again from a copy of its state.
+    #[must_use]
+    pub fn restart(&self) -> Self {
+        self.back_up().elected()
+    }
+
+    fn continue_as(
+        &self,
+        cluster_id: [u8; 16],
+        backup: Option<Backup>,
+        moved: Option<&OrgId>,
+    ) -> Self {
         let old = self.state.lock().unwrap();
         let mut new = State::default();
         let principal = "operator".to_owned();
@@ -49,7 +70,7 @@ impl Memory {
             },
             time_ms: unix_ms(),
             term: TERM,
-            backup: Some(backup),
+            backup,
         };
         let mut restoration = Restoration::new(facts.clone());
         let mut carried = None;

@@ -65,6 +65,10 @@ pub(super) fn of_recovery(change: &ChangeRecovery) -> Vec<AuditDetail> {
         ChangeRecovery::FinishReplay(written_at) => {
             return vec![AuditDetail::new("written_at", written_at)];
         }
+        ChangeRecovery::AddPredecessor(cluster_id) => {
+            let id = format!("{:032x}", u128::from_be_bytes(*cluster_id));
+            return vec![AuditDetail::new("cluster", id)];
+        }
         ChangeRecovery::AddDestination(_) | ChangeRecovery::Override => return Vec::new(),
     };
     match &record.fact {

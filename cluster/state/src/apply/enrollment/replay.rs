@@ -6,9 +6,9 @@ use crate::apply::{device_keys, formation};
 use crate::ids::{AppId, MeshNodeId, OrgId};
 use crate::record::{Certificate, Formation, Revocation, Rotation, SealedSecret};
 use crate::space::Space;
+use crate::version_gates::LINEAGE_FROM;
 use crate::{keys, query};
 
-/// The record keeps its log indexes, which are above the backup's serials and below this cluster's.
 pub(in crate::apply) fn rotation(
     work: &mut ApplyContext<'_>,
     org: &OrgId,
@@ -17,16 +17,44 @@ pub(in crate::apply) fn rotation(
     genesis: &SealedSecret,
     previous: Option<&SealedSecret>,
 ) -> Decided<()> {
-    if query::rotation(&work.rows, org, app)?.index != new.index {
+    let own = query::rotation(&work.rows, org, app)?;
+    let mut is_started = own.index == new.index;
+    let mut new = new.clone();
+    if work.has_version(LINEAGE_FROM)? {
+        is_started = own.generation == new.generation && own.started_at == new.started_at;
+        new = if is_started { continued(own, &new) } else { rebased(new, work.entry.index) };
+    }
+    if !is_started {
         work.rows.put_record(Space::Genesis, keys::formation(org, app), genesis)?;
         if let Some(previous) = previous {
             work.rows.put_record(Space::Genesis, keys::previous_genesis(org, app), previous)?;
             rotation::revoke_tokens(work, FormationScope { org, app })?;
         }
     }
-    work.rows.put_record(Space::Peer, keys::rotation(org, app), new)?;
+    work.rows.put_record(Space::Peer, keys::rotation(org, app), &new)?;
     let formation = work.parent_formation(org, app)?;
     formation::write(work, Formation { revision: work.entry.index, ..formation }).map(drop)
+}
+
+/// Adds the record's end to a rotation that the state has started.
+fn continued(own: Rotation, record: &Rotation) -> Rotation {
+    let own = Rotation { order: Some(record.order()), ..own };
+    match record.finished_at {
+        Some(at) if own.is_in_progress() => rotation::finished(own, at),
+        _ => own,
+    }
+}
+
+/// Lowers the record's log indexes to this entry's. Those of a lost history or of a later replacement can be higher, and
+/// would then outdate or distrust the certificates that this cluster has yet to issue.
+fn rebased(record: Rotation, index: u64) -> Rotation {
+    Rotation {
+        order: Some(record.order()),
+        index: record.index.min(index),
+        authority_index: record.authority_index.min(index),
+        trusted_from: record.trusted_from.min(index),
+        ..record
+    }
 }
 
 /// If the certificate has been revoked, a later record says so.
@@ -38,7 +66,11 @@ pub(in crate::apply) fn reissue(
 ) -> Decided<()> {
     let scope = FormationScope { org, app };
     let now = work.entry.now;
-    let new = Certificate { revoked_at: None, ..new };
+    let mut new = Certificate { revoked_at: None, ..new };
+    if new.serial > work.entry.index && work.has_version(LINEAGE_FROM)? {
+        // Like its rotation, it must precede what this cluster issues next.
+        new.serial = query::rotation(&work.rows, org, app)?.index;
+    }
     let mut counters = deadlines::settle(work, scope)?;
     let old = query::certificate(&work.rows, org, app, &new.node_id)?;
     if let Some(old) = &old {

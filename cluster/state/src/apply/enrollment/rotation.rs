@@ -8,7 +8,7 @@ use crate::outcome::Outcome;
 use crate::record::{Certificate, EnrollmentPolicy, EnrollmentToken, Formation, Rotation};
 use crate::rejection::Message;
 use crate::space::Space;
-use crate::version_gates::DEVICE_KEYS_FROM;
+use crate::version_gates::{DEVICE_KEYS_FROM, LINEAGE_FROM};
 use crate::{keys, query};
 
 pub(in crate::apply) fn change_trust(
@@ -48,7 +48,7 @@ pub(in crate::apply) fn change_trust(
     formation::write(work, Formation { revision, changed, ..formation })
 }
 
-fn finished(rotation: Rotation, now: u64) -> Rotation {
+pub(super) fn finished(rotation: Rotation, now: u64) -> Rotation {
     Rotation { finished_at: Some(now), trusted_from: rotation.authority_index, ..rotation }
 }
 
@@ -74,7 +74,9 @@ fn start(
     }
     let index = work.entry.index;
     let now = work.entry.now;
+    let order = now.saturating_mul(1000).max(before.order().saturating_add(1));
     let mut rotation = Rotation {
+        order: work.has_version(LINEAGE_FROM)?.then_some(order),
         generation,
         started_at: now,
         started_by: truncated(principal).to_owned(),

@@ -1,5 +1,6 @@
 //! Golden bytes of erasure records, the recovery log and a formation's uptime.
 
+use peat_gateway_state::codec;
 use peat_gateway_state::command::*;
 use peat_gateway_state::internal::*;
 use peat_gateway_state::record::*;
@@ -47,7 +48,13 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     ]);
     let (org_id, app_id) = formation();
     let fact = RecoveryFact::Revocation(revocation);
-    let record = RecoveryRecord { org_id, app_id, mesh_id: "00000001".into(), fact };
+    let record = RecoveryRecord {
+        org_id,
+        app_id,
+        mesh_id: "00000001".into(),
+        fact,
+        formation_created_at: None,
+    };
     samples.add("full", &record);
     samples.add(
         "full",
@@ -55,7 +62,8 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
             written_at: 1,
             records: vec![record.clone()],
             cluster_id: [2; 16],
-            restored_at: 3,
+            began_at: 3,
+            ..RecoveryLog::default()
         },
     );
     samples.add(
@@ -69,13 +77,16 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
             replayed_to: Some(5),
             releases: true,
             arrived_at: 6,
+            ..RestoreState::default()
         },
     );
+    add_lineage(samples, &record);
     let changes = [
         ChangeRecovery::AddDestination("/backups".into()),
         ChangeRecovery::Replay(Box::new(record)),
         ChangeRecovery::FinishReplay(1),
         ChangeRecovery::Override,
+        ChangeRecovery::AddPredecessor([3; 16]),
     ];
     samples.add_variants(&changes);
     samples.add_variants(&[Extension::ChangeRecovery(ChangeRecovery::Override)]);
@@ -92,4 +103,30 @@ pub(super) fn add(samples: &mut Samples, fence: Fence) {
     let command = RecordUptime { fence, org_id, app_id, uptime };
     samples.add("full", &command);
     samples.add_variants(&[Extension::RecordUptime(command)]);
+}
+
+/// Adds the fields of cluster version 11.
+fn add_lineage(samples: &mut Samples, record: &RecoveryRecord) {
+    let expected = ExpectedLog { cluster_id: [2; 16], as_of: 8 };
+    samples.add("full", &expected);
+    let state = RestoreState {
+        predecessors: Some(vec![[1; 16], [2; 16]]),
+        released_at: Some(7),
+        expected_log: Some(expected),
+        ..RestoreState::default()
+    };
+    samples.add("lineage", &state);
+    let sighting = Sighting { cluster_id: [3; 16], written_at: 4, saw_start: true };
+    samples.add("full", &sighting);
+    let log = RecoveryLog {
+        records: vec![RecoveryRecord { formation_created_at: Some(5), ..record.clone() }],
+        destinations: Some(vec!["/backups".into()]),
+        sightings: Some(vec![sighting]),
+        ..RecoveryLog::default()
+    };
+    samples.add("lineage", &log);
+    // Only `apply` can set the order, which is the last of ten fields.
+    let ordered: Rotation =
+        codec::decode_exact(b"\x8a\x02\x03\x60\xf6\x02\xf6\x00\x00\x04\x05").expect("a rotation");
+    samples.add("ordered", &ordered);
 }

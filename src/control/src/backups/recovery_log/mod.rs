@@ -1,38 +1,54 @@
-//! Keeps revocations, rotations and erasures beside the backups as they happen, and replays them after a restore.
+//! Keeps revocations, rotations and erasures beside the backups as they happen, and replays those that the state lacks.
 //! (ADR 0007)
 //!
 //! ```text
-//!   each node:   state ──► all records ──► signed ──► encrypted ──► .recovery/peat-DOMAIN-CLUSTER-NODE.log
-//!   restored:    the files of its lineage ──► the records that it lacks ──► apply ──► it may be released
+//!   write:    state ──► all records ──► signed ──► encrypted ──► .recovery/peat-DOMAIN-CLUSTER-NODE.log
+//!   replay:   scan the destinations ──► the files of the lineage ──► the missing records ──► apply
 //! ```
 //!
 //! The records are derived from the state, so there is no queue that a request could wait for or that a crash could lose.
+//! No node can tell that its disk is an older image, so every node always does both. A release repeats the replay.
 
 mod file;
+mod lineage;
+mod missing;
+mod plan;
 mod replay;
+mod report;
+mod scan;
+mod survey;
 mod write;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use peat_gateway_host::internal::{Diagnosis, kinds};
+use peat_gateway_backup::BackupControl;
+use peat_gateway_cluster::Changes;
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_state::command::Extension;
-use peat_gateway_state::internal::{
-    ChangeRecovery, RECOVERY_LOG_FROM, RecoveryRecord, is_held, restore_state,
-};
-use peat_gateway_state::{Envelope, query};
+use peat_gateway_state::internal::{ChangeRecovery, is_held, restore_state};
+use peat_gateway_state::{Actor, Envelope};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::audit::Checkpoints;
-use crate::{Error, Service};
+pub(crate) use self::plan::Purpose;
+pub(crate) use self::replay::Replayer;
+use self::report::Reporter;
+use self::scan::Scanner;
+use self::write::{Destination, Writer};
+use crate::Error;
+use crate::store::Store;
 
 /// The name by which existing log filters select this module.
 const LOG_TARGET: &str = "peat_gateway_control::recovery_log";
 
-/// Delay before a failed attempt is repeated.
+/// Interval between two scans of a directory, and delay before a failed attempt is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// Interval between two scans of any other destination, which may charge for each request.
+const REMOTE_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a replay waits for a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often an unchanged state is looked at.
@@ -48,131 +64,213 @@ const FOLLOWER_DELAY: Duration = Duration::from_secs(2);
 
 /// One node's access to the recovery log.
 pub struct RecoveryLog {
-    checkpoints: Checkpoints,
-    /// The directory or bucket of this node's backups.
-    destination: Option<PathBuf>,
-    /// The records in this node's file, and when it was written; `None` until it has been read.
-    written: Option<(Vec<RecoveryRecord>, u64)>,
-    /// Those records, and the ones that the state has had since.
-    seen: BTreeMap<write::Identity, RecoveryRecord>,
+    follower: Follower,
+    /// `None` if the node saves no backups.
+    writer: Option<Writer>,
 }
 
 impl RecoveryLog {
-    /// Without a destination, it only replays what the backup's cluster has written.
-    pub fn new(service: &Service, destination: Option<PathBuf>) -> Self {
-        Self {
-            checkpoints: service.checkpoints.clone(),
-            destination,
-            written: None,
-            seen: BTreeMap::new(),
+    pub(crate) fn new(replayer: Replayer, destination: Option<PathBuf>) -> Self {
+        if let Some(destination) = &destination {
+            replayer.set_destination(destination);
         }
+        let writer = destination.map(|path| Writer::new(replayer.checkpoints.clone(), &path));
+        let scanner = Scanner::default();
+        let follower =
+            Follower { replayer, scanner, found: watch::Sender::default(), problem: None };
+        Self { follower, writer }
     }
 
-    /// Replays the log if the cluster is held, and reports a failure. Returns whether that is left to do.
-    pub async fn catch_up(&self, problems: &ProblemRegistry) -> bool {
-        let Ok(snapshot) = self.checkpoints.store.read_local().await else { return true };
-        let Ok((is_held, state)) = is_held(snapshot.reader())
-            .and_then(|held| Ok((held, restore_state(snapshot.reader())?)))
-        else {
-            return true;
-        };
+    /// Makes a restored cluster's first attempt to replay the log, before it serves anything. No other cluster waits here.
+    pub async fn catch_up(&mut self) {
+        let store = self.follower.replayer.store().clone();
+        let Ok(snapshot) = store.read_local().await else { return };
+        let Ok(state) = restore_state(snapshot.reader()) else { return };
+        let is_held = matches!(is_held(snapshot.reader()), Ok(true));
         drop(snapshot);
-        let failure = if is_held && state.replayed_to.is_none() {
+        if state.awaits_log {
+            let cause = "the recovery log hasn't been replayed yet";
+            let remedy = "wait until the cluster has a leader, and the destination responds";
+            self.follower.problem = Some(Diagnosis::new(cause, remedy));
+        }
+        if is_held && state.replayed_to.is_none() {
             if state.awaits_log {
-                self.wait_for_leader().await;
+                wait_for_leader(&store).await;
             }
-            self.replay().await.err()
-        } else {
-            None
-        };
-        // A backup of a cluster that kept no log restores without one.
-        let problem = failure.as_ref().filter(|_| state.awaits_log).map(|error| {
-            let cause = format!(
-                "could not replay the recovery log, so this cluster may lack revocations, \
-                 rotations and erasures: {error}"
-            );
-            let remedy = "make the old cluster's PEAT_BACKUP_DIR readable, or see \
-                          docs/operations/lost-site.md";
-            Diagnosis::new(cause, remedy)
-        });
-        report(problems, problem);
-        failure.is_some()
+            // `run` reports the result, and repeats the attempt.
+            self.replay().await.ok();
+        }
     }
 
-    /// A node that has just started knows no leader yet, and would otherwise serve before it has replayed anything.
-    async fn wait_for_leader(&self) {
-        let elected = async {
-            while self.checkpoints.store.read_linearizable(0).await.is_err() {
-                sleep(PAUSE_MIN).await;
-            }
-        };
-        // Without a leader, the replay fails and says so.
-        timeout(LEADER_TIMEOUT, elected).await.ok();
+    /// Replays what the state lacks. Returns what an operator must know, if anything.
+    ///
+    /// # Errors
+    /// The cluster is unavailable.
+    pub async fn replay(&mut self) -> Result<Option<Diagnosis>, Error> {
+        self.follower.replay().await
     }
 
-    /// Finishes the replay, and then keeps this node's file up to date for as long as it is polled.
-    pub async fn run(mut self, problems: ProblemRegistry) {
-        while self.catch_up(&problems).await {
-            sleep(RETRY_DELAY).await;
-        }
-        let Some(destination) = self.destination.clone() else { return };
-        let store = self.checkpoints.store.clone();
-        if store.leader() != Some(store.node_id()) {
-            sleep(FOLLOWER_DELAY).await;
-        }
-        let failed = |cause: &dyn std::fmt::Display| {
-            let destination = destination.display();
-            Diagnosis::of_cause(format!(
-                "could not write the recovery log to {destination}, so a restore may undo revocations, rotations and erasures: {cause}"
-            ))
-        };
-        let mut changes = store.changes();
-        loop {
-            let seen = *changes.borrow_and_update();
-            let started = Instant::now();
-            let mut writing = Box::pin(self.write());
-            let written = match timeout(SLOW_WRITE, &mut writing).await {
-                Ok(written) => written,
-                Err(_) => {
-                    report(&problems, Some(failed(&"the destination doesn't respond")));
-                    writing.await
+    /// Brings this node's file up to date.
+    ///
+    /// # Errors
+    /// The destination, the key provider or the cluster is unavailable.
+    pub async fn write(&mut self) -> Result<(), Error> {
+        let Some(writer) = &mut self.writer else { return Ok(()) };
+        let found = self.follower.found.borrow().clone();
+        writer.write(&found).await
+    }
+
+    /// Replays and writes the log for as long as it is polled. A request for a backup also checks the log immediately.
+    pub fn run(
+        self,
+        problems: ProblemRegistry,
+        backups: Option<Arc<BackupControl>>,
+    ) -> impl Future<Output = ()> + Send {
+        let Self { follower, writer } = self;
+        // The first response of the node must already have the problem.
+        let reporter = Reporter::new(problems, follower.problem.clone());
+        let found = follower.found.subscribe();
+        let store = follower.replayer.store().clone();
+        async move {
+            // A slow destination of another node must not delay this node's writes.
+            let writing = async {
+                if let Some(writer) = writer {
+                    Box::pin(keep_written(writer, &store, found, &reporter)).await;
                 }
             };
-            report(&problems, written.as_ref().err().map(|error| failed(error)));
-            if written.is_err() {
-                sleep(RETRY_DELAY).await;
-                continue;
-            }
-            sleep((started.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
-            let changed = changes.wait_for(|now| {
-                (now.formations, now.revocations, now.settings)
-                    != (seen.formations, seen.revocations, seen.settings)
-            });
-            if matches!(timeout(IDLE_INTERVAL, changed).await, Ok(Err(_))) {
-                return;
-            }
+            tokio::join!(Box::pin(follower.run(&reporter, backups)), writing);
         }
-    }
-
-    /// Returns the start of the names of all files that this cluster's key can decrypt; `None` while it keeps no log.
-    async fn prefix(&self) -> Result<Option<String>, Error> {
-        let settings = query::settings(self.checkpoints.store.read_local().await?.reader())?;
-        let settings = settings.filter(|settings| settings.version >= RECOVERY_LOG_FROM);
-        Ok(settings.map(|settings| format!("peat-{:.8}-", hex::encode(settings.seal_domain))))
-    }
-
-    async fn propose(&self, change: ChangeRecovery) -> Result<(), Error> {
-        let store = &self.checkpoints.store;
-        let envelope = Envelope::new(store.node_actor(), Extension::ChangeRecovery(change).into());
-        let index = store.propose_envelope(&envelope).await?.index;
-        store.read_since(index).await.map(drop)
     }
 }
 
-fn report(problems: &ProblemRegistry, problem: Option<Diagnosis>) {
-    if problems.diagnose(kinds::RECOVERY_LOG, problem.clone())
-        && let Some(problem) = problem
-    {
-        tracing::error!(target: LOG_TARGET, "{problem}");
+/// Replays the log whenever it changes.
+struct Follower {
+    replayer: Replayer,
+    scanner: Scanner,
+    /// What each scan has found at this node's destination.
+    found: watch::Sender<Destination>,
+    /// What the latest replay has to report.
+    problem: Option<Diagnosis>,
+}
+
+impl Follower {
+    async fn replay(&mut self) -> Result<Option<Diagnosis>, Error> {
+        let findings = self.replayer.run(&mut self.scanner, Purpose::Follow).await?;
+        self.found.send_replace(findings.destination);
+        self.problem = findings.failure.or(findings.notice);
+        Ok(self.problem.clone())
     }
+
+    async fn run(mut self, reporter: &Reporter, backups: Option<Arc<BackupControl>>) {
+        let store = self.replayer.store().clone();
+        let mut changes = store.changes();
+        wait_for_leader(&store).await;
+        loop {
+            let settings = changes.borrow_and_update().settings;
+            let requested = backups.as_ref().map(|backups| backups.next_request());
+            let mut pause = RETRY_DELAY;
+            match self.replay().await {
+                Ok(problem) => {
+                    if problem.is_none() && !self.replayer.is_in_directory() {
+                        pause = REMOTE_INTERVAL;
+                    }
+                    reporter.update(|failures| failures.replay = problem);
+                }
+                // The node isn't ready either, and says why.
+                Err(error) => {
+                    tracing::debug!(target: LOG_TARGET, %error, "failed to replay the recovery log; retrying");
+                    wait_for_leader(&store).await;
+                }
+            }
+            let requested = async {
+                match requested {
+                    Some(requested) => requested.await,
+                    None => std::future::pending().await,
+                }
+            };
+            let changed = async { changes.wait_for(|now| now.settings != settings).await.is_ok() };
+            tokio::select! {
+                () = sleep(pause) => {}
+                () = requested => {}
+                is_running = changed => if !is_running { return },
+            }
+        }
+    }
+}
+
+/// Writes the file whenever its content changes, and when a scan finds that it is no longer what it should be.
+async fn keep_written(
+    mut writer: Writer,
+    store: &Store,
+    mut found: watch::Receiver<Destination>,
+    reporter: &Reporter,
+) {
+    if store.leader() != Some(store.node_id()) {
+        sleep(FOLLOWER_DELAY).await;
+    }
+    let path = writer.destination().display().to_string();
+    let failed = |cause: &dyn std::fmt::Display| {
+        Diagnosis::of_cause(format!(
+            "could not write the recovery log to {path}, so a restore may undo revocations, rotations and erasures: {cause}"
+        ))
+    };
+    let counters = |changes: &Changes| (changes.formations, changes.revocations, changes.settings);
+    let mut changes = store.changes();
+    loop {
+        let seen = counters(&changes.borrow_and_update());
+        let destination = found.borrow_and_update().clone();
+        let started = Instant::now();
+        let mut writing = Box::pin(writer.write(&destination));
+        let written = match timeout(SLOW_WRITE, &mut writing).await {
+            Ok(written) => written,
+            Err(_) => {
+                let failure = failed(&"the destination doesn't respond");
+                reporter.update(|failures| failures.write = Some(failure));
+                writing.as_mut().await
+            }
+        };
+        drop(writing);
+        reporter.update(|failures| failures.write = written.as_ref().err().map(|one| failed(one)));
+        if written.is_err() {
+            sleep(RETRY_DELAY).await;
+            continue;
+        }
+        sleep((started.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        let outdated = pin!(async {
+            while found.changed().await.is_ok() {
+                let destination = found.borrow_and_update().clone();
+                if !writer.is_current(&destination).await {
+                    return true;
+                }
+            }
+            false
+        });
+        let changed = async { changes.wait_for(|now| counters(now) != seen).await.is_ok() };
+        let is_running = tokio::select! {
+            () = sleep(IDLE_INTERVAL) => true,
+            is_running = outdated => is_running,
+            is_running = changed => is_running,
+        };
+        if !is_running {
+            return;
+        }
+    }
+}
+
+/// A node that has just started knows no leader yet.
+async fn wait_for_leader(store: &Store) {
+    let elected = async {
+        while store.read_linearizable(0).await.is_err() {
+            sleep(PAUSE_MIN).await;
+        }
+    };
+    // Without a leader, the replay fails.
+    timeout(LEADER_TIMEOUT, elected).await.ok();
+}
+
+/// Proposes a change, and waits until this node has applied it.
+async fn propose(store: &Store, actor: Actor, change: ChangeRecovery) -> Result<(), Error> {
+    let envelope = Envelope::new(actor, Extension::ChangeRecovery(change).into());
+    let index = store.propose_envelope(&envelope).await?.index;
+    store.read_since(index).await.map(drop)
 }

@@ -1,184 +1,260 @@
-//! Applies the records of the recovery log that a restored cluster's backup lacks.
+//! Applies the records of the recovery log that the state lacks.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
+use peat_gateway_host::internal::Diagnosis;
 use peat_gateway_state::internal::{
-    ChangeRecovery, RecoveryFact, RecoveryLog as Content, lacks_record, recovery_destinations,
+    ChangeRecovery, LINEAGE_FROM, RECOVERY_LOG_FROM, RecoveryFact, RecoveryLog as Content,
+    RecoveryRecord, Sighting,
 };
-use peat_gateway_state::query;
-use tokio::time::timeout;
+use peat_gateway_state::{Actor, Reader, query};
 
-use super::write::REWRITE_INTERVAL_MS;
-use super::{RecoveryLog, file};
-use crate::Error;
+use super::lineage::ClusterId;
+use super::missing::is_missing;
+use super::plan::{Plan, Purpose};
+use super::scan::{Access, FileState, Folder, Scanner};
+use super::survey::{Expectation, Other};
+use super::write::Destination;
+use super::{file, propose};
+use crate::audit::Checkpoints;
+use crate::store::Store;
+use crate::{Error, Kind};
 
-/// The name by which existing log filters select this module.
-const LOG_TARGET: &str = "peat_gateway_control::recovery_log::replay";
-
-/// Timeout for listing a destination, so that an unreachable one doesn't keep a node from starting.
-const LIST_TIMEOUT: Duration = Duration::from_secs(10);
-/// How much the clocks of two clusters may differ, in ms.
-const CLOCK_SKEW_MS_MAX: u64 = 60_000;
-
-/// What the destinations have.
-#[derive(Default)]
-struct Found {
-    files: Vec<Content>,
-    /// Each destination, with what to say about it if there is no file of the backup's cluster.
-    destinations: Vec<String>,
-    /// Why a file that may have later records can't be read.
-    unreadable: Option<String>,
+/// Replays the log. Clones share the node's destination and progress.
+#[derive(Clone)]
+pub(crate) struct Replayer {
+    pub(super) checkpoints: Checkpoints,
+    destination: Arc<OnceLock<PathBuf>>,
+    /// The latest [`Findings::read_to`], or 0.
+    read_to: Arc<AtomicU64>,
 }
 
-impl RecoveryLog {
-    /// Replays the log in a held cluster, which may then be released.
+/// The result of reading the log.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// Why the state may lack records. It blocks a release.
+    pub failure: Option<Diagnosis>,
+    /// What else an operator must know.
+    pub(super) notice: Option<Diagnosis>,
+    /// Unix time in ms at which the newest file of the lineage was written.
+    pub read_to: Option<u64>,
+    pub(super) destination: Destination,
+}
+
+impl Replayer {
+    pub(crate) fn new(checkpoints: Checkpoints) -> Self {
+        Self { checkpoints, destination: Arc::default(), read_to: Arc::default() }
+    }
+
+    pub(super) fn store(&self) -> &Store {
+        &self.checkpoints.store
+    }
+
+    pub(super) fn set_destination(&self, destination: &Path) {
+        self.destination.get_or_init(|| file::location(destination));
+    }
+
+    pub(super) fn is_in_directory(&self) -> bool {
+        self.destination.get().is_some_and(|path| !file::is_url(path))
+    }
+
+    /// Returns the Unix time in ms up to which this process has read the log.
+    pub(crate) fn read_to(&self) -> Option<u64> {
+        Some(self.read_to.load(Ordering::Relaxed)).filter(|time| *time > 0)
+    }
+
+    /// Like [`Replayer::run`], but trusts no earlier scan.
+    pub(crate) async fn run_once(&self, purpose: Purpose<'_>) -> Result<Findings, Error> {
+        Box::pin(self.run(&mut Scanner::default(), purpose)).await
+    }
+
+    /// Reads the log, and replays the missing records of this cluster's lineage.
     ///
     /// # Errors
-    /// The log is missing, outdated or unreadable, or the cluster is unavailable. Another call continues.
-    pub async fn replay(&self) -> Result<(), Error> {
-        let store = &self.checkpoints.store;
-        let origin = query::origin(store.read_local().await?.reader())?;
-        let Some((origin, prefix)) = origin.zip(self.prefix().await?) else {
-            return Err(file::unavailable("the backup is from a release that kept no log"));
-        };
-        let as_of = origin.as_of.unwrap_or(0);
-        let Found { files, destinations, unreadable } = self.read_all(&prefix, as_of).await?;
-        let of_backup = files.iter().filter(|file| file.cluster_id == origin.cluster_id);
-        let Some((written_at, began_at)) =
-            of_backup.map(|file| (file.written_at, file.restored_at)).max()
-        else {
-            return Err(file::unavailable(unreadable.unwrap_or_else(|| destinations.join("; "))));
-        };
-        let view = store.read_local().await?;
-        let mut records = Vec::new();
-        for file in lineage(files, origin.cluster_id) {
-            for record in file.records {
-                // An operator lifts the revocation of a node ID by certifying a key for it.
-                if let RecoveryFact::RevokedNode(node) = &record.fact
-                    && query::certificate(view.reader(), &record.org_id, &record.app_id, node)?
-                        .is_some_and(|certificate| certificate.issued_at > file.written_at)
-                {
-                    continue;
-                }
-                // A predecessor from which an organization has moved also knows about other organizations.
-                if file.restored_at >= began_at
-                    || query::audit_head(view.reader(), Some(&record.org_id))?.number > 0
-                {
-                    records.push(record);
+    /// The cluster is unavailable. Another call continues.
+    pub(super) async fn run(
+        &self,
+        scanner: &mut Scanner,
+        purpose: Purpose<'_>,
+    ) -> Result<Findings, Error> {
+        let own = self.destination.get().map(PathBuf::as_path);
+        let local = Expectation::read(self.store().read_local().await?.reader())?;
+        if local.is_none_or(|local| local.destinations(own, scanner).is_empty()) {
+            return Ok(Findings::default());
+        }
+        let expected = Expectation::read(self.store().read_linearizable(0).await?.reader())?;
+        let Some(expected) = expected.map(Arc::new) else { return Ok(Findings::default()) };
+        let checkpoints = &self.checkpoints;
+        let access = Access { checkpoints, prefix: &expected.prefix, horizon: expected.horizon };
+        scanner.scan(&expected.destinations(own, scanner), &access).await;
+        self.keep_missing(scanner, &expected).await?;
+
+        let unread = expected.failure(own, scanner);
+        let others = expected.others(own, scanner, unread.is_none());
+        let plan = Plan::new(&expected, scanner, &others, purpose);
+        let mut failure = unread.or_else(|| plan.describe_ambiguity());
+        if !matches!(purpose, Purpose::Preview { .. }) {
+            let rejected = self.apply(&expected, &plan, purpose).await?;
+            failure = failure.or(rejected);
+            if let Some(read_to) = plan.read_to {
+                self.read_to.store(read_to, Ordering::Relaxed);
+                if failure.is_none() {
+                    self.finish(&expected, &plan, read_to).await?;
                 }
             }
         }
-        drop(view);
-        records.sort_by_key(|record| record.fact.rank());
-        for record in records {
-            if lacks_record(store.read_local().await?.reader(), &record)? {
-                self.propose(ChangeRecovery::Replay(Box::new(record))).await?;
-            }
-        }
-        let is_outdated = written_at + 2 * REWRITE_INTERVAL_MS < as_of;
-        match unreadable.or_else(|| {
-            is_outdated.then(|| "it was last written long before the backup".to_owned())
-        }) {
-            Some(cause) => Err(file::unavailable(cause)),
-            None => self.propose(ChangeRecovery::FinishReplay(written_at)).await,
-        }
+        // What a held cluster finds says nothing about who was in service together.
+        let folder = own.filter(|_| !expected.is_held).and_then(|own| scanner.folders.get(own));
+        Ok(Findings {
+            failure,
+            notice: plan.describe_others(&expected),
+            read_to: plan.read_to,
+            destination: folder.map(|folder| describe(folder, &others)).unwrap_or_default(),
+        })
     }
 
-    /// Reads the files at this node's destination and at those of the backup's cluster.
-    async fn read_all(&self, prefix: &str, as_of: u64) -> Result<Found, Error> {
-        let recorded = recovery_destinations(self.checkpoints.store.read_local().await?.reader())?;
-        let mut destinations = Vec::from_iter(self.destination.clone());
-        destinations.extend(
-            recorded
-                .into_iter()
-                .map(PathBuf::from)
-                .filter(|one| Some(one) != self.destination.as_ref()),
-        );
-        let key = self.checkpoints.signing_key().await?;
-        let mut found = Found::default();
-        for destination in destinations {
-            let listed =
-                timeout(LIST_TIMEOUT, file::access(&destination, |files| files.list())).await;
-            let listed = listed.unwrap_or_else(|_| Err(file::unavailable("it doesn't respond")));
-            let cause = listed.as_ref().map_or_else(ToString::to_string, |_| {
-                "it has no log of the backup's cluster".to_owned()
-            });
-            found.destinations.push(format!("{}: {cause}", destination.display()));
-            for (name, modified_at) in
-                listed.into_iter().flatten().filter(|(name, _)| name.starts_with(prefix))
-            {
-                let wanted = name.clone();
-                let content =
-                    match file::access(&destination, move |files| files.read(&wanted)).await {
-                        Ok(sealed) => {
-                            file::open(&sealed, &self.checkpoints.keyring, key.as_ref()).await?
-                        }
-                        Err(error) => Err(file::Unreadable::Access(error)),
-                    };
-                match content {
-                    Ok(content) => found.files.push(content),
-                    // The file of a node that left long ago may need a key that has been retired since.
-                    Err(_) if modified_at + 2 * REWRITE_INTERVAL_MS < as_of => {}
-                    Err(cause) => {
-                        found.unreadable =
-                            Some(format!("{name} in {}: {cause}", destination.display()))
-                    }
+    /// Removes from the scanned files all records that needn't be replayed.
+    async fn keep_missing(
+        &self,
+        scanner: &mut Scanner,
+        expected: &Arc<Expectation>,
+    ) -> Result<(), Error> {
+        if scanner.folders.values().flat_map(Folder::contents).all(|file| file.records.is_empty()) {
+            return Ok(());
+        }
+        // Another node may have written its file from a later state than this node has.
+        let snapshot = self.store().read_linearizable(0).await?;
+        let mut taken = std::mem::take(scanner);
+        let expected = Arc::clone(expected);
+        let filtering = snapshot.read_long(move |reader| {
+            for file in taken.folders.values_mut().flat_map(|folder| folder.files.values_mut()) {
+                if let FileState::Read(content) = &mut file.state {
+                    retain_missing(reader, &expected, content)?;
                 }
             }
+            Ok(taken)
+        });
+        *scanner = filtering.await?.value;
+        Ok(())
+    }
+
+    /// Proposes the plan's records. Returns why one can't be applied.
+    async fn apply(
+        &self,
+        expected: &Expectation,
+        plan: &Plan<'_>,
+        purpose: Purpose<'_>,
+    ) -> Result<Option<Diagnosis>, Error> {
+        if let Purpose::Release { actor, .. } = purpose {
+            self.adopt(expected, plan, actor).await?;
         }
-        Ok(found)
+        let store = self.store();
+        let mut failure = None;
+        for &(record, source) in &plan.records {
+            let snapshot = store.read_local().await?;
+            let index = snapshot.index();
+            if !is_missing(snapshot.reader(), record, source)? {
+                continue;
+            }
+            drop(snapshot);
+            if !can_apply(record, expected.version, index) {
+                let cause = "the recovery log has changes that this cluster lacks, and can't replay at its cluster version";
+                let remedy = if expected.is_held { "release" } else { "upgrade" };
+                failure =
+                    Some(Diagnosis::new(cause, format!("run `peat-gateway cluster {remedy}`")));
+                continue;
+            }
+            let change = ChangeRecovery::Replay(Box::new(record.for_version(expected.version)));
+            match propose(store, store.node_actor(), change).await {
+                Err(error) if matches!(error.kind, Kind::Unavailable | Kind::UnknownOutcome) => {
+                    return Err(error);
+                }
+                // One organization's record must not keep the others' from being replayed.
+                Err(error) => {
+                    let cause = format!("could not replay a record of the recovery log: {error}");
+                    failure = Some(Diagnosis::new(cause, "wait for the next attempt"));
+                }
+                Ok(()) => {}
+            }
+        }
+        Ok(failure)
+    }
+
+    /// Makes the replayed clusters predecessors. Before the release, a replacement could still turn out to be a rehearsal.
+    async fn adopt(
+        &self,
+        expected: &Expectation,
+        plan: &Plan<'_>,
+        actor: &Actor,
+    ) -> Result<(), Error> {
+        if expected.version >= LINEAGE_FROM {
+            for id in &plan.adopted {
+                propose(self.store(), actor.clone(), ChangeRecovery::AddPredecessor(*id)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Records a complete replay in a state that was waiting for one.
+    async fn finish(
+        &self,
+        expected: &Expectation,
+        plan: &Plan<'_>,
+        read_to: u64,
+    ) -> Result<(), Error> {
+        let state = &expected.state;
+        let has_advanced = expected.is_held && state.replayed_to < Some(read_to);
+        if expected.version < RECOVERY_LOG_FROM || !(state.awaits_log || has_advanced) {
+            return Ok(());
+        }
+        let actor = self.store().node_actor();
+        if state.releases {
+            self.adopt(expected, plan, &actor).await?;
+        }
+        propose(self.store(), actor, ChangeRecovery::FinishReplay(read_to)).await
     }
 }
 
-/// Keeps the files of a backup's cluster, and of the clusters that preceded or followed it. One that ran at the same time
-/// as any of these is a released rehearsal or the target of a move, whose erasures aren't this cluster's.
-fn lineage(mut files: Vec<Content>, cluster_id: [u8; 16]) -> Vec<Content> {
-    let mut lifetimes = BTreeMap::new();
-    for file in &files {
-        let (_, end) = lifetimes.entry(file.cluster_id).or_insert((file.restored_at, 0));
-        *end = file.written_at.max(*end);
-    }
-    let mut candidates = Vec::from_iter(lifetimes);
-    candidates.sort_by_key(|(id, (start, _))| (*id != cluster_id, *start));
-    let mut own: Vec<(u64, u64)> = Vec::new();
-    for (id, (start, end)) in candidates {
-        if own
-            .iter()
-            .all(|(from, to)| *to <= start + CLOCK_SKEW_MS_MAX || end <= from + CLOCK_SKEW_MS_MAX)
-        {
-            own.push((start, end));
-        } else {
-            tracing::warn!(
-                target: LOG_TARGET,
-                cluster = hex::encode(id),
-                "skipping the recovery log of a cluster that ran beside the backup's"
-            );
-            files.retain(|file| file.cluster_id != id);
+fn retain_missing(
+    reader: &dyn Reader,
+    expected: &Expectation,
+    file: &mut Content,
+) -> Result<(), Error> {
+    let source = expected.source(file);
+    // A predecessor from which an organization has moved also knows about other organizations.
+    let has_other_organizations = expected.precedes_move(file);
+    for record in std::mem::take(&mut file.records) {
+        let is_foreign =
+            has_other_organizations && query::audit_head(reader, Some(&record.org_id))?.number == 0;
+        if !is_foreign && is_missing(reader, &record, source)? {
+            file.records.push(record);
         }
     }
-    files
+    Ok(())
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Before version 11, `apply` stores a record's log indexes unchanged, so they must not be beyond the cluster's `index`.
+fn can_apply(record: &RecoveryRecord, version: u16, index: u64) -> bool {
+    let is_ahead = match &record.fact {
+        RecoveryFact::Rotation(rotation, ..) => rotation.index > index,
+        RecoveryFact::Reissue(certificate) => certificate.serial > index,
+        RecoveryFact::Revocation(_) | RecoveryFact::RevokedNode(_) | RecoveryFact::Erasure(..) => {
+            false
+        }
+    };
+    version >= LINEAGE_FROM || (version >= RECOVERY_LOG_FROM && !is_ahead)
+}
 
-    #[test]
-    fn lineage_has_predecessors_and_successors_but_no_cluster_that_ran_beside_them() {
-        // The first cluster, a rehearsal during its life, its replacement, a second node of that, and another rehearsal.
-        let files = [(1, 0, 100), (2, 50, 60), (3, 101, 200), (3, 101, 110), (4, 150, 300)].map(
-            |(id, from, to)| Content {
-                cluster_id: [id; 16],
-                restored_at: from * REWRITE_INTERVAL_MS,
-                written_at: to * REWRITE_INTERVAL_MS,
-                records: Vec::new(),
-            },
-        );
-        let of = |id| {
-            Vec::from_iter(lineage(files.to_vec(), [id; 16]).iter().map(|file| file.cluster_id[0]))
-        };
-        assert_eq!([of(1), of(3), of(4)], [vec![1, 3, 3], vec![1, 3, 3], vec![1, 4]]);
-    }
+/// Returns what the writer needs to know about its destination.
+fn describe(folder: &Folder, others: &BTreeMap<ClusterId, Other>) -> Destination {
+    let sight = |(id, other): (&ClusterId, &Other)| Sighting {
+        cluster_id: *id,
+        written_at: other.written_at,
+        saw_start: folder.appeared.contains(id),
+    };
+    let versions = folder.files.iter().map(|(name, file)| (name.clone(), file.version.clone()));
+    Destination { versions: versions.collect(), sightings: others.iter().map(sight).collect() }
 }

@@ -1,149 +1,291 @@
 //! Writes this node's file of the recovery log.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
+use peat_gateway_backup::internal::SideFile;
 use peat_gateway_state::internal::{
-    ChangeRecovery, RecoveryFact, RecoveryLog as Content, RecoveryRecord, is_held, lacks_record,
-    recovery_destinations, recovery_records, restore_state,
+    ChangeRecovery, RECOVERY_LOG_FROM, RecoveryFact, RecoveryLog as Content, RecoveryRecord,
+    Sighting, is_held, lacks_record, recovery_destinations, recovery_records, restore_state,
 };
 use peat_gateway_state::{Reader, query};
+use sha2::{Digest as _, Sha256};
 
-use super::{RecoveryLog, file};
+use super::file::{self, Horizon, REWRITE_INTERVAL_MS};
+use super::missing::{Source, is_missing};
+use super::{propose, survey};
 use crate::Error;
+use crate::audit::Checkpoints;
 
 /// The name by which existing log filters select this module.
 const LOG_TARGET: &str = "peat_gateway_control::recovery_log::write";
 
-/// An unchanged file is written again after this many ms, so that a restore can tell it from an abandoned one.
-pub(super) const REWRITE_INTERVAL_MS: u64 = 3_600_000;
+/// Maximum number of other clusters that a file names. A new one evicts the oldest.
+const SIGHTINGS_MAX: usize = 64;
 
-impl RecoveryLog {
+/// What a scan has found at this node's destination.
+#[derive(Clone, Default)]
+pub(super) struct Destination {
+    /// The version of each file, by name.
+    pub versions: BTreeMap<String, String>,
+    pub sightings: Vec<Sighting>,
+}
+
+pub(super) struct Writer {
+    checkpoints: Checkpoints,
+    destination: PathBuf,
+    /// The records that the file and the state have had. A backup may have a formation that is deleted before its records
+    /// can be written, or afterward, so they stay.
+    records: Records,
+    sightings: Vec<Sighting>,
+    /// Whether this process has seen its destination in the state. Those of other nodes may evict it later.
+    is_registered: bool,
+    /// `None` until this process has written the file.
+    written: Option<Written>,
+}
+
+type Records = BTreeMap<Identity, RecoveryRecord>;
+
+struct Written {
+    name: String,
+    /// The version that the destination reported afterward.
+    version: Option<String>,
+    content: Content,
+    keys: Keys,
+}
+
+/// Changes when a key rotation begins, and when it has rewrapped the secrets in the records.
+#[derive(PartialEq, Eq)]
+struct Keys {
+    active: String,
+    rewrap_index: Option<u64>,
+    rewrapped_at: Option<u64>,
+}
+
+impl Writer {
+    pub(super) fn new(checkpoints: Checkpoints, destination: &Path) -> Self {
+        Self {
+            checkpoints,
+            destination: file::location(destination),
+            records: Records::new(),
+            sightings: Vec::new(),
+            is_registered: false,
+            written: None,
+        }
+    }
+
+    pub(super) fn destination(&self) -> &Path {
+        &self.destination
+    }
+
+    /// Whether the file is in place, and up to date in everything that changes without waking the writer.
+    pub(super) async fn is_current(&self, found: &Destination) -> bool {
+        let Some(written) = &self.written else { return true };
+        let Ok(snapshot) = self.checkpoints.store.read_local().await else { return false };
+        let reader = snapshot.reader();
+        found.versions.get(&written.name) == written.version.as_ref()
+            && merged(&self.sightings, &found.sightings) == self.sightings
+            && self.keys(reader).is_ok_and(|keys| keys == written.keys)
+            && recovery_destinations(reader).ok() == written.content.destinations
+    }
+
     /// Brings the file up to date. A held cluster writes none, because it may be a rehearsal.
-    ///
-    /// # Errors
-    /// The destination, the key provider or the cluster is unavailable.
-    pub async fn write(&mut self) -> Result<(), Error> {
-        let Some(prefix) = self.prefix().await? else { return Ok(()) };
-        let Some(destination) = self.destination.clone() else { return Ok(()) };
+    pub(super) async fn write(&mut self, found: &Destination) -> Result<(), Error> {
         let store = self.checkpoints.store.clone();
-        let Some(Draft { mut content, seal_domain, is_held }) =
-            store.read_local().await?.read_long(read).await?.value
-        else {
+        let settings = query::settings(store.read_local().await?.reader())?;
+        let Some(settings) = settings.filter(|one| one.version >= RECOVERY_LOG_FROM) else {
             return Ok(());
         };
-        // A backup may have a formation that is deleted before its records can be written, or afterward, so they stay.
-        self.seen.extend(
-            std::mem::take(&mut content.records).into_iter().map(|one| (identity(&one), one)),
-        );
-        if is_held {
+        let keys = self.keys(store.read_local().await?.reader())?;
+        let mut content = self.merge(Vec::new()).await?;
+        if is_held(store.read_local().await?.reader())? {
             return Ok(());
         }
-        let name =
-            format!("{prefix}{:.8}-{}.log", hex::encode(content.cluster_id), store.node_id());
-        let (earlier, written_at) = match &self.written {
-            Some(written) => written,
-            None => self.written.insert((self.begin(&destination, &name).await?, 0)),
-        };
-        for record in earlier {
-            self.seen.entry(identity(record)).or_insert_with(|| record.clone());
-        }
-        let snapshot = store.read_local().await?;
-        self.seen.retain(|_, record| !matches!(is_lifted(snapshot.reader(), record), Ok(true)));
-        drop(snapshot);
-        content.records = self.seen.values().cloned().collect();
-        if content.records == *earlier
-            && content.written_at.abs_diff(*written_at) < REWRITE_INTERVAL_MS
+        self.sightings = merged(&self.sightings, &found.sightings);
+        self.register().await?;
+        let prefix = file::prefix(settings.seal_domain);
+        let name = file::name(&prefix, settings.cluster_id, &store.node_id());
+        let stored = self.find(&name).await?;
+        let written = self.written.as_ref().and_then(|written| written.version.as_ref());
+        let is_in_place = written.is_some() && stored.as_ref().map(|one| &one.version) == written;
+        if let Some(stored) = stored.filter(|_| !is_in_place)
+            && let Some(earlier) = self.read_earlier(stored, &prefix, settings.cluster_id).await?
         {
+            self.sightings = merged(&self.sightings, &earlier.sightings.unwrap_or_default());
+            content = self.merge(earlier.records).await?;
+        }
+        content.cluster_id = settings.cluster_id;
+        content.sightings = Some(self.sightings.clone());
+        content.destinations = Some(recovery_destinations(store.read_local().await?.reader())?);
+        if is_in_place && self.written.as_ref().is_some_and(|one| one.is_same(&content, &keys)) {
             return Ok(());
         }
-        let key = self
-            .checkpoints
-            .signing_key()
-            .await?
-            .ok_or_else(|| file::unavailable("the cluster has no signing key yet"))?;
-        let sealed = file::seal(&content, &self.checkpoints.keyring, seal_domain, &key).await?;
-        file::access(&destination, move |files| files.write(&name, &sealed)).await?;
-        self.written = Some((content.records, content.written_at));
+        let key = self.checkpoints.signing_key().await?;
+        let key = key.ok_or_else(|| file::unavailable("the cluster has no signing key yet"))?;
+        let keyring = &self.checkpoints.keyring;
+        let sealed = file::seal(&content, keyring, settings.seal_domain, &key).await?;
+        self.store(name.clone(), sealed).await?;
+        let version = self.find(&name).await?.map(|stored| stored.version);
+        self.written = Some(Written { name, version, content, keys });
         Ok(())
     }
 
-    /// Makes later backups expect the log, and returns the records that this node has written before its restart.
-    async fn begin(&self, destination: &Path, name: &str) -> Result<Vec<RecoveryRecord>, Error> {
+    fn keys(&self, reader: &dyn Reader) -> Result<Keys, Error> {
+        let rewrap = query::key_rewrap(reader)?;
+        Ok(Keys {
+            active: self.checkpoints.keyring.sealing_key().to_owned(),
+            rewrap_index: rewrap.as_ref().map(|rewrap| rewrap.index),
+            rewrapped_at: rewrap.and_then(|rewrap| rewrap.finished_at),
+        })
+    }
+
+    /// Adds the records of an earlier file and those of the state. Returns all records, with the times of that state.
+    async fn merge(&mut self, earlier: Vec<RecoveryRecord>) -> Result<Content, Error> {
+        let mut records = self.records.clone();
+        let snapshot = self.checkpoints.store.read_local().await?;
+        let merging = snapshot.read_long(move |reader| {
+            merge(reader, &mut records, earlier)?;
+            let began_at = survey::began_at(reader)?;
+            let content = Content {
+                written_at: query::clock(reader)?.now.max(began_at),
+                records: records.values().cloned().collect(),
+                began_at,
+                ..Content::default()
+            };
+            Ok((records, content))
+        });
+        let (records, content) = merging.await?.value;
+        self.records = records;
+        Ok(content)
+    }
+
+    /// Makes later backups expect the log.
+    async fn register(&mut self) -> Result<(), Error> {
         let checkpoints = &self.checkpoints;
-        let name = name.to_owned();
-        if checkpoints.signing_key().await?.is_none() {
+        let store = &checkpoints.store;
+        if query::audit_key(store.read_local().await?.reader())?.is_none() {
             let signed = checkpoints.sign(None).await;
             // Another node may have been faster.
-            if query::audit_key(checkpoints.store.read_linearizable(0).await?.reader())?.is_none() {
+            if query::audit_key(store.read_linearizable(0).await?.reader())?.is_none() {
                 signed?;
             }
         }
-        let location = match destination.to_string_lossy() {
-            url if url.contains(":/") => url.into_owned(),
-            _ => std::path::absolute(destination)
-                .map_err(file::unavailable)?
-                .to_string_lossy()
-                .into_owned(),
-        };
-        if !recovery_destinations(checkpoints.store.read_local().await?.reader())?
-            .contains(&location)
-        {
-            self.propose(ChangeRecovery::AddDestination(location)).await?;
+        // A recovered cluster first looks for its predecessor's log in the destinations that it has inherited.
+        if self.is_registered || restore_state(store.read_local().await?.reader())?.awaits_log {
+            return Ok(());
         }
-        let read = file::access(destination, move |files| {
-            files
-                .list()?
-                .iter()
-                .any(|(listed, _)| *listed == name)
-                .then(|| files.read(&name))
-                .transpose()
-        });
-        let Some(sealed) = read.await? else { return Ok(Vec::new()) };
-        let content =
-            file::open(&sealed, &checkpoints.keyring, checkpoints.signing_key().await?.as_ref())
-                .await?;
-        let content = content.inspect_err(|reason| {
-            tracing::warn!(target: LOG_TARGET, %reason, "replacing this node's unreadable recovery log")
-        });
-        Ok(content.unwrap_or_default().records)
+        let location = self.destination.to_string_lossy().into_owned();
+        if !recovery_destinations(store.read_local().await?.reader())?.contains(&location) {
+            propose(store, store.node_actor(), ChangeRecovery::AddDestination(location)).await?;
+        }
+        self.is_registered = true;
+        Ok(())
+    }
+
+    async fn find(&self, name: &str) -> Result<Option<SideFile>, Error> {
+        let listed = file::access(&self.destination, |files| files.list()).await?;
+        Ok(listed.into_iter().find(|one| one.name == name))
+    }
+
+    async fn store(&self, name: String, bytes: Vec<u8>) -> Result<(), Error> {
+        file::access(&self.destination, move |files| files.write(&name, &bytes)).await
+    }
+
+    /// Reads a file that has this node's name, but that this process didn't write.
+    async fn read_earlier(
+        &self,
+        stored: SideFile,
+        prefix: &str,
+        cluster_id: [u8; 16],
+    ) -> Result<Option<Content>, Error> {
+        let checkpoints = &self.checkpoints;
+        let SideFile { name, modified_at, .. } = stored;
+        let sealed = file::access(&self.destination, move |files| files.read(&name)).await?;
+        let key = checkpoints.signing_key().await?;
+        let reason = match file::open(&sealed, &checkpoints.keyring, key.as_ref()).await? {
+            Ok(content) => return Ok(Some(content)),
+            Err(reason) => reason,
+        };
+        let horizon = Horizon::read(checkpoints.store.read_local().await?.reader())?;
+        if self.written.is_none() && !horizon.covers(modified_at, &reason) {
+            // It may be the only copy of what a rolled-back disk lacks. The replay keeps trying it, and reports it.
+            let digest = format!("{:.16}", hex::encode(Sha256::digest(&sealed)));
+            self.store(file::name(prefix, cluster_id, &digest), sealed).await?;
+        }
+        tracing::warn!(target: LOG_TARGET, %reason, "replacing this node's unreadable recovery log");
+        Ok(None)
     }
 }
 
-/// The file's content according to the state, and what else a write needs from the same view.
-struct Draft {
-    content: Content,
-    seal_domain: [u8; 16],
-    is_held: bool,
+impl Written {
+    fn is_same(&self, new: &Content, keys: &Keys) -> bool {
+        let old = &self.content;
+        old.records == new.records
+            && old.sightings == new.sightings
+            && old.destinations == new.destinations
+            && old.written_at.abs_diff(new.written_at) < REWRITE_INTERVAL_MS
+            && self.keys == *keys
+    }
 }
 
-fn read(reader: &dyn Reader) -> Result<Option<Draft>, Error> {
-    let Some(settings) = query::settings(reader)? else { return Ok(None) };
-    let restored_at = query::origin(reader)?
-        .map_or(0, |origin| origin.restored_at)
-        .max(restore_state(reader)?.arrived_at);
-    let written_at = query::clock(reader)?.now.max(restored_at);
-    let records = recovery_records(reader)?;
-    Ok(Some(Draft {
-        content: Content { written_at, records, cluster_id: settings.cluster_id, restored_at },
-        seal_domain: settings.seal_domain,
-        is_held: is_held(reader)?,
-    }))
+/// Adds records, so that of two about the same thing the newer one stays. The state's is newer unless it is yet to replay the other.
+fn merge(
+    reader: &dyn Reader,
+    records: &mut Records,
+    earlier: Vec<RecoveryRecord>,
+) -> Result<(), Error> {
+    let is_ahead = |record: &RecoveryRecord| is_missing(reader, record, Source::OwnCluster);
+    for record in earlier {
+        let identity = identity(&record);
+        if !records.contains_key(&identity) || is_ahead(&record)? {
+            records.insert(identity, record);
+        }
+    }
+    let mut current = Records::new();
+    for record in recovery_records(reader)? {
+        current.insert(identity(&record), record);
+    }
+    for (identity, old) in std::mem::replace(records, current) {
+        let is_kept = match records.get(&identity) {
+            Some(new) => *new != old && is_ahead(&old)?,
+            // An operator can lift the revocation of a node ID. No other record is ever undone.
+            None if matches!(old.fact, RecoveryFact::RevokedNode(_)) => {
+                !lacks_record(reader, &old)? || is_ahead(&old)?
+            }
+            None => true,
+        };
+        if is_kept {
+            records.insert(identity, old);
+        }
+    }
+    Ok(())
 }
 
-/// Whether an operator has lifted the revocation of a node ID by certifying a key for it. No other record is ever undone.
-fn is_lifted(reader: &dyn Reader, record: &RecoveryRecord) -> Result<bool, Error> {
-    Ok(matches!(record.fact, RecoveryFact::RevokedNode(_)) && lacks_record(reader, record)?)
+/// Returns the `known` sightings, updated with the `new` ones.
+fn merged(known: &[Sighting], new: &[Sighting]) -> Vec<Sighting> {
+    let mut all = known.to_vec();
+    for sighting in new.iter().take(SIGHTINGS_MAX) {
+        match all.iter_mut().find(|one| one.cluster_id == sighting.cluster_id) {
+            Some(one) => {
+                one.written_at = one.written_at.max(sighting.written_at);
+                one.saw_start |= sighting.saw_start;
+            }
+            None => all.push(*sighting),
+        }
+    }
+    all.drain(..all.len().saturating_sub(SIGHTINGS_MAX));
+    all
 }
 
 /// What a record is about. A newer record about the same thing replaces it.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Identity {
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Identity {
     mesh: String,
     rank: u8,
     subject: String,
 }
 
-fn identity(RecoveryRecord { org_id, app_id, mesh_id, fact }: &RecoveryRecord) -> Identity {
+fn identity(RecoveryRecord { org_id, app_id, mesh_id, fact, .. }: &RecoveryRecord) -> Identity {
     let subject = match fact {
         RecoveryFact::Rotation(..) => String::new(),
         RecoveryFact::Reissue(certificate) => certificate.node_id.to_string(),

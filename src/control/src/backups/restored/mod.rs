@@ -4,19 +4,23 @@
 //! received later events. A restored cluster therefore doesn't deliver events or observe meshes until an
 //! operator releases it.
 
-mod force;
+mod release;
+
+use std::path::PathBuf;
 
 use peat_gateway_api_types::ReleaseEffect;
+use peat_gateway_api_types::query::ReleaseQuery;
 use peat_gateway_cdc::sinks::{Kind as _, Settings};
-use peat_gateway_state::command::{RELEASE_FROM, UpdateSettings};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::internal::{
     all_formations, is_held, reopened_rotations, restore_state, unconfirmed_certificates,
 };
 use peat_gateway_state::record::{ClusterOrigin, EnrollmentPolicy, Formation, Sink};
-use peat_gateway_state::{Command, Reader, VERSION, query};
+use peat_gateway_state::{Reader, query};
 
 use crate::access::{Operation, Resource, authorize};
+use crate::audit::Checkpoints;
+use crate::backups::recovery_log::{RecoveryLog, Replayer};
 use crate::cluster::upgrade::Upgrades;
 use crate::store::Store;
 use crate::{Call, Error, Reply, Snapshot};
@@ -56,11 +60,20 @@ pub struct Restored {
 pub struct Restore {
     store: Store,
     upgrades: Upgrades,
+    replayer: Replayer,
 }
 
 impl Restore {
-    pub(crate) fn new(store: Store, upgrades: Upgrades) -> Self {
-        Self { store, upgrades }
+    pub(crate) fn new(checkpoints: Checkpoints, upgrades: Upgrades) -> Self {
+        Self { store: checkpoints.store.clone(), upgrades, replayer: Replayer::new(checkpoints) }
+    }
+
+    /// Opens the recovery log at this node's destination of backups. Without one, it only replays what others have written.
+    ///
+    /// Internal: not part of the API.
+    #[doc(hidden)]
+    pub fn open_recovery_log(&self, destination: Option<PathBuf>) -> RecoveryLog {
+        RecoveryLog::new(self.replayer.clone(), destination)
     }
 
     /// Returns the origin of a restored cluster; `None` for any other cluster.
@@ -99,16 +112,7 @@ impl Restore {
     /// # Errors
     /// `upgrade_held_back` if a member's build is too old to support the release, or `release_blocked`.
     pub async fn release(&self, call: &Call) -> Result<Reply<()>, Error> {
-        authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
-        let is_held = is_held(self.store.read_local().await?.reader())?;
-        let version = self.store.cluster_version();
-        // The backup may be of an older cluster, whose nodes are not part of this one. Relearning needs this version.
-        if version < RELEASE_FROM || (is_held && version < VERSION) {
-            self.upgrades.finish(call, Vec::new()).await?;
-        }
-        let release = UpdateSettings { releases_restored: Some(true), ..UpdateSettings::default() };
-        let reply = self.store.propose(call, Command::UpdateSettings(release)).await?;
-        Ok(reply.map(drop))
+        self.release_with(call, ReleaseQuery::default()).await
     }
 }
 

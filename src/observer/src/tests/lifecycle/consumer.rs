@@ -15,7 +15,7 @@ pub(super) struct Delivery {
     pub after: Option<u64>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Consumer {
     received: BTreeMap<u64, Delivery>,
     latest: BTreeMap<Doc, Delivery>,

@@ -234,7 +234,11 @@ impl World {
         for (revoked, payload) in self.devices[at].revocations.clone() {
             let key = revocation_key(&public_key(revoked).0);
             self.deliver(link, DocumentMessage::Snapshot { key, payload, is_listed: true });
-            self.model.revoke(revoked);
+            // Only a restore or a recovery starts the relearning, and an older disk image doesn't.
+            let was_restored = query::origin(&*self.site.view()).unwrap().is_some();
+            if was_restored || !self.model.exposed.contains(&revoked) {
+                self.model.revoke(revoked);
+            }
         }
     }
 

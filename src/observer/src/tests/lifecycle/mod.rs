@@ -21,14 +21,14 @@ mod site;
 mod steps;
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use peat_gateway_host::internal::VirtualClock;
 use proptest::test_runner::{Config, RngSeed, TestCaseError, TestRunner};
 
 use self::field::Device;
 use self::model::{Model, Verdict};
-use self::recovery::SavedBackup;
+use self::recovery::{SavedState, Standby};
 use self::site::Site;
 use self::steps::{DEVICES, Step, steps};
 
@@ -39,7 +39,16 @@ const START_MS: u64 = 1_800_000_000_000;
 struct World {
     site: Site,
     devices: Vec<Device>,
-    backups: Vec<SavedBackup>,
+    backups: Vec<Arc<SavedState>>,
+    /// An earlier disk of the site's current cluster.
+    image: Option<Arc<SavedState>>,
+    standby: Option<Standby>,
+    /// Whether other clusters may have begun since the latest restored one, which leaves their logs to its release.
+    was_standby: bool,
+    /// How often the site has continued from a state whose next sequences were already used.
+    forks: u64,
+    /// Whether the cluster has yet to read its log since it started from an earlier state.
+    may_lack_records: bool,
     model: Model,
 }
 
@@ -55,7 +64,17 @@ fn run(steps: &[Step], coverage: &Mutex<Coverage>) -> Verdict {
     runtime.build().unwrap().block_on(async {
         let site = Site::start(clock);
         let devices = vec![Device::default(); DEVICES];
-        let mut world = World { site, devices, backups: Vec::new(), model: Model::default() };
+        let mut world = World {
+            site,
+            devices,
+            backups: Vec::new(),
+            image: None,
+            standby: None,
+            was_standby: false,
+            forks: 0,
+            may_lack_records: false,
+            model: Model::default(),
+        };
         for (number, step) in Step::SETUP.iter().chain(steps).enumerate() {
             let verdict = Box::pin(world.take(*step)).await;
             verdict.map_err(|violation| format!("{violation} (step {number}: {step:?})"))?;
@@ -105,7 +124,12 @@ fn responses_last_in_rare_sequences() {
     use self::steps::Log::{Readable, Unreadable};
     let restore = |age| Restore(age, Readable);
     let release = Release { is_forced: true };
-    let sequences: [&[Step]; 3] = [
+    let rehearse = Rehearse { is_watched: false };
+    let sequences: [&[Step]; 5] = [
+        // A standby that one rehearsal blocks sees another before the original does.
+        &[rehearse, RestoreStandby, rehearse, SwitchToStandby(Unreadable)],
+        // A revoked node ID gets the revocation of its key, while the log still has the earlier record.
+        &[TakeImage, Enroll(2), Recover(Readable), Revoke(2), Enroll(2)],
         // The cluster that revokes a device doesn't know its key.
         &[Enroll(2), BackUp, restore(1), release, Revoke(2), restore(0), release, Connect(2)],
         // The formation is deleted before a held cluster could log its rotation.
@@ -131,6 +155,38 @@ fn responses_last_in_rare_sequences() {
     ];
     for steps in sequences {
         assert_eq!(run(steps, &Mutex::default()), Ok(()), "{steps:?}");
+    }
+}
+
+#[test]
+fn responses_last_on_every_path_to_an_older_state() {
+    use self::Step::*;
+    use self::steps::Doc::Order;
+    use self::steps::Log::{Readable, Unreadable};
+    let rotate = Rotate { is_emergency: true };
+    let release = Release { is_forced: false };
+    let forced = Release { is_forced: true };
+    let restore = Restore(9, Readable);
+    let prepare = [Write(Order), TakeImage, BackUp, RestoreStandby];
+    // These entries take the log index of the rotation far beyond the image's.
+    let respond = [&[Renew(1); 20][..], &[Revoke(0), rotate, Erase(Order)]].concat();
+    let paths: [&[Step]; 11] = [
+        &[Recover(Readable)],
+        &[Recover(Unreadable), RepairDestination],
+        &[StartFromImage(Readable)],
+        &[StartFromImage(Unreadable), FailOver, RepairDestination],
+        &[StartFromImage(Readable), Renew(1), rotate, Renew(1), rotate],
+        &[SwitchToStandby(Unreadable), release, RepairDestination, release],
+        &[Restore(0, Unreadable), forced, RepairDestination],
+        // A replacement that was a standby is no rehearsal.
+        &[SwitchToStandby(Readable), release, Revoke(1), restore, release],
+        &[restore, release, Revoke(1), SwitchToStandby(Readable), release],
+        &[Rehearse { is_watched: true }, restore, release],
+        &[Rehearse { is_watched: false }, restore, release, Decide],
+    ];
+    for path in paths {
+        let steps = [&prepare, &respond[..], path, &[Connect(0), Connect(1), Renew(0)]].concat();
+        assert_eq!(run(&steps, &Mutex::default()), Ok(()), "{path:?}");
     }
 }
 

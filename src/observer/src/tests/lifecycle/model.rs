@@ -10,6 +10,7 @@ pub(super) const LIFETIME_MS: u64 = 600_000;
 /// The error describes a violation.
 pub(super) type Verdict = Result<(), String>;
 pub(super) type Secret = Vec<u8>;
+pub(super) type ClusterId = [u8; 16];
 
 /// Returns a violation of a numbered rule of INV-19, unless `holds`.
 pub(super) fn require(holds: bool, rule: u8, violation: impl FnOnce() -> String) -> Verdict {
@@ -61,6 +62,8 @@ struct Age {
 #[derive(Clone, Default)]
 pub(super) struct Knowledge {
     responses: Responses,
+    /// The earlier clusters whose logs it must replay whenever it can.
+    pub lineage: BTreeSet<ClusterId>,
     pub policies: Policies,
     beacon: Age,
     contact: Age,
@@ -69,8 +72,14 @@ pub(super) struct Knowledge {
 #[derive(Default)]
 pub(super) struct Model {
     pub known: Knowledge,
-    /// What has reached the destination of the backups.
-    logged: Responses,
+    /// What each real cluster has written to the destination of the backups.
+    logs: BTreeMap<ClusterId, Responses>,
+    /// The rehearsals that have a log there, each with the cluster that was running meanwhile.
+    pub rehearsals: BTreeMap<ClusterId, Option<ClusterId>>,
+    /// Whether a real cluster has ever been in service without the log of an earlier one.
+    pub has_rivals: bool,
+    /// The lost keys that a cluster has started without, because its log was unreadable or had never received them.
+    pub exposed: BTreeSet<u8>,
     /// Every key that was ever revoked, whatever a restore has lost.
     pub lost: BTreeSet<u8>,
     /// Writes that a connected device got from another device, which the gateway can't tell from its own.
@@ -79,8 +88,6 @@ pub(super) struct Model {
     revived: BTreeSet<Doc>,
     /// Documents whose writer may hold a version that the gateway has a reason to ignore.
     overruled: BTreeSet<Doc>,
-    /// Whether the latest restore has found no recovery log.
-    pub lacks_log: bool,
     pub serial: u64,
     erasures: u64,
     keys: u8,
@@ -163,7 +170,9 @@ impl Model {
     /// An operator who has overridden a missing log may start a rotation that keeps a secret which the log has ended. That
     /// is the later decision.
     pub(super) fn keep_secret(&mut self, secret: &Secret) {
-        self.logged.ended.remove(secret);
+        for log in self.logs.values_mut() {
+            log.ended.remove(secret);
+        }
     }
 
     /// Rule 2: neither a revoked key nor an ended secret admits a device.
@@ -177,7 +186,9 @@ impl Model {
 
     /// Rule 2: a lost device gets no secret that replaces its own, even if its revocation was lost too.
     pub(super) fn check_new_secret(&self, key: u8, is_replacement: bool) -> Verdict {
-        require(!(is_replacement && self.lost.contains(&key)), 2, || {
+        let is_excused =
+            self.exposed.contains(&key) && !self.known.responses.revoked.contains(&key);
+        require(!(is_replacement && self.lost.contains(&key)) || is_excused, 2, || {
             format!("the revoked key {key} has obtained a new secret")
         })
     }
@@ -228,17 +239,47 @@ impl Model {
             && self.known.beacon.observed_ms.min(running_ms) > LIFETIME_MS + 60_000
     }
 
-    /// Records that the recovery log is up to date.
-    pub(super) fn log(&mut self) {
-        self.logged.add(&self.known.responses);
+    /// Records that a cluster's recovery log is up to date.
+    pub(super) fn log(&mut self, cluster: ClusterId) {
+        self.logs.entry(cluster).or_default().add(&self.known.responses);
     }
 
-    pub(super) fn restore(&mut self, backup: &Knowledge, age_ms: u64, is_replayed: bool) {
-        self.known = backup.clone();
-        self.pass(age_ms, false);
-        if is_replayed {
-            self.known.responses.add(&self.logged);
+    /// Expects the cluster to have its own log's responses, and those of its lineage.
+    pub(super) fn replay_lineage(&mut self, own: ClusterId) {
+        for cluster in self.known.lineage.iter().chain([&own]) {
+            if let Some(log) = self.logs.get(cluster) {
+                self.known.responses.add(log);
+            }
         }
+    }
+
+    /// Expects the cluster to have the responses of every real cluster.
+    pub(super) fn replay_all(&mut self) {
+        self.logs.values().for_each(|log| self.known.responses.add(log));
+    }
+
+    /// Whether a real cluster other than these has a log.
+    pub(super) fn has_log_besides(&self, clusters: &[ClusterId]) -> bool {
+        self.logs.keys().any(|cluster| !clusters.contains(cluster))
+    }
+
+    /// Whether a restored cluster may be unable to tell rehearsals from real clusters.
+    pub(super) fn may_be_ambiguous(&self) -> bool {
+        let is_proven = |witness: &Option<ClusterId>| {
+            witness.is_some_and(|id| self.known.lineage.contains(&id))
+        };
+        self.has_rivals || !self.rehearsals.values().all(is_proven)
+    }
+
+    /// Records that a cluster which isn't held lacks some revocations at its start. Only a restore withholds new secrets.
+    pub(super) fn expose(&mut self) {
+        self.exposed.extend(self.lost.difference(&self.known.responses.revoked));
+    }
+
+    /// Continues from an earlier state.
+    pub(super) fn resume(&mut self, earlier: &Knowledge, age_ms: u64) {
+        self.known = earlier.clone();
+        self.pass(age_ms, false);
         self.audited = 0;
         self.consumer.restore();
     }

@@ -13,7 +13,7 @@ use super::delivery::{SINK, filter, sink, update};
 use super::field::node_id;
 use super::model::{LIFETIME_MS, Verdict, require};
 use super::site::call;
-use super::steps::{DEVICES, Doc, Policies, Step};
+use super::steps::{DEVICES, Doc, Log, Policies, Step};
 use crate::journal::Journal as _;
 use crate::moment::Moment;
 use crate::tests::harness::{app, key, org};
@@ -31,12 +31,13 @@ impl World {
     /// Takes a step, lets the gateway react, and checks the result.
     pub(super) async fn take(&mut self, step: Step) -> Verdict {
         Box::pin(self.act(step)).await?;
+        Box::pin(self.follow_recovery_log()).await?;
         if let Some(observation) = &mut self.site.observation {
             observation.read_policies(Moment::now()).unwrap();
         }
         self.enforce_membership().await?;
         self.tick(STEP_MS)?;
-        self.write_recovery_log().await;
+        self.write_recovery_log().await?;
         self.check_documents()?;
         self.deliver_to_sink().await
     }
@@ -141,8 +142,16 @@ impl World {
                 }));
             }
             Step::BackUp => self.back_up(),
-            Step::Restore(age, log) => self.restore(age, log).await?,
-            Step::Release { is_forced } => self.release(is_forced).await?,
+            Step::Restore(age, log) => self.restore(age, log),
+            Step::Release { is_forced } => self.release(is_forced, false).await?,
+            Step::Decide => self.decide().await?,
+            Step::RestoreStandby => self.restore_standby(),
+            Step::SwitchToStandby(log) => self.switch_to_standby(log),
+            Step::Rehearse { is_watched } => Box::pin(self.rehearse(is_watched)).await,
+            Step::TakeImage => self.take_image(),
+            Step::StartFromImage(log) => self.start_from_image(log),
+            Step::Recover(log) => self.recover(log),
+            Step::RepairDestination => self.site.set_destination(Log::Readable),
             Step::Move => self.move_organization().await,
             Step::DeleteFormation => {
                 if service.formations.delete(&call(), "acme", "alpha", None).await.is_ok() {

@@ -1,6 +1,8 @@
 //! The product under test: one cluster with its service, and its leader's observation of the formation.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -23,7 +25,8 @@ use prometheus::Registry;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use super::steps::Doc;
+use super::model::ClusterId;
+use super::steps::{Doc, Log};
 use crate::device::DeviceSummary;
 use crate::journal::admission_status::{self, AdmissionStatus};
 use crate::journal::{GenesisError, Journal};
@@ -46,7 +49,9 @@ pub(super) struct Site {
     /// The last sequence that the model has been told about.
     pub checked: u64,
     /// Contains the destination of the backups.
-    pub destination: tempfile::TempDir,
+    directory: tempfile::TempDir,
+    /// Whether that destination is readable.
+    pub log: Log,
     pub recovery_log: RecoveryLog,
     /// Numbers clusters and links.
     pub counter: u64,
@@ -68,7 +73,7 @@ pub(super) fn call() -> Call {
     }
 }
 
-fn service(cluster: &Arc<Memory>) -> Service {
+pub(super) fn service(cluster: &Arc<Memory>) -> Service {
     Service::over(cluster.clone(), Keyring::local(Kek::from_bytes(&[9; 32])), Settings::default())
 }
 
@@ -76,9 +81,9 @@ impl Site {
     pub(super) fn start(clock: VirtualClock) -> Self {
         let cluster = Arc::new(Memory::start());
         let service = service(&cluster);
-        let destination = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         Self {
-            recovery_log: RecoveryLog::new(&service, Some(destination.path().join("backups"))),
+            recovery_log: service.restore.open_recovery_log(Some(directory.path().join("backups"))),
             service,
             journal: SiteJournal { cluster },
             skew_ms: AtomicU64::default(),
@@ -87,7 +92,8 @@ impl Site {
             summaries: BTreeMap::new(),
             running_since: 0,
             checked: 0,
-            destination,
+            directory,
+            log: Log::Readable,
             counter: 1,
             applied: Vec::new(),
             clock,
@@ -100,9 +106,37 @@ impl Site {
         self.journal.cluster = Arc::new(cluster);
         self.service = service(&self.journal.cluster);
         self.observation = None;
-        self.recovery_log =
-            RecoveryLog::new(&self.service, Some(self.destination.path().join("backups")));
+        self.recovery_log = self.service.restore.open_recovery_log(Some(self.destination()));
         self.checked = query::journal_bounds(&*self.view(), &org()).unwrap().last;
+    }
+
+    /// Returns the destination of the backups, which all clusters share.
+    pub(super) fn destination(&self) -> PathBuf {
+        self.directory.path().join("backups")
+    }
+
+    pub(super) fn set_destination(&mut self, log: Log) {
+        let backups = self.destination();
+        let elsewhere = self.directory.path().join("elsewhere");
+        match (std::mem::replace(&mut self.log, log), log) {
+            (Log::Readable, Log::Unreadable) => {
+                fs::rename(&backups, elsewhere).unwrap();
+                fs::write(backups, "").unwrap();
+            }
+            (Log::Unreadable, Log::Readable) => {
+                fs::remove_file(&backups).unwrap();
+                fs::rename(elsewhere, backups).unwrap();
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn cluster_id(&self) -> ClusterId {
+        query::settings(&*self.view()).unwrap().unwrap().cluster_id
+    }
+
+    pub(super) fn next_cluster_id(&mut self) -> ClusterId {
+        u128::from(self.next_number()).to_le_bytes()
     }
 
     /// Starts a new observation, as a new leader does.
@@ -167,6 +201,13 @@ impl Site {
     /// Returns the commands that have succeeded since the last call.
     pub(super) fn take_applied(&mut self) -> Vec<Command> {
         [std::mem::take(&mut self.applied), self.journal.cluster.take_applied()].concat()
+    }
+
+    /// Returns the commands that have succeeded since the last call, and keeps them for [`Site::take_applied`].
+    pub(super) fn keep_applied(&mut self) -> Vec<Command> {
+        let applied = self.journal.cluster.take_applied();
+        self.applied.extend(applied.iter().cloned());
+        applied
     }
 
     pub(super) fn assert_rows_are_declared(&self) {

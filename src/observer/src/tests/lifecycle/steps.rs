@@ -52,7 +52,7 @@ pub(super) enum Policies {
     Exclusive,
 }
 
-/// What a restore finds at the destination of the backups.
+/// What a cluster finds at the destination of the backups when it starts. It stays so until the next start or repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Log {
     Readable,
@@ -105,6 +105,23 @@ pub(super) enum Step {
     Release {
         is_forced: bool,
     },
+    /// Removes the logs of all rehearsals, and releases the cluster with all logs that remain.
+    Decide,
+    /// Restores the newest backup beside the running cluster, and leaves it held.
+    RestoreStandby,
+    /// Loses the site, and continues with the standby.
+    SwitchToStandby(Log),
+    /// Restores the newest backup with the real destination, releases it, and erases a document there.
+    Rehearse {
+        /// Whether the real cluster runs meanwhile.
+        is_watched: bool,
+    },
+    /// Copies the gateway's disk. This is also the disk of a node that is cut off from here on.
+    TakeImage,
+    StartFromImage(Log),
+    /// Loses the quorum, and runs `cluster recover` on the image.
+    Recover(Log),
+    RepairDestination,
     Move,
     DeleteFormation,
     DeleteOrganization,
@@ -139,7 +156,7 @@ pub(super) fn steps() -> impl Strategy<Value = Vec<Step>> {
     let doc = || prop::sample::select(&Doc::ALL[..]);
     let policies =
         prop::sample::select(&[Policies::Usual, Policies::Exclusive, Policies::None][..]);
-    let log = prop::sample::select(&[Log::Readable, Log::Unreadable][..]);
+    let log = || prop::sample::select(&[Log::Readable, Log::Unreadable][..]);
     let step = prop_oneof![
         40 => doc().prop_map(Step::Write),
         30 => device().prop_map(Step::Connect),
@@ -163,8 +180,16 @@ pub(super) fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => Just(Step::RewindSink),
         1 => Just(Step::TrimJournal),
         6 => Just(Step::BackUp),
-        5 => (0..3_usize, log).prop_map(|(age, log)| Step::Restore(age, log)),
+        5 => (0..3_usize, log()).prop_map(|(age, log)| Step::Restore(age, log)),
         24 => any::<bool>().prop_map(|is_forced| Step::Release { is_forced }),
+        5 => Just(Step::Decide),
+        3 => Just(Step::RestoreStandby),
+        3 => log().prop_map(Step::SwitchToStandby),
+        3 => any::<bool>().prop_map(|is_watched| Step::Rehearse { is_watched }),
+        6 => Just(Step::TakeImage),
+        4 => log().prop_map(Step::StartFromImage),
+        2 => log().prop_map(Step::Recover),
+        16 => Just(Step::RepairDestination),
         2 => Just(Step::Move),
         1 => Just(Step::DeleteFormation),
         1 => Just(Step::DeleteOrganization),
