@@ -35,6 +35,7 @@
 //! * `attempt_log`: a sink's recent attempts, replicated so that any node can report them.
 //! * `committer`, `trimmer`: commit cursors and trim the journal in the replicated state.
 //! * `verify`: compares a destination with the documents. `gate` keeps its repairs in order with deliveries.
+//! * `preflight`: checks on any node whether it could deliver to a sink.
 //! * `journal`: the interface to the cluster.
 //! * `sinks`: the destinations. They depend neither on Raft nor on one another.
 
@@ -60,6 +61,7 @@ mod lineage;
 mod metrics;
 mod open;
 mod outbox;
+mod preflight;
 mod progress;
 pub mod redaction;
 mod render;

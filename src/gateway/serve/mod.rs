@@ -185,10 +185,21 @@ where
     let tiles = (config.gateway.ui_tile_url.as_deref(), config.gateway.ui_tile_credit.as_deref());
     let server = api::Server::new(service.clone(), api_settings.clone(), http_shutdown.clone())
         .with_map_tiles(tiles.0, tiles.1);
-    let prober =
-        reachability::Prober::new(handle.clone(), sink_settings(&config), config.mesh.bind.ip());
-    let _peer_query_handler =
-        peer_queries::start(&config, &handle, &server, &api_settings, &backups, &observer, &prober);
+    let examiner = reachability::Examiner::new(
+        handle.clone(),
+        keyring.clone(),
+        sink_settings(&config),
+        service.formations.clone(),
+    );
+    let _peer_query_handler = peer_queries::start(
+        &config,
+        &handle,
+        &server,
+        &api_settings,
+        &backups,
+        &observer,
+        &examiner,
+    );
     background.spawn(service.formations.bound_ports().clone().follow());
     background.spawn(service.flow.clone().run_sampler());
     let stop_flow_history = CancellationToken::new();
@@ -244,9 +255,9 @@ where
             let stop = work.shutdown.clone();
             let held = (work.handle.clone(), held_problems.clone(), work.shutdown.clone());
             let reachability = Box::pin(reachability::run(
-                work.handle.clone(),
-                prober.clone(),
+                examiner.clone(),
                 observer.peers.clone(),
+                observer.metrics.gaps.clone(),
             ));
             let observer = observer::run(work.clone(), observer.clone());
             let delivery = cdc::internal::run_within(

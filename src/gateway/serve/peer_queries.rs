@@ -19,7 +19,7 @@ use peat_gateway_host::internal::block_on;
 use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_observer::{Gaps, Observer, Peers};
 
-use super::reachability::Prober;
+use super::reachability::{self, Examiner};
 
 /// Maximum size of the metrics in diagnostics, which must fit in a peer message. Larger metrics are omitted.
 const METRICS_BYTES_MAX: usize = 4 << 20;
@@ -37,7 +37,7 @@ struct LocalQueryHandler {
     peers: Peers,
     ports: BoundPorts,
     providers: Providers,
-    prober: Prober,
+    examiner: Examiner,
     runtime: tokio::runtime::Handle,
 }
 
@@ -49,7 +49,7 @@ pub(super) fn start(
     api: &ApiSettings,
     backups: &Backups,
     observer: &Observer,
-    prober: &Prober,
+    examiner: &Examiner,
 ) -> Arc<dyn PeerQueryHandler> {
     let handler: Arc<dyn PeerQueryHandler> = Arc::new(LocalQueryHandler {
         configuration: config.redacted(),
@@ -64,7 +64,7 @@ pub(super) fn start(
         peers: observer.peers.clone(),
         ports: observer.service.formations.bound_ports().clone(),
         providers: observer.service.providers.clone(),
-        prober: prober.clone(),
+        examiner: examiner.clone(),
         runtime: tokio::runtime::Handle::current(),
     });
     handle.set_query_handler(&handler);
@@ -77,7 +77,8 @@ impl PeerQueryHandler for LocalQueryHandler {
             return serde_json::to_string(&self.problems()).ok();
         }
         let Ok(parsed) = serde_json::from_str(query) else {
-            let reached = block_on(&self.runtime, Box::pin(self.prober.respond(query))).ok()?;
+            let examining = Box::pin(reachability::respond(&self.examiner, query));
+            let reached = block_on(&self.runtime, examining).ok()?;
             return reached.or_else(|| {
                 block_on(&self.runtime, Box::pin(self.providers.respond_about_crls(query))).ok()?
             });

@@ -22,6 +22,7 @@ mod document;
 mod document_message;
 mod formation;
 mod gaps;
+pub mod internal;
 mod journal;
 mod link;
 mod memory;

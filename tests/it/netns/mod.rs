@@ -9,6 +9,7 @@ mod growth;
 mod idle_traffic;
 mod install;
 mod ip_families;
+mod leadership;
 mod partitions;
 mod reachability;
 mod restarts;

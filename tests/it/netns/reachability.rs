@@ -37,7 +37,7 @@ fn a_follower_that_cannot_dial_the_leader_is_unready_and_says_why() {
     });
 }
 
-async fn wait_for_events(receiver: &Receiver, count: usize) {
+pub(super) async fn wait_for_events(receiver: &Receiver, count: usize) {
     wait_for(&format!("{count} events"), TIMEOUT, || async {
         let events = receiver.events().len();
         if events >= count { Ok(()) } else { Err(events) }
@@ -46,7 +46,7 @@ async fn wait_for_events(receiver: &Receiver, count: usize) {
 }
 
 /// Checks that the leader and its term stay the same for longer than a transfer takes.
-async fn leadership_stays(cluster: &Cluster, nodes: &[usize]) {
+pub(super) async fn leadership_stays(cluster: &Cluster, nodes: &[usize]) {
     let first = leader_of(cluster, nodes).await;
     let began = Instant::now();
     while began.elapsed() < EVIDENCE_TIME {

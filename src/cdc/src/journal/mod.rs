@@ -29,7 +29,7 @@ use tokio::task::JoinError;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-pub(crate) use self::replicated::ReplicatedJournal;
+pub(crate) use self::replicated::{ReplicatedJournal, decrypt_credentials};
 
 /// Maximum number of events per journal read. The next read continues after them.
 pub(crate) const READ_EVENTS_MAX: usize = 1000;

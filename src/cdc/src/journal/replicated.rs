@@ -1,8 +1,8 @@
 //! Implements [`Journal`] with this node's state and the leader's proposals.
 
-use peat_gateway_cluster::{Changes, ProposeError};
+use peat_gateway_cluster::{Changes, Handle, ProposeError};
 use peat_gateway_host::internal::DeliveryMemory;
-use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
     COVERAGE_FROM, CommitCursors, ConfirmStop, CoverageUpdate, CursorAdvance, DELIVERY_FROM,
@@ -27,6 +27,31 @@ use super::{
     CredentialsError, Journal, JournalExtent, READ_BYTES_MAX, READ_EVENTS_MAX, UnjournaledEvents,
     WorkError, is_nearly_full,
 };
+
+/// Decrypts a sink's credentials, if it has any. Works on any node.
+pub(crate) async fn decrypt_credentials(
+    handle: &Handle,
+    keyring: &Keyring,
+    sink: &Sink,
+) -> Result<Option<Zeroizing<Vec<u8>>>, CredentialsError> {
+    let (encrypted, settings) = {
+        let view = handle.local_view();
+        let encrypted = query::sink_credentials(&view, &sink.org_id, &sink.sink_id)?;
+        (encrypted, query::settings(&view)?)
+    };
+    let Some(encrypted) = encrypted else {
+        return Ok(None);
+    };
+    let settings = settings.ok_or(CredentialsError::NotInitialized)?;
+    let binding = Binding {
+        seal_domain: settings.seal_domain,
+        org: sink.org_id.as_str(),
+        kind: SecretKind::SinkCredentials,
+        record: sink.sink_id.as_str(),
+        version: encrypted.record_version,
+    };
+    Ok(Some(keyring.open(&binding, &encrypted.envelope).await?))
+}
 
 /// The journal implementation backed by the replicated state.
 pub(crate) struct ReplicatedJournal {
@@ -283,23 +308,7 @@ impl Journal for ReplicatedJournal {
         &self,
         sink: &Sink,
     ) -> Result<Option<Zeroizing<Vec<u8>>>, CredentialsError> {
-        let (encrypted, settings) = {
-            let view = self.work.handle.local_view();
-            let encrypted = query::sink_credentials(&view, &sink.org_id, &sink.sink_id)?;
-            (encrypted, query::settings(&view)?)
-        };
-        let Some(encrypted) = encrypted else {
-            return Ok(None);
-        };
-        let settings = settings.ok_or(CredentialsError::NotInitialized)?;
-        let binding = Binding {
-            seal_domain: settings.seal_domain,
-            org: sink.org_id.as_str(),
-            kind: SecretKind::SinkCredentials,
-            record: sink.sink_id.as_str(),
-            version: encrypted.record_version,
-        };
-        Ok(Some(self.work.keyring.open(&binding, &encrypted.envelope).await?))
+        decrypt_credentials(&self.work.handle, &self.work.keyring, sink).await
     }
 
     async fn application_key(

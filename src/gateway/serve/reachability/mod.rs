@@ -1,159 +1,145 @@
-//! Transfers leadership to a node that reaches devices or sinks that this leader doesn't.
+//! Transfers leadership to a node that can serve everything that this leader does, and more (ADR 0071).
 //!
 //! ```text
-//!  a failing sink, or a formation without devices ──► the leader probes it, and fails
-//!      ──► a follower's probe succeeds, three times in a row
-//!      ──► that follower also reaches all that the leader does ──► transfer, with an audit entry
+//!  duties: a sink or formation fails ──► examiner: the leader's own checks fail too
+//!      ──► search: a follower's checks pass, three times in a row
+//!      ──► rule: the follower is no worse on any sink, formation or connected device ──► transfer, with an audit entry
 //! ```
 //!
-//! A destination that is down for everyone, or an offline fleet, yields no evidence. Each transfer strictly adds to what the
-//! leader reaches, so none undoes another.
+//! `choice` tells whether an operator has chosen this leader, and `released` responds to leaders of the last release.
 
+mod choice;
+mod duties;
+mod examiner;
 mod probe;
+mod released;
+mod rule;
+mod search;
+#[cfg(test)]
+mod tests;
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
-use peat_gateway_cluster::{Handle, MembershipCommand};
-use peat_gateway_observer::Peers;
+use peat_gateway_cluster::MembershipCommand;
+use peat_gateway_observer::{Gaps, Peers};
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::{ReadError, Reader, query};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-pub(super) use probe::Prober;
-use probe::{PROBE_TIMEOUT, Query, Target, device_addresses};
+use duties::Survey;
+pub(super) use examiner::Examiner;
+use probe::PROBE_TIMEOUT;
+use rule::{Evidence, Reason, Target};
+use search::{Cluster, Duty, Report, Search, Status, Transfer};
 
-/// Interval between looks at the sinks and formations, and the shortest pause between probes.
-const INTERVAL: Duration = Duration::from_secs(2);
-/// The longest pause between probes that yield no evidence.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// Number of consecutive rounds in which a follower must do better. Links lose packets.
-const ROUNDS: u32 = 3;
-/// Maximum number of targets per probe, of those that fail and of those that work.
-const TARGETS_MAX: usize = 16;
+/// Interval between looks at the sinks and formations, and the shortest pause between rounds.
+const TICK: Duration = Duration::from_secs(2);
+/// Timeout for a follower's report, which takes a local check and a probe.
+const REPORT_TIMEOUT: Duration = PROBE_TIMEOUT.saturating_mul(3);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs for as long as it is polled, which must be only while this node is the leader.
-pub(super) async fn run(handle: Handle, prober: Prober, peers: Peers) {
-    let mut known = Vec::new();
-    let mut pause = INTERVAL;
-    let mut next_probe = Instant::now();
-    let mut rounds = BTreeMap::<NodeId, u32>::new();
+pub(super) async fn run(examiner: Examiner, peers: Peers, gaps: Gaps) {
+    let survey = Arc::new(Mutex::new(Survey::new(peers, gaps)));
+    let leader = Leader { examiner, survey, open: Mutex::default() };
+    // The first survey notes what the previous leader served.
+    leader.duties().await;
+    let mut search = Search::new(leader.is_chosen().await);
     loop {
-        sleep(INTERVAL).await;
-        if handle.peer_addresses().len() < 2 {
-            continue;
+        sleep(TICK).await;
+        if let Some(transfer) = search.tick(&leader).await
+            && leader.transfer(transfer).await
+        {
+            return;
         }
-        let peers = peers.clone();
-        let Ok(Targets { failing, working }) =
-            handle.query_local(move |view| targets(view, &peers)).await
-        else {
-            continue;
-        };
-        if failing.iter().any(|target| !known.contains(target)) {
-            // A failure gets one interval to pass by itself.
-            pause = INTERVAL;
-            next_probe = Instant::now() + INTERVAL / 2;
+    }
+}
+
+/// Responds to a leader's query; `None` if the text is another query.
+pub(super) async fn respond(examiner: &Examiner, query: &str) -> Option<String> {
+    if let Ok(query) = serde_json::from_str(query) {
+        return serde_json::to_string(&examiner.report(query).await).ok();
+    }
+    let query = serde_json::from_str(query).ok()?;
+    serde_json::to_string(&released::respond(examiner, query).await).ok()
+}
+
+/// This node, while it leads.
+struct Leader {
+    examiner: Examiner,
+    survey: Arc<Mutex<Survey>>,
+    /// The endpoints that were open at the last survey.
+    open: Mutex<BTreeSet<Target>>,
+}
+
+impl Leader {
+    async fn is_chosen(&self) -> bool {
+        if self.followers().is_empty() {
+            return false;
         }
-        known = failing;
-        if known.is_empty() || Instant::now() < next_probe {
-            continue;
-        }
-        let better = better_nodes(&handle, &prober, &known).await;
-        rounds = better.iter().map(|node| (*node, rounds.get(node).unwrap_or(&0) + 1)).collect();
-        for (node, _) in rounds.iter().filter(|(_, count)| **count >= ROUNDS) {
-            if is_no_worse(&handle, &prober, *node, &working).await
-                && transfer(&handle, &prober, *node).await
-            {
-                return;
+        loop {
+            match self.examiner.read(choice::is_leader_chosen).await {
+                Some(is_chosen) => return is_chosen,
+                None => sleep(TICK).await,
             }
         }
-        if rounds.values().all(|count| *count >= ROUNDS) {
-            rounds.clear();
-            pause = PAUSE_MAX.min(pause * 2);
-            next_probe = Instant::now() + pause;
+    }
+
+    /// Returns whether another node has taken over.
+    async fn transfer(&self, transfer: Transfer) -> bool {
+        let Transfer { to: node, reason, target: gain } = transfer;
+        match reason {
+            Reason::LocalFailure => {
+                tracing::warn!(%node, %gain, "this leader has a local failure that another node doesn't have; transferring leadership");
+            }
+            Reason::Probe => {
+                tracing::warn!(%node, %gain, "another node reaches devices or sinks that this leader doesn't; transferring leadership");
+                // This task is canceled as soon as the transfer succeeds.
+                self.examiner.record_yield();
+            }
         }
+        let handle = &self.examiner.handle;
+        let command = MembershipCommand::Transfer { to: Some(node) };
+        let transferred =
+            handle.change_members(command, handle.own_actor(), None, TRANSFER_TIMEOUT).await;
+        transferred
+            .inspect_err(|error| tracing::warn!(%node, %error, "could not transfer leadership"))
+            .is_ok()
     }
 }
 
-/// What this node delivers to and observes. Each list has the most recent first.
-struct Targets {
-    failing: Vec<Target>,
-    working: Vec<Target>,
-}
-
-fn targets(view: &dyn Reader, peers: &Peers) -> Result<Targets, ReadError> {
-    let mut failing = Vec::new();
-    let mut working = Vec::new();
-    for sink in query::all_sinks(view)?.into_iter().filter(|sink| sink.enabled) {
-        let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
-        let target = Target::Sink { org: sink.org_id.to_string(), id: sink.sink_id.to_string() };
-        match cursor.trouble {
-            Some(trouble) => failing.push((trouble.since, target)),
-            None => working.push((cursor.updated_at, target)),
-        }
+impl Cluster for Leader {
+    fn followers(&self) -> Vec<NodeId> {
+        let handle = &self.examiner.handle;
+        let members = handle.peer_addresses().into_iter().map(|(node, _)| node);
+        members.filter(|node| *node != handle.node_id()).collect()
     }
-    for formation in query::active_formations(view)? {
-        let org = &formation.org_id;
-        let app = &formation.app_id;
-        let target = Target::Formation { org: org.to_string(), app: app.to_string() };
-        if !peers.connected(org, app).is_empty() {
-            working.push((u64::MAX, target));
-        } else if let Some((last_seen, _)) = device_addresses(view, org, app)?.first() {
-            failing.push((*last_seen, target));
-        }
+
+    async fn duties(&self) -> Option<Vec<Duty>> {
+        let survey = self.survey.clone();
+        let duties = self.examiner.read(move |view| {
+            survey.lock().unwrap_or_else(PoisonError::into_inner).duties(view, Instant::now())
+        });
+        let duties = duties.await?;
+        let open = duties.iter().filter(|duty| {
+            duty.status == Status::Serving && matches!(duty.target, Target::Endpoint { .. })
+        });
+        let open = open.map(|duty| duty.target.clone()).collect();
+        *self.open.lock().unwrap_or_else(PoisonError::into_inner) = open;
+        Some(duties)
     }
-    let newest = |mut targets: Vec<(u64, Target)>| {
-        targets.sort_by_key(|(time, _)| std::cmp::Reverse(*time));
-        targets.into_iter().take(TARGETS_MAX).map(|(_, target)| target).collect()
-    };
-    Ok(Targets { failing: newest(failing), working: newest(working) })
-}
 
-/// Returns the followers that reach more of the targets than this node, including all that it reaches.
-async fn better_nodes(handle: &Handle, prober: &Prober, targets: &[Target]) -> Vec<NodeId> {
-    let own = prober.probe(targets).await;
-    if !own.contains(&false) {
-        return Vec::new();
+    async fn examine_leader(&self, targets: &[Target]) -> Option<Vec<Evidence>> {
+        self.examiner.examine(targets, &[]).await
     }
-    let others = handle
-        .peer_addresses()
-        .into_iter()
-        .map(|(node, _)| node)
-        .filter(|node| *node != handle.node_id());
-    let compare = async |node| {
-        ask(handle, node, targets)
-            .await
-            .is_some_and(|theirs| theirs != own && covers(&theirs, &own))
-            .then_some(node)
-    };
-    join_all(others.map(compare)).await.into_iter().flatten().collect()
-}
 
-async fn is_no_worse(handle: &Handle, prober: &Prober, node: NodeId, working: &[Target]) -> bool {
-    let (own, theirs) = tokio::join!(prober.probe(working), ask(handle, node, working));
-    theirs.is_some_and(|theirs| covers(&theirs, &own))
-}
-
-fn covers(theirs: &[bool], own: &[bool]) -> bool {
-    theirs.len() == own.len() && theirs.iter().zip(own).all(|(theirs, own)| theirs >= own)
-}
-
-/// Returns what another node reaches; `None` if it doesn't respond or shouldn't lead.
-async fn ask(handle: &Handle, node: NodeId, targets: &[Target]) -> Option<Vec<bool>> {
-    let query = serde_json::to_string(&Query { reaches: targets.to_vec() }).ok()?;
-    serde_json::from_str(&handle.query_member(node, &query, 2 * PROBE_TIMEOUT).await?).ok()?
-}
-
-async fn transfer(handle: &Handle, prober: &Prober, node: NodeId) -> bool {
-    tracing::warn!(%node, "another node reaches devices or sinks that this leader doesn't; transferring leadership");
-    // This task is canceled as soon as the transfer succeeds.
-    prober.record_transfer();
-    let command = MembershipCommand::Transfer { to: Some(node) };
-    let transferred =
-        handle.change_members(command, handle.own_actor(), None, TRANSFER_TIMEOUT).await;
-    transferred
-        .inspect_err(|error| tracing::warn!(%node, %error, "could not transfer leadership"))
-        .is_ok()
+    async fn examine_follower(&self, node: NodeId, targets: &[Target]) -> Option<Report> {
+        let is_open = |target: &Target| {
+            self.open.lock().unwrap_or_else(PoisonError::into_inner).contains(target)
+        };
+        let query = serde_json::to_string(&self.examiner.query(targets, is_open).await?).ok()?;
+        let response = self.examiner.handle.query_member(node, &query, REPORT_TIMEOUT).await?;
+        serde_json::from_str(&response).ok()?
+    }
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use peat_gateway_host::open_files::FileBudget;
+use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::Formation;
 
 use crate::gaps::Gaps;
@@ -42,12 +43,13 @@ impl Admission {
         let mut by_age: Vec<_> = formations
             .iter()
             .filter(|formation| !formation.uses_shared_port())
-            .map(|one| (one.created_at, (one.org_id.clone(), one.app_id.clone())))
+            .map(seniority)
             .collect();
         by_age.sort_unstable();
         let needed = limit_for(by_age.len() as u64 * self.files_per_endpoint);
         let youngest = by_age.into_iter().skip(usize::try_from(capacity).unwrap_or(usize::MAX));
-        let held_back: BTreeSet<_> = youngest.map(|(_, key)| key).collect();
+        let held_back: BTreeSet<_> =
+            youngest.map(|(_, org, app)| (org.clone(), app.clone())).collect();
         let limit = self.budget.limit;
         if self.held_back == 0 && !held_back.is_empty() {
             tracing::warn!(
@@ -69,6 +71,19 @@ impl Admission {
         self.gaps.hold_back(held_back, &detail);
         formations
     }
+}
+
+/// Whether a leader with this node's limit and `bind` address would admit one of the `active` formations.
+pub(super) fn fits(bind: SocketAddr, formation: &Formation, active: &[Formation]) -> bool {
+    let capacity = FileBudget::current().formation_files / files_per_endpoint(bind);
+    let dedicated = active.iter().filter(|one| !one.uses_shared_port());
+    let older = dedicated.filter(|one| seniority(one) < seniority(formation)).count();
+    formation.uses_shared_port() || (older as u64) < capacity
+}
+
+/// Returns the key that sorts formations in the order in which they are admitted.
+fn seniority(formation: &Formation) -> (u64, &OrgId, &AppId) {
+    (formation.created_at, &formation.org_id, &formation.app_id)
 }
 
 /// Returns the number of descriptors that an endpoint keeps open. A wildcard address has a socket for IPv4 and

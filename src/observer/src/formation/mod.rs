@@ -15,6 +15,7 @@ mod links;
 mod membership;
 mod observation_task;
 mod opening;
+pub(crate) mod preflight;
 mod progress;
 mod revocations;
 mod rounds;

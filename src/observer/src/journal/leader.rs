@@ -1,9 +1,9 @@
 //! Connects the leader's observer to the cluster.
 
 use peat_gateway_api_types::SinkOptions;
-use peat_gateway_cluster::{Changes, ProposeError};
+use peat_gateway_cluster::{Changes, Handle, ProposeError};
 use peat_gateway_control::internal::expiry_time;
-use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::command::Fence;
@@ -129,26 +129,34 @@ impl Journal for LeaderJournal {
     }
 
     async fn genesis(&self, org: &OrgId, app: &AppId) -> Result<Genesis, GenesisError> {
-        let (settings, formation, encrypted) = {
-            let view = self.work.handle.local_view();
-            let settings = query::settings(&view)?;
-            let formation = query::formation(&view, org, app)?;
-            let encrypted = query::genesis(&view, org, app)?;
-            (settings, formation, encrypted)
-        };
-        let settings = settings.ok_or(GenesisError::NoSettings)?;
-        let formation = formation.ok_or(GenesisError::FormationDeleted)?;
-        let encrypted = encrypted.ok_or(GenesisError::Missing)?;
-        let binding = Binding {
-            seal_domain: settings.seal_domain,
-            org: org.as_str(),
-            kind: SecretKind::Genesis,
-            record: app.as_str(),
-            version: encrypted.record_version,
-        };
-        let keyring = &self.work.keyring;
-        let decrypted =
-            keyring.open_genesis(&binding, &encrypted.envelope, &formation.mesh_id).await;
-        Ok(decrypted?)
+        decrypt_genesis(&self.work.handle, &self.work.keyring, org, app).await
     }
+}
+
+/// Decrypts a formation's genesis. Works on any node.
+pub(crate) async fn decrypt_genesis(
+    handle: &Handle,
+    keyring: &Keyring,
+    org: &OrgId,
+    app: &AppId,
+) -> Result<Genesis, GenesisError> {
+    let (settings, formation, encrypted) = {
+        let view = handle.local_view();
+        let settings = query::settings(&view)?;
+        let formation = query::formation(&view, org, app)?;
+        let encrypted = query::genesis(&view, org, app)?;
+        (settings, formation, encrypted)
+    };
+    let settings = settings.ok_or(GenesisError::NoSettings)?;
+    let formation = formation.ok_or(GenesisError::FormationDeleted)?;
+    let encrypted = encrypted.ok_or(GenesisError::Missing)?;
+    let binding = Binding {
+        seal_domain: settings.seal_domain,
+        org: org.as_str(),
+        kind: SecretKind::Genesis,
+        record: app.as_str(),
+        version: encrypted.record_version,
+    };
+    let decrypted = keyring.open_genesis(&binding, &encrypted.envelope, &formation.mesh_id).await;
+    Ok(decrypted?)
 }

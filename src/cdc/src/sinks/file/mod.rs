@@ -21,6 +21,7 @@ mod folder;
 mod folders;
 mod partitions;
 pub(crate) mod retention;
+mod writable;
 mod writer;
 
 #[cfg(test)]
@@ -42,6 +43,7 @@ use super::{Delivery, DeliveryLimits, Destination, Failure, Invalid, Open, OpenC
 pub(crate) use config::FileSink;
 pub(super) use config::{bucket, check_options, endpoint, is_partitioned};
 use partitions::Partitions;
+pub(super) use writable::check_writable;
 use writer::Writer;
 
 /// Maximum number of events written per `fdatasync`.
